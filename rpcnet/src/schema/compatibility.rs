@@ -899,6 +899,59 @@ mod tests {
     }
 
     #[test]
+    fn fields_of_nested_structs_do_not_affect_outer_ones() {
+        #[derive(Deserialize)]
+        #[serde(tag = "type")]
+        #[allow(dead_code)]
+        enum Kind {
+            A { count: u8 },
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct Customer {
+            note: String,
+            #[serde(flatten)]
+            more: std::collections::BTreeMap<String, String>,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct Product {
+            title: String,
+            kind: Kind,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct NewProduct {
+            #[serde(alias = "name")]
+            title: String,
+            kind: Kind,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct Order {
+            customer: Customer,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct NewOrder {
+            customer: Customer,
+            note: Option<String>,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct Item {
+            product: Product,
+        }
+        #[derive(Deserialize)]
+        #[allow(dead_code)]
+        struct NewItem {
+            product: NewProduct,
+        }
+        check::<Order, NewOrder>(&[]);
+        check_calls_are_possible::<Item, NewItem>();
+    }
+
+    #[test]
     fn reports_two_fields_that_are_one_for_the_receiver() {
         #[derive(Deserialize)]
         #[allow(dead_code)]

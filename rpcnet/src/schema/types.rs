@@ -188,7 +188,12 @@ impl Walk<'_> {
     /// error about the duplicate contains the main name.
     fn owner(&self, name: &'static str) -> &'static str {
         match self.fill(&[name, name]) {
-            Some(Stop::DuplicateField(owner)) => owner,
+            // If the same error occurs when the field is passed once, it is about a struct inside the field.
+            Some(Stop::DuplicateField(owner))
+                if owner == name || self.fill(&[name]) != Some(Stop::DuplicateField(owner)) =>
+            {
+                owner
+            }
             _ => name,
         }
     }
@@ -202,7 +207,13 @@ impl Walk<'_> {
                 None => return (given.into_iter().collect(), true),
                 Some(Stop::MissingField(name)) if names.contains(&name) && !given.contains(&name) => given.push(name),
                 // No value can be created, so it is unknown which other fields are required.
-                Some(_) => return (given.into_iter().collect(), false),
+                Some(stop) => {
+                    // If a field is still missing after it was given, a struct inside another field lacks it.
+                    if given.last().is_some_and(|last| stop == Stop::MissingField(last)) {
+                        given.pop();
+                    }
+                    return (given.into_iter().collect(), false);
+                }
             }
         }
     }
