@@ -118,17 +118,21 @@ fn zone_aware(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usiz
         let stats = &candidates.entries()[index].stats;
         stats.latency.get(request.now, 0.0).max(stats.stalled_us(request.now))
     };
-    // Idle streams count as load, but do not delay other calls.
+    // Idle streams count as load, but do not delay other calls. So unless the calls that wait for a response make up
+    // the high load, the latency must be high as well.
+    let waiting = (candidates.entries()[near].stats.timed() as f32 + 1.0) / candidates.entries()[near].weight();
     let is_better = |other: &usize| {
-        load(near) > ZONE_PREFERENCE * load(*other) && latency(near) > ZONE_LATENCY_FACTOR * latency(*other)
+        let load_max = ZONE_PREFERENCE * load(*other);
+        load(near) > load_max && (waiting > load_max || latency(near) > ZONE_LATENCY_FACTOR * latency(*other))
     };
     least_loaded::pick(candidates, request).filter(is_better).or(Some(near))
 }
 
-/// A call leaves its zone if the worker there has this many times the load of another worker, and is
-/// [slower](ZONE_LATENCY_FACTOR). Otherwise, calls would queue in one zone while the others are idle.
+/// A call leaves its zone if the worker there has more than this many times the load of another worker. Otherwise,
+/// calls would queue in one zone while the others are idle.
 const ZONE_PREFERENCE: f32 = 32.0;
-/// A call leaves its zone only if the worker there has more than this many times the latency of the other worker.
+/// If a part of the load may be idle streams, a call leaves its zone only if the worker there also has more than this
+/// many times the latency of the other one.
 const ZONE_LATENCY_FACTOR: f32 = 4.0;
 
 fn lowest_cost(

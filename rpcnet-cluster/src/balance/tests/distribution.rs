@@ -371,21 +371,29 @@ fn subsets_are_stable_and_differ_between_clients() {
 
 #[test]
 fn zone_aware_uses_other_zones_before_calls_wait_for_seconds() {
-    // Each worker serves 100 calls per second, one at a time. The client makes 150.
-    let candidates = zones([1, 1]);
-    let (mut free_at, mut longest) = ([NOW; 2], Duration::ZERO);
-    let mut running = Vec::<(Time, TimedCall)>::new();
-    for call in 0..3_000 {
-        let now = NOW + Duration::from_micros(call * 1_000_000 / 150);
-        for (ended, timed) in running.extract_if(.., |(end, _)| *end <= now) {
-            timed.end(ended, CallOutcome::Success);
+    // Each worker serves 100 calls per second, one at a time. The client makes 150. With `has_slow_calls`, some calls
+    // take 2 s without keeping the worker busy.
+    for has_slow_calls in [false, true] {
+        let candidates = zones([1, 1]);
+        let (mut free_at, mut longest) = ([NOW; 2], Duration::ZERO);
+        let mut running = Vec::<(Time, TimedCall)>::new();
+        for call in 0..3_000 {
+            let now = NOW + Duration::from_micros(call * 1_000_000 / 150);
+            for (ended, timed) in running.extract_if(.., |(end, _)| *end <= now) {
+                timed.end(ended, CallOutcome::Success);
+            }
+            let index = pick(&candidates, LoadBalancingStrategy::ZoneAware, &PickRequest::new(now));
+            let timed = candidates.all_workers()[index].begin_timed_call(now);
+            if has_slow_calls && call % 100 == 7 {
+                running.push((now + Duration::from_secs(2), timed));
+                continue;
+            }
+            free_at[index] = free_at[index].max(now) + Duration::from_millis(10);
+            longest = longest.max(free_at[index].since(now));
+            running.push((free_at[index], timed));
         }
-        let index = pick(&candidates, LoadBalancingStrategy::ZoneAware, &PickRequest::new(now));
-        free_at[index] = free_at[index].max(now) + Duration::from_millis(10);
-        longest = longest.max(free_at[index].since(now));
-        running.push((free_at[index], candidates.all_workers()[index].begin_timed_call(now)));
+        assert!(longest < Duration::from_secs(1), "{longest:?}, slow calls: {has_slow_calls}");
     }
-    assert!(longest < Duration::from_secs(1), "{longest:?}");
 }
 
 #[test]
