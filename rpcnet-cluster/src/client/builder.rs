@@ -122,7 +122,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
 
     /// Sets whether calls are rejected locally while workers refuse more than half of them (default: true), since even
     /// a refusal costs the worker CPU time. At most 90% of the calls are rejected, chosen at random. Refusals are
-    /// counted separately for each filter, and for each of 16 groups into which the methods are divided by their names.
+    /// counted separately for each filter, and for each of 64 groups into which the methods are divided by their names.
     pub fn with_load_shedding(mut self, shed: bool) -> Self {
         self.settings.resilience.shedding = shed;
         self

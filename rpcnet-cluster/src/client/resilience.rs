@@ -12,7 +12,7 @@ use crate::{
 /// The retry budget and load shedders that all calls with the same filter share.
 pub(super) struct Resilience {
     retries: RetryBudget,
-    /// One load shedder for each group of methods, so that an overloaded method hardly ever affects the calls of
+    /// One load shedder for each group of methods, so that an overloaded method rarely affects the calls of
     /// others. `None` if load shedding is disabled.
     shedding: Option<Box<[LoadShedder]>>,
 }
@@ -64,7 +64,10 @@ impl Resilience {
     }
 
     fn shedder(&self, method: u64) -> Option<&LoadShedder> {
-        self.shedding.as_ref()?.get((method % METHOD_GROUPS) as usize)
+        // The ids of similar names often have the same lower bits. With XOR, the version of a service does not affect
+        // which of its methods share a group.
+        let folded = method ^ (method >> 32);
+        self.shedding.as_ref()?.get((folded % METHOD_GROUPS) as usize)
     }
 }
 
@@ -94,4 +97,4 @@ pub(super) fn share(share: f64) -> f64 {
 }
 
 /// The number of load shedders. It is limited, because raw calls can use arbitrary method names.
-const METHOD_GROUPS: u64 = 16;
+const METHOD_GROUPS: u64 = 64;
