@@ -335,7 +335,20 @@ impl Driver {
 /// tasks, and the socket would overflow in the meantime. If the thread has no other tasks, `yield_now` takes no longer,
 /// and also lets the thread check its timers and sockets, which it otherwise does only after 61 polls.
 async fn let_others_run() {
-    let (began, mut is_requeued) = (Instant::now(), false);
+    let began = Instant::now();
+    // The others get at least as much time as this task takes to receive datagrams.
+    while began.elapsed() < RECEIVE_TIME_MAX {
+        let requeued = Instant::now();
+        requeue().await;
+        if requeued.elapsed() < OTHERS_RUN_MIN {
+            return yield_now().await;
+        }
+    }
+}
+
+/// Lets the other tasks that are ready run once.
+async fn requeue() {
+    let mut is_requeued = false;
     poll_fn(|context| {
         if is_requeued {
             return Poll::Ready(());
@@ -345,9 +358,6 @@ async fn let_others_run() {
         Poll::Pending
     })
     .await;
-    if began.elapsed() < OTHERS_RUN_MIN {
-        yield_now().await;
-    }
 }
 
 /// If a requeued task runs again within this time, the thread has no other tasks, or only short ones.
