@@ -40,8 +40,7 @@ impl Membership {
                 return;
             }
         }
-        let is_signed = claim.record.is_some() || claim.proof.is_some();
-        if is_signed && !self.may_cause_checks(member.record.gossip_address) {
+        if claim.is_signed() && !self.may_cause_checks(member.record.gossip_address) {
             self.out.counters.over_limit += 1;
             return;
         }

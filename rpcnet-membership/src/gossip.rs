@@ -101,8 +101,9 @@ impl Membership {
         }
     }
 
-    /// Replies to a packet. Each update is sent a limited number of times, but updates in replies do not count.
-    /// Otherwise, a node that sends many requests could use up this number, and other nodes would miss the updates.
+    /// Sends a message that another node has caused, such as a reply. Each update is sent a limited number of times,
+    /// but updates in such messages do not count. Otherwise, a node that sends many requests could use up this number,
+    /// and other nodes would miss the updates.
     pub(super) fn answer(&mut self, to: SocketAddr, message: Message, sections: &[Section]) {
         self.write(to, message, sections, NEWS_TRIED_MAX);
     }

@@ -20,30 +20,48 @@ impl Membership {
     pub fn handle_packet(&mut self, now: Time, from: SocketAddr, payload: &[u8]) {
         self.observe(now);
         if now.since(self.checks_since) >= Duration::from_secs(1) {
-            (self.checks, self.checks_since) = (Checks::default(), now);
+            (self.checks, self.forwarded, self.checks_since) = (Checks::default(), Checks::default(), now);
         }
-        let (checked, counted) = (self.out.checked, self.checks.total());
+        let before = self.uncounted_checks();
         self.receive(now, from, payload, false);
         // Valid signatures of members already count for the members' hosts. The sender has caused all other checks.
-        let others = (self.out.checked - checked) as usize - (self.checks.total() - counted);
-        self.checks.add(from, others);
+        self.checks.add(from, self.uncounted_checks() - before);
+    }
+
+    /// Returns the number of signature checks that do not count for any host in this second.
+    fn uncounted_checks(&self) -> usize {
+        (self.out.checked - (self.checks.total() + self.forwarded.total()) as u64) as usize
     }
 
     /// Returns whether a host may cause further signature checks in this second.
     ///
     /// A member's valid signature counts for the member's host, not for the sender of the claim. Otherwise, a hostile
     /// member could use up the checks of honest members, because they forward its claims.
+    pub(super) fn may_cause_checks(&self, address: SocketAddr) -> bool {
+        self.is_within_limit(&self.checks, address)
+    }
+
+    /// Returns whether a host may forward further signed claims about other members in this second.
+    ///
+    /// Invalid signatures in such claims have a limit of their own, because an honest node may forward them: a hostile
+    /// node can introduce itself to the sender and to the receiver with different keys. The sender must still be able
+    /// to refute suspicions.
+    pub(super) fn may_forward(&self, address: SocketAddr) -> bool {
+        self.is_within_limit(&self.forwarded, address)
+    }
+
+    /// Returns whether `checks` leaves room for another check of a host.
     ///
     /// An IPv6 network counts as one host. Only half of its checks are available to addresses that have already caused
     /// several, so that a single address cannot keep new nodes of its network from joining.
-    pub(super) fn may_cause_checks(&self, address: SocketAddr) -> bool {
+    fn is_within_limit(&self, checks: &Checks, address: SocketAddr) -> bool {
         // A hostile member must not use up the checks of others on its host, or in its IPv6 network.
         let is_member = || self.roster.at_address(address).is_some_and(|member| member.state.is_member());
-        let is_heavy = self.checks.of_ipv6(address) >= CHECKS_PER_NODE;
+        let is_heavy = checks.of_ipv6(address) >= CHECKS_PER_NODE;
         let max = if is_heavy { CHECKS_PER_SECOND_MAX / 2 } else { CHECKS_PER_SECOND_MAX };
         is_loopback(address)
-            || self.checks.by_host.fits(address, 1, max)
-            || self.checks.of(address) < CHECKS_PER_NODE && is_member()
+            || checks.by_host.fits(address, 1, max)
+            || checks.of(address) < CHECKS_PER_NODE && is_member()
     }
 
     /// Handles a packet. `is_checked` is true if the packet was postponed until this node had
@@ -89,7 +107,10 @@ impl Membership {
             Section::Claim(claim) if introduced.is_none() || claim.key != packet.sender => Some(claim.clone()),
             _ => None,
         });
-        self.apply_all(now, claims, true);
+        let (direct, forwarded): (Vec<_>, Vec<_>) =
+            claims.partition(|claim| claim.key == packet.sender || claim.key == self.local.key);
+        self.apply_all(now, direct, true);
+        self.apply_forwarded(now, from, forwarded);
         // Send this node's record if the sender asks for it. After a `Join`, the `Welcome` contains the record.
         if let Some(number) = packet.number_to_repeat().filter(|_| packet.message != Message::Join) {
             let sections = [Section::Claim(self.own_claim(true)), Section::Repeat(number)];
@@ -101,6 +122,18 @@ impl Membership {
             self.on_received_from(now, packet.sender);
         }
         self.on_message(now, from, &packet);
+    }
+
+    /// Merges claims about third nodes, within the limit of [`may_forward`](Self::may_forward).
+    fn apply_forwarded(&mut self, now: Time, from: SocketAddr, mut claims: Vec<Claim>) {
+        if !claims.is_empty() && !self.may_forward(from) {
+            self.out.counters.over_limit += 1;
+            // Signatures of unknown nodes are not checked before these nodes introduce themselves.
+            claims.retain(|claim| !claim.is_signed() || self.roster.get(claim.key).is_none());
+        }
+        let before = self.uncounted_checks();
+        self.apply_all(now, claims, true);
+        self.forwarded.add(from, self.uncounted_checks() - before);
     }
 
     /// Handles the sender's claim about itself, if the sender has proved that it receives packets at the gossip address
@@ -215,6 +248,6 @@ impl Membership {
 /// can cause them even if its host has used up its own.
 const CHECKS_PER_NODE: usize = 8;
 
-/// The maximum number of signature checks that one host can cause per second. They take 7% of a core. 256 nodes that
-/// start together on one host cause about 512 checks.
+/// The maximum number of signature checks that one host can cause per second, and of invalid signatures that it can
+/// forward. Each limit takes 7% of a core. 256 nodes that start together on one host cause about 512 checks.
 const CHECKS_PER_SECOND_MAX: usize = 1000;

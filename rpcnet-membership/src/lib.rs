@@ -225,9 +225,11 @@ pub struct Membership {
     partition: Partition,
     timers: Timers,
     out: Output,
-    /// The number of signature checks since `checks_since`.
+    /// The number of signature checks since `checks_since`, except for those in `forwarded`.
     checks: Checks,
-    /// The start of the current second of `checks`.
+    /// The number of invalid signatures since `checks_since` that senders have forwarded for other nodes.
+    forwarded: Checks,
+    /// The start of the current second of `checks` and `forwarded`.
     checks_since: Time,
     /// When this node last received a packet.
     last_received: Time,
@@ -321,6 +323,7 @@ impl Membership {
             timers,
             out: Output::default(),
             checks: Checks::default(),
+            forwarded: Checks::default(),
             checks_since: now,
             last_received: now,
             catching_up_until: now,

@@ -247,9 +247,16 @@ impl Membership {
         let (to, state) = (member.record.gossip_address, member.state);
         let notice = state != MemberState::Alive && !self.settings.is_plain() && !self.is_private(target);
         let notice = notice.then(|| self.claim_of(target, false)).flatten();
-        let proof = self.probes.get(&nonce).filter(|probe| probe.must_prove).map(|probe| Section::Prove(probe.request));
+        let probe = self.probes.get(&nonce);
+        let proof = probe.filter(|probe| probe.must_prove).map(|probe| Section::Prove(probe.request));
         let sections: Vec<_> = notice.into_iter().map(Section::Claim).chain(proof).collect();
-        self.send_with(to, Message::Ping { nonce, digest: self.digest() }, &sections);
+        let ping = Message::Ping { nonce, digest: self.digest() };
+        // Other nodes can cause these probes at any rate.
+        if probe.is_some_and(|probe| matches!(probe.purpose, Purpose::Verify | Purpose::Namesake)) {
+            self.answer(to, ping, &sections);
+        } else {
+            self.send_with(to, ping, &sections);
+        }
     }
 
     fn ask_helpers(&mut self, nonce: u32, target: NodeIdHash) {

@@ -38,7 +38,7 @@ impl Membership {
         self.relays.insert(own, Relay { requester, number, target, nacked: false });
         let patience = if self.settings.is_plain() { self.settings.probe_timeout } else { NACK_AFTER };
         self.timers.set(now + patience, Timer::Relay(own));
-        self.send_with(address, Message::Ping { nonce: own, digest: self.digest() }, &[Section::Prove(number)]);
+        self.answer(address, Message::Ping { nonce: own, digest: self.digest() }, &[Section::Prove(number)]);
     }
 
     /// Forwards the target's reply to the requester. Returns false if this node is not waiting for it.

@@ -598,7 +598,7 @@ fn invalid_signatures_count_for_the_host_that_sends_them() {
     (0..3000).for_each(|_| node.handle_packet(now, host(3), &forged));
     let checked = node.out.checked - before;
     assert!((900..=1000).contains(&checked), "{checked}");
-    assert!(node.may_cause_checks(host(2)) && !node.may_cause_checks(host(3)));
+    assert!(node.may_forward(host(2)) && !node.may_forward(host(3)));
 }
 
 #[test]
@@ -728,4 +728,72 @@ fn a_hostile_member_cannot_keep_new_nodes_of_its_ipv6_network_from_joining() {
     (0..3000).for_each(|_| node.handle_packet(now, at(4), &forged));
     introduce(now, &new, node);
     assert_eq!(node.other_node(&id(3)).map(|member| member.state), Some(MemberState::Alive));
+}
+
+#[test]
+fn a_node_that_forwards_invalid_signatures_can_still_refute() {
+    let mut network = Network::new(3);
+    let refutation = rising_claims(&mut network.peers[1].core, 1).remove(0);
+    let (now, node) = (network.now, &mut network.peers[0].core);
+    // A hostile node with two keys can make an honest one forward signatures that are invalid for the receiver.
+    let invalid = Claim { proof: Some(signing::Signature([7; 64])), ..claim("n3", GENERATION, 1, MemberState::Alive) };
+    let sections = [invalid, refutation].map(Section::Claim);
+    (0..3000).for_each(|_| node.handle_packet(now, host(2), &payload(2, Message::Gossip, &sections[..1])));
+    node.handle_packet(now, host(2), &payload(2, Message::Gossip, &sections));
+    assert_eq!(node.roster.get(id(2).to_hash()).map(|member| member.incarnation), Some(1));
+}
+
+#[test]
+fn requests_for_indirect_probes_do_not_use_up_updates() {
+    let mut network = Network::new(3);
+    let (now, node) = (network.now, &mut network.peers[0].core);
+    node.spread(now, id(2).to_hash(), false);
+    for number in 0..100 {
+        let request = Message::Request { number, target: id(3).to_hash(), address: host(3) };
+        node.handle_packet(now, host(3), &payload(3, request, &[]));
+    }
+    assert!(node.gossip.rumors.has_unsent());
+}
+
+#[test]
+fn accusations_do_not_use_up_updates() {
+    let mut network = Network::new(3);
+    let refutations = rising_claims(&mut network.peers[2].core, 100);
+    let (now, node) = (network.now, &mut network.peers[0].core);
+    node.spread(now, id(2).to_hash(), false);
+    // The hostile member accuses itself, which causes a probe, and refutes the suspicion.
+    for refutation in refutations {
+        let accusation = claim("n3", GENERATION, refutation.status.incarnation - 1, MemberState::Suspect);
+        node.handle_packet(now, host(3), &payload(3, Message::Gossip, &[Section::Claim(accusation)]));
+        node.handle_packet(now, host(3), &payload(3, Message::Gossip, &[Section::Claim(refutation)]));
+    }
+    assert!(node.gossip.rumors.urgent_first().any(|(key, _)| key == id(2).to_hash()));
+}
+
+#[test]
+fn forged_former_runs_of_the_receiver_cause_few_signature_checks() {
+    let with_key = |run| node_with_secret("n1", 1, GENERATION, NodeSecrets::new([run; 32]).with_identity_key([9; 32]));
+    let (mut now, mut nodes) = (Time::ZERO, [with_key(1), node("n2", 2, GENERATION)]);
+    nodes[0].join(now, vec![address(2)]);
+    run(&mut now, 2, &mut nodes);
+    let mut former = with_key(2).own_claim(true);
+    former.status.state = MemberState::Failed;
+    former.record.as_mut().expect("a record").rpc_address = host(3);
+    let (forged, node) = (payload(3, Message::Gossip, &[Section::Claim(former)]), &mut nodes[0]);
+    let before = node.out.checked;
+    (0..3000).for_each(|_| node.handle_packet(now, host(3), &forged));
+    let checked = node.out.checked - before;
+    assert!((900..=1000).contains(&checked), "{checked}");
+}
+
+#[test]
+fn a_node_publishes_its_record_again_if_it_sees_a_forged_one() {
+    let mut network = Network::new(3);
+    let mut forged = network.peers[0].core.own_claim(true);
+    forged.record.as_mut().expect("a record").rpc_address = host(3);
+    let version = forged.version;
+    network.forge(2, host(1), &payload(3, Message::Gossip, &[Section::Claim(forged)]));
+    network.run(Duration::from_secs(1));
+    let known = network.peers[1].core.other_node(&id(1)).expect("a member").record.clone();
+    assert_eq!((known.version, known.rpc_address), (version + 1, host(1)));
 }

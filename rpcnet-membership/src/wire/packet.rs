@@ -283,6 +283,11 @@ impl Claim {
     pub fn bare(key: NodeIdHash, status: Status, version: u32) -> Self {
         Self { key, status, version, phi: 0.0, accusers: super::Accusers::default(), proof: None, record: None }
     }
+
+    /// Returns whether the claim contains a signature, valid or not.
+    pub(crate) fn is_signed(&self) -> bool {
+        self.record.is_some() || self.proof.is_some()
+    }
 }
 
 #[cfg(test)]
