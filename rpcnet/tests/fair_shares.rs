@@ -6,7 +6,7 @@ use std::{
     future::pending,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -370,10 +370,64 @@ async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
     let client = client_at("127.0.0.3", &server).await;
     let started = Instant::now();
     let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-    for _ in 0..500 {
+    for _ in 0..1000 {
         items.next().await.expect("endless").expect("no stream fails");
     }
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(4), "{:?}", started.elapsed());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_at_its_own_limit_does_not_disconnect_others() {
+    const CLIENTS: usize = 20;
+    let config = development().with_max_message_size(1 << 20).with_max_memory_per_connection(2 << 20);
+    let server = server_with(config.with_max_memory_for_messages(40 << 20)).await;
+    let mut calls = JoinSet::new();
+    for _ in 0..CLIENTS {
+        let client = client_at("127.0.0.2", &server).await;
+        calls.spawn(async move { client.call("wait", vec![7; 1_000_000]).await });
+    }
+    common::until("the requests arrive", || server.calls_in_flight() == CLIENTS).await;
+    let client = client_at("127.0.0.3", &server).await;
+    let chunks = || stream::iter(vec![Bytes::from(vec![1_u8; 900_000]); 3]).chain(stream::pending());
+    let uploads = join_all((0..3).map(|_| client.call_client_streaming("store", chunks())));
+    // The client exceeds its limit, so its uploads may fail.
+    let _ = tokio::time::timeout(Duration::from_millis(1500), uploads).await;
+    assert!(calls.try_join_next().is_none(), "no call of the others has failed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_items_are_not_produced_while_earlier_ones_are_unread() {
+    const CALLS: usize = 50;
+    let produced = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&produced);
+    let fetch = move |_| {
+        let produced = Arc::clone(&counter);
+        async move {
+            let large = stream::once(async move {
+                produced.fetch_add(1, Ordering::Relaxed);
+                Ok(Bytes::from(vec![1_u8; LARGE]))
+            });
+            Ok(stream::iter([Ok(Bytes::from(vec![1_u8; 20_000]))]).chain(large))
+        }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(16 << 20);
+    let server = Server::builder(config.build().expect("valid"))
+        .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
+        .register_streaming("fetch", fetch);
+    let server = server.start().await.expect("a free port");
+    let client = slow_client(&server).await;
+    let mut unread = Vec::new();
+    for _ in 0..6 {
+        unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
+    }
+    // Streams may use a quarter of the connection's memory before they wait for the client.
+    common::until("the streams to wait", || server.monitor().load().memory_for_messages > 4 << 20).await;
+    for _ in 0..CALLS {
+        unread.push(client.call_streaming("fetch", stream::empty()).await.expect("a stream"));
+    }
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let produced = produced.load(Ordering::Relaxed);
+    assert!(produced < CALLS / 2, "{produced}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -226,6 +226,8 @@ async fn protocol_violations_on_a_lane_close_only_that_connection() {
     check_lane_is_refused("a call id in use", &[request(7), request(7)].concat()).await;
     check_lane_is_refused("a call id beyond the limit", &request(1 << 20)).await;
     check_lane_is_refused("a cancel without an id", &frame(0x12, &[1])).await;
+    let entries: Vec<u8> = (0..65).flat_map(|entry| [2, b'a' + entry / 26, b'a' + entry % 26, 0, 0]).collect();
+    check_lane_is_refused("too many metadata entries", &common::wire::request_with_metadata("hold", 0, &entries)).await;
 }
 
 #[tokio::test]

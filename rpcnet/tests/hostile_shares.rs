@@ -19,8 +19,8 @@ use common::{
     until,
     wire::{LANE, LARGE_CALL, RawClient, frame, message, quic_client_with_limits, request},
 };
-use futures::FutureExt;
-use rpcnet::{Identity, ServerConfigBuilder, prelude::*};
+use futures::{FutureExt, future::join_all};
+use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
 use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
 use tokio::time::timeout;
 
@@ -224,14 +224,18 @@ async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
     let requests: Vec<u8> = (0..10).flat_map(|call| request(LARGE[0], call, &[])).collect();
     let mut lane = client.open(LANE, &requests).await;
     lane.finish();
-    // The pongs count as progress, so the client does not count as stalled.
-    let pings = Bytes::from(frame(0x02, &[5; 8]).repeat(100));
-    let answers_pings = async {
-        while client.control.send(pings.clone()).await.is_ok() && client.control.receive().await.is_ok() {
+    // The responses on another lane count as progress, so the client does not count as stalled.
+    let mut other = client.connection.open_bidirectional_stream().await.expect("a stream");
+    other.send(Bytes::from_static(&[LANE])).await.expect("sent");
+    let makes_calls = async {
+        for call in 10.. {
+            if other.send(request("echo", call, &[5; 1200]).into()).await.is_err() || other.receive().await.is_err() {
+                break;
+            }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(common::TEST_TIMEOUT, answers_pings).await.expect("it is disconnected");
+    timeout(common::TEST_TIMEOUT, makes_calls).await.expect("it is disconnected");
     assert_unread(&client.connection.accept().await.expect_err("it is closed"));
     until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
@@ -355,4 +359,64 @@ async fn greedy_clients_are_disconnected_one_at_a_time() {
     let closed = greedy.iter_mut().filter_map(|(client, _)| client.connection.accept().now_or_never()).count();
     // After a second, the next client may be disconnected.
     assert!(closed == 1 || started.elapsed() > Duration::from_secs(1), "{closed} clients were disconnected");
+}
+
+#[tokio::test]
+async fn pings_are_answered_slowly_after_a_burst() {
+    const PINGS: usize = 105;
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let started = Instant::now();
+    client.control.send(frame(0x02, &[5; 8]).repeat(PINGS).into()).await.expect("sent");
+    let (expected, mut pongs) = (frame(0x03, &[5; 8]).repeat(PINGS), Vec::new());
+    while pongs.len() < expected.len() {
+        pongs.extend(client.control.receive().await.expect("no failure").expect("a pong"));
+    }
+    assert_eq!(pongs, expected);
+    assert!(started.elapsed() >= Duration::from_millis(400), "{:?}", started.elapsed());
+}
+
+#[tokio::test]
+async fn address_that_causes_many_panics_is_refused_only_that_method() {
+    common::silence_panics();
+    let (server, _observer, client) = common::serve(common::development()).await;
+    let config = common::relaxed_client().with_bind_addr("127.0.0.2:0").build().expect("valid");
+    let hostile = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
+    // The first method panics at its first poll, and the second one in a task of its own.
+    assert!(panics_until_refused(|| hostile.panic()).await > 1000);
+    assert!(panics_until_refused(|| hostile.panic_after_waiting()).await > 1000);
+    hostile.echo("other method".into()).await.expect("a response");
+    assert_eq!(common::rpc(client.panic().await).kind(), ErrorKind::Internal, "other addresses are not refused");
+}
+
+/// Repeats a call that panics until the server refuses it. Returns the number of panics.
+async fn panics_until_refused<F>(call: impl Fn() -> F) -> usize
+where
+    F: Future<Output = Result<(), CallError<common::ProbeError>>>,
+{
+    let mut panics = 0;
+    while panics < 20_000 {
+        let errors = join_all((0..100).map(|_| call())).await.into_iter().map(common::rpc);
+        let (refused, failed): (Vec<_>, Vec<_>) = errors.partition(|error| error.kind() == ErrorKind::Overloaded);
+        panics += failed.len();
+        if let Some(refusal) = refused.first() {
+            assert_eq!(refusal.executed(), Executed::No);
+            return panics;
+        }
+    }
+    panic!("no call was refused");
+}
+
+#[tokio::test]
+async fn streams_are_accepted_slowly_after_a_burst_of_resets() {
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let started = Instant::now();
+    // Up to 1,156 streams may be open, and 1,000 may be abandoned at once. The rest takes a millisecond each.
+    for _ in 0..5000 {
+        let mut stream = client.open(LARGE_CALL, &[]).await;
+        stream.reset();
+        stream.stop_reading();
+    }
+    assert!(started.elapsed() >= Duration::from_millis(1500), "{:?}", started.elapsed());
 }

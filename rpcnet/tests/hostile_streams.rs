@@ -14,7 +14,7 @@ use common::{
 };
 use rpcnet::{Identity, ServerConfigBuilder, prelude::*, stream};
 use s2n_quic::{connection::Error as ConnectionError, provider::limits::Limits, stream::BidirectionalStream};
-use tokio::sync::Semaphore;
+use tokio::{runtime::Builder, sync::Semaphore};
 
 const CALL: u8 = 0x03;
 
@@ -327,4 +327,28 @@ async fn memory_shortage_disconnects_only_clients_of_the_greedy_address() {
     }
     call.send(&[frame(0xa1, &[5; 10]), frame(0xa2, &[])].concat()).await;
     assert!(contains(&call.read_to_end().await.0, "300010"));
+}
+
+#[test]
+fn messages_of_a_reset_stream_count_until_its_handler_has_ended() {
+    check_counted_after_reset(&[fragment(60_000).repeat(10), message(&[5; 1000])].concat(), 601_000);
+    check_counted_after_reset(&message(&[5; 50_000]).repeat(2), 100_000);
+}
+
+/// Sends messages with a total size of `bytes` and resets their stream, before the handler can start.
+fn check_counted_after_reset(messages: &[u8], bytes: usize) {
+    // Handlers run only while the test blocks on this runtime.
+    let application = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let attacked = application.block_on(AttackedServer::start());
+    let callers = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    callers.block_on(async {
+        let mut client = attacked.client().await;
+        let mut streams = attacked.calls(&mut client, CALL_STREAM, "count", 1).await;
+        streams[0].send(messages).await;
+        until("the messages to arrive", || attacked.server.monitor().total_request_bytes() >= bytes as u64).await;
+        streams[0].reset();
+        streams[0].read_to_end().await;
+    });
+    assert!(attacked.server.monitor().load().memory_for_messages >= bytes);
+    application.block_on(attacked.holds("nothing", |bytes| bytes == 0));
 }

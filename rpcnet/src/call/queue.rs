@@ -1,6 +1,7 @@
 //! A bounded queue of messages between a streaming handler and the transport.
 
 use std::{
+    any::Any,
     collections::VecDeque,
     fmt,
     future::poll_fn,
@@ -37,6 +38,8 @@ struct State {
     budget: Option<Box<dyn ByteBudget>>,
     /// The number of bytes counted by `budget`.
     held: usize,
+    /// The value that was passed to [`Queue::keep_until_read`].
+    kept: Option<Box<dyn Any + Send>>,
     /// Whether a message was dropped because the shared limit was reached.
     overflowed: bool,
     /// Whether the writer has to wait.
@@ -88,6 +91,7 @@ impl Queue {
             in_transit: 0,
             budget,
             held: 0,
+            kept: None,
             overflowed: false,
             full: false,
             end: None,
@@ -166,6 +170,15 @@ impl Queue {
         wake(state.reader.take(), state);
     }
 
+    /// Keeps a value, such as a memory reservation, until the messages in the queue have been read or discarded.
+    /// Replaces the previous value.
+    pub(crate) fn keep_until_read(&self, value: impl Any + Send) {
+        let mut state = self.state.lock();
+        if !state.messages.is_empty() {
+            state.kept = Some(Box::new(value));
+        }
+    }
+
     /// Appends the last message of a queue that has overflowed. The message must be small.
     pub(crate) fn push_last(&self, message: Bytes) {
         let mut state = self.state.lock();
@@ -178,6 +191,11 @@ impl Queue {
     /// Returns whether a message was dropped because the shared limit was reached.
     pub(crate) fn has_overflowed(&self) -> bool {
         self.state.lock().overflowed
+    }
+
+    /// Returns the memory usage of the messages in the queue.
+    pub(crate) fn bytes(&self) -> usize {
+        self.state.lock().bytes
     }
 
     /// Returns whether the writer has to wait for the reader.
@@ -213,6 +231,9 @@ impl Queue {
             if state.budget.is_some() {
                 state.in_transit += message.len();
             }
+            if state.messages.is_empty() {
+                state.kept = None;
+            }
             wake_writer(state);
             return Poll::Ready(Some(Ok(message)));
         }
@@ -232,9 +253,9 @@ impl Queue {
         state.closed = true;
         let messages = std::mem::take(&mut state.messages);
         (state.bytes, state.in_transit, state.held) = (0, 0, 0);
-        let budget = state.budget.take();
+        let (budget, kept) = (state.budget.take(), state.kept.take());
         wake(state.writer.take(), state);
-        drop((messages, budget));
+        drop((messages, budget, kept));
     }
 }
 

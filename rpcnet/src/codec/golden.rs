@@ -42,12 +42,15 @@ fn containers_have_their_documented_encoding() {
     struct Point {
         x: u8,
     }
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    struct Pair(u8, u8);
     check("Vec<u8> [1, 2]", vec![1_u8, 2], &[0xc4, 2, 1, 2]);
     check("Vec<u8> []", Vec::<u8>::new(), &[0x90]);
     check("Bytes [1]", bytes::Bytes::from_static(&[1]), &[0xc4, 1, 1]);
     check("Vec<u16> [1, 2]", vec![1_u16, 2], &[0x92, 1, 2]);
     check("[u8; 2] [1, 2]", [1_u8, 2], &[0x92, 1, 2]);
     check("(1, true)", (1_u8, true), &[0x92, 1, 0xc3]);
+    check("Pair(1, 2)", Pair(1, 2), &[0x92, 1, 2]);
     check("map {1: 2}", BTreeMap::from([(1_u8, 2_u8)]), &[0x81, 1, 2]);
     check("Point {x: 1}", Point { x: 1 }, &[0x81, 0xa1, b'x', 1]);
 }

@@ -336,8 +336,16 @@ impl StreamState {
     }
 }
 
-/// Reads the next frame. If too many bytes of earlier pongs are unacknowledged, first waits for acknowledgements.
-async fn next_ping(frames: &mut FrameReceiver, send: &mut FrameSender) -> Result<Option<Frame>, RpcError> {
+/// Reads the next frame. First waits until `earliest` if it is set, and for acknowledgements if too many bytes of
+/// earlier pongs are unacknowledged.
+async fn next_ping(
+    frames: &mut FrameReceiver,
+    send: &mut FrameSender,
+    earliest: Option<Instant>,
+) -> Result<Option<Frame>, RpcError> {
+    if let Some(earliest) = earliest {
+        sleep_until(earliest).await;
+    }
     if send.unacknowledged() >= PONGS_BYTES_MAX {
         poll_fn(|cx| send.poll_acknowledged(cx)).await;
     }
@@ -374,10 +382,18 @@ async fn control(shared: &ConnectionShared, frames: &mut FrameReceiver, send: &m
     let mut phase = shared.server.life.watch();
     let path = quic::path(&shared.handle);
     let (mut told, mut ended) = (false, false);
+    let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {
         tokio::select! {
-            frame = next_ping(frames, send), if !ended => match frame? {
-                Some(Frame { kind: FrameKind::Ping, payload }) => put_frame(&mut response, FrameKind::Pong, &payload),
+            frame = next_ping(frames, send, pings.next_permitted()), if !ended => match frame? {
+                Some(Frame { kind: FrameKind::Ping, payload }) => {
+                    put_frame(&mut response, FrameKind::Pong, &payload);
+                    pings.record();
+                    if pings.next_permitted().is_some() {
+                        let reason = "client throttled: it sends more than 10 pings per second";
+                        shared.server.log_refusal(shared.peer, reason);
+                    }
+                }
                 Some(Frame { kind, .. }) => return Err(ProtocolError::UnexpectedFrame { kind: kind.byte() }.into()),
                 // The client has finished its half of the stream, but still reads.
                 None => {
@@ -419,6 +435,11 @@ const ABANDONED_INTERVAL: Duration = Duration::from_millis(1);
 /// this many by default. If these lanes needed reservations, the memory limit would prevent thousands of such clients
 /// from connecting.
 const UNCOUNTED_LANES: usize = 4;
+
+/// The number of pings that a client may send at once. Afterwards, the server reads one per [`PING_INTERVAL`] (compare
+/// CVE-2019-9512, HTTP/2 ping flood).
+const PING_BURST: u32 = 100;
+const PING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The maximum size in bytes of unacknowledged pongs. It is enough for a few hundred pongs.
 const PONGS_BYTES_MAX: usize = 4096;

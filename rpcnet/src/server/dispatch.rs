@@ -16,10 +16,9 @@ use bytes::Bytes;
 use futures::Stream;
 
 use crate::{
-    Context, ErrorKind, Method, RpcError, Service, Streaming,
+    ErrorKind, Method, RpcError, Service, Streaming,
     codec::copy_if_small,
     interceptors::{Interceptor, is_none},
-    log_limit::LogLimit,
     proto::Status,
     service::{EncodedCall, Reply, SendItems, intercept},
 };
@@ -27,10 +26,17 @@ use crate::{
 /// The future of a handler, which can be moved to a task.
 pub(crate) type HandlerFuture = Pin<Box<dyn Future<Output = Reply> + Send>>;
 
+/// The result of the first poll of a handler.
+pub(crate) enum FirstPoll {
+    Ready(Reply),
+    Pending(HandlerFuture),
+    Panicked,
+}
+
 /// Calls the handlers of one service for one lane.
 pub(crate) trait Dispatch: Send {
-    /// Calls the handler and polls its future once. If it panics, returns a reply with `Internal`.
-    fn poll_once(&mut self, call: EncodedCall) -> Result<Reply, HandlerFuture>;
+    /// Calls the handler and polls its future once.
+    fn poll_once(&mut self, call: EncodedCall) -> FirstPoll;
 
     /// Returns a future that calls the handler when it is first polled.
     fn into_future(self: Box<Self>, call: EncodedCall) -> HandlerFuture;
@@ -109,24 +115,10 @@ fn raw_reply(result: Result<Bytes, RpcError>) -> Reply {
     }
 }
 
-/// Returns the reply to a call whose handler panicked. The panic message is not sent, since it may contain internal
-/// details.
-pub(crate) fn panicked(method: &'static str) -> Reply {
-    static LOG: LogLimit = LogLimit::new();
-    if let Some(suppressed) = LOG.next_line("handler panicked") {
-        tracing::error!(method, suppressed, "handler panicked; see the output of the panic hook");
-    }
-    Reply::status(Status::Internal, "the handler panicked")
-}
-
 /// Drops the state of a handler that panicked, and ignores panics of its destructors.
 #[cold]
 fn drop_panicked<T>(left: T) {
     let _ = catch_unwind(AssertUnwindSafe(|| drop(left)));
-}
-
-fn current_method() -> &'static str {
-    Context::current().map_or("", |context| context.method())
 }
 
 /// Creates a dispatcher for `serve`, whose calls pass through the interceptor first.
@@ -167,7 +159,7 @@ where
     C: Fn(EncodedCall) -> F + Send + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    fn poll_once(&mut self, call: EncodedCall) -> Result<Reply, HandlerFuture> {
+    fn poll_once(&mut self, call: EncodedCall) -> FirstPoll {
         let mut slot = self.spare.take().unwrap_or_else(|| Box::pin(Slot { future: None }));
         // No waker is needed here, because a pending future is polled again by its own task, which then registers one.
         let mut cx = task::Context::from_waker(Waker::noop());
@@ -182,12 +174,12 @@ where
         match polled {
             Ok(Poll::Ready(reply)) => {
                 self.spare = Some(slot);
-                Ok(reply)
+                FirstPoll::Ready(reply)
             }
-            Ok(Poll::Pending) => Err(slot),
+            Ok(Poll::Pending) => FirstPoll::Pending(slot),
             Err(panic) => {
                 drop_panicked((slot, panic));
-                Ok(panicked(current_method()))
+                FirstPoll::Panicked
             }
         }
     }
@@ -239,7 +231,7 @@ mod tests {
 
     #[test]
     fn ready_handler_completes_at_first_poll() {
-        let reply = echo().poll_once(call()).ok().expect("ready at once");
+        let FirstPoll::Ready(reply) = echo().poll_once(call()) else { panic!("not ready at once") };
         assert_eq!(reply.into_result().expect("a value"), "message");
     }
 
@@ -254,7 +246,7 @@ mod tests {
                 Ok(message)
             }
         });
-        let future = waiting.poll_once(call()).expect_err("not ready yet");
+        let FirstPoll::Pending(future) = waiting.poll_once(call()) else { panic!("not pending") };
         sender.send(()).expect("the handler waits");
         let reply = future.await;
         assert_eq!(reply.into_result().expect("a value"), "message");
@@ -276,8 +268,7 @@ mod tests {
         }
         let mut service = boxed(|_| PanicsInPollAndDrop);
         for _ in 0..2 {
-            let reply = service.poll_once(call()).ok().expect("a reply");
-            assert_eq!(reply.into_result().expect_err("a panic").kind(), ErrorKind::Internal);
+            assert!(matches!(service.poll_once(call()), FirstPoll::Panicked));
         }
     }
 
@@ -291,8 +282,7 @@ mod tests {
                 Ok(message)
             }
         });
-        let reply = service.poll_once(call()).ok().expect("a reply");
-        assert_eq!(reply.into_result().expect_err("a panic").kind(), ErrorKind::Internal);
-        assert!(service.poll_once(call()).ok().expect("a reply").into_result().is_ok());
+        assert!(matches!(service.poll_once(call()), FirstPoll::Panicked));
+        assert!(matches!(service.poll_once(call()), FirstPoll::Ready(reply) if reply.status == Status::Ok));
     }
 }

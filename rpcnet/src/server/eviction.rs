@@ -114,7 +114,11 @@ impl Connections {
             return true;
         }
         let is_much_larger = most > 4 * asked.max(resource.little());
-        if is_much_larger {
+        if is_much_larger && resource == Resource::Memory && largest.has_mostly_unread_requests() {
+            // The client keeps its connection, because slow handlers have caused its usage.
+            largest.discard_unread();
+            self.0.lock().searches[resource as usize] = None;
+        } else if is_much_larger {
             largest.evict(match resource {
                 Resource::Memory => "client disconnected: the server is out of memory, and this client uses the most",
                 Resource::Calls => {
@@ -204,6 +208,7 @@ impl ConnectionShared {
         if self.evicted.0.set(Instant::now()).is_ok() {
             self.server.log_refusal(self.peer, reason);
             self.close(CloseCode::Stalled);
+            self.start_handlers_first();
         }
     }
 

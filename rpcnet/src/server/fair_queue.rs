@@ -10,6 +10,7 @@ use std::{
     mem,
     net::IpAddr,
     pin::Pin,
+    ptr,
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
@@ -30,12 +31,22 @@ pub(crate) struct FairQueue {
     state: Mutex<State>,
 }
 
+/// The caller of a handler.
+#[derive(Clone, Copy)]
+struct Caller {
+    address: IpAddr,
+    connection: ConnectionId,
+}
+
+/// Distinguishes the connections of an address.
+type ConnectionId = usize;
+
 #[derive(Default)]
 struct State {
     /// The number of handlers that were passed to the runtime, but not polled yet.
     starting: usize,
     /// The handlers of each address that were not passed to the runtime yet.
-    waiting: HashMap<IpAddr, VecDeque<BoxFuture<'static, ()>>>,
+    waiting: HashMap<IpAddr, VecDeque<(ConnectionId, BoxFuture<'static, ()>)>>,
     /// The addresses in `waiting`, in the order of their turns.
     turns: VecDeque<IpAddr>,
 }
@@ -46,16 +57,25 @@ impl FairQueue {
         Arc::new(Self { runtime, starting_max, state: Mutex::default() })
     }
 
-    /// Runs a handler as a task. If many others are starting, it waits for the turn of `address`.
-    pub(super) fn spawn(self: &Arc<Self>, address: IpAddr, handler: impl Future<Output = ()> + Send + 'static) {
+    /// Runs a handler as a task. If many others are starting, it waits for the turn of the caller's address.
+    fn spawn(self: &Arc<Self>, caller: Caller, handler: impl Future<Output = ()> + Send + 'static) {
         {
             let mut state = self.state.lock();
             if state.starting >= self.starting_max {
-                return state.push(address, Box::pin(handler));
+                return state.push(caller, Box::pin(handler));
             }
             state.starting += 1;
         }
         self.start(handler);
+    }
+
+    /// Moves the handlers of a connection to the front of the queue of its address.
+    fn move_to_front(&self, caller: Caller) {
+        if let Some(queue) = self.state.lock().waiting.get_mut(&caller.address) {
+            let (front, rest): (VecDeque<_>, _) = queue.drain(..).partition(|(id, _)| *id == caller.connection);
+            *queue = front;
+            queue.extend(rest);
+        }
     }
 
     fn start(self: &Arc<Self>, handler: impl Future<Output = ()> + Send + 'static) {
@@ -101,24 +121,36 @@ impl SpawnHandler for ConnectionShared {
     /// Runs the handler on the application runtime. While that is busy, the handler waits for the turn of the client's
     /// address.
     fn spawn_handler(&self, handler: impl Future<Output = ()> + Send + 'static) {
-        self.server.handlers.spawn(network(self.peer.ip()), handler);
+        self.server.handlers.spawn(self.caller(), handler);
+    }
+}
+
+impl ConnectionShared {
+    /// Lets the waiting handlers of this connection start before the others of its address. A cancelled call releases
+    /// its memory and its permit only when it is polled.
+    pub(super) fn start_handlers_first(&self) {
+        self.server.handlers.move_to_front(self.caller());
+    }
+
+    fn caller(&self) -> Caller {
+        Caller { address: network(self.peer.ip()), connection: ptr::from_ref(self).addr() }
     }
 }
 
 impl State {
-    fn push(&mut self, address: IpAddr, handler: BoxFuture<'static, ()>) {
+    fn push(&mut self, Caller { address, connection }: Caller, handler: BoxFuture<'static, ()>) {
         let queue = self.waiting.entry(address).or_default();
         if queue.is_empty() {
             self.turns.push_back(address);
         }
-        queue.push_back(handler);
+        queue.push_back((connection, handler));
     }
 
     /// Removes the next handler of the address whose turn it is.
     fn pop(&mut self) -> Option<BoxFuture<'static, ()>> {
         let address = self.turns.pop_front()?;
         let queue = self.waiting.get_mut(&address)?;
-        let handler = queue.pop_front();
+        let handler = queue.pop_front().map(|(_, handler)| handler);
         if queue.is_empty() {
             self.waiting.remove(&address);
         } else {
@@ -187,7 +219,29 @@ mod tests {
 
     use super::*;
 
-    const ADDRESSES: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V4(Ipv4Addr::new(192, 0, 2, 2))];
+    const CALLERS: [Caller; 2] = [caller(1, 1), caller(2, 2)];
+
+    const fn caller(host: u8, connection: ConnectionId) -> Caller {
+        Caller { address: IpAddr::V4(Ipv4Addr::new(192, 0, 2, host)), connection }
+    }
+
+    #[tokio::test]
+    async fn handlers_of_an_evicted_connection_start_before_others_of_its_address() {
+        let queue = FairQueue::new(Handle::current());
+        let (started, mut order) = mpsc::unbounded_channel();
+        for connection in [1; 1000].into_iter().chain([2]) {
+            let started = started.clone();
+            queue.spawn(caller(1, connection), async move {
+                let _ = started.send(connection);
+            });
+        }
+        queue.move_to_front(caller(1, 2));
+        let mut first = Vec::new();
+        while first.len() <= 1 + queue.starting_max {
+            first.extend(order.recv().await);
+        }
+        assert!(first.contains(&2), "{first:?}");
+    }
 
     #[tokio::test]
     async fn handlers_of_a_busy_client_delay_others_only_briefly() {
@@ -195,7 +249,7 @@ mod tests {
         let (started, mut order) = mpsc::unbounded_channel();
         for index in 0..1000 {
             let started = started.clone();
-            queue.spawn(ADDRESSES[usize::from(index == 999)], async move {
+            queue.spawn(CALLERS[usize::from(index == 999)], async move {
                 let _ = started.send(index);
                 yield_now().await;
             });
@@ -218,7 +272,7 @@ mod tests {
         let (queue, started) = (FairQueue::new(Handle::current()), Arc::new(AtomicUsize::new(0)));
         for _ in 0..10_000 {
             let started = Arc::clone(&started);
-            queue.spawn(ADDRESSES[0], async move {
+            queue.spawn(CALLERS[0], async move {
                 started.fetch_add(1, Ordering::Relaxed);
             });
         }
@@ -250,7 +304,7 @@ mod tests {
         let (started, starts) = std::sync::mpsc::channel();
         for _ in 0..HANDLERS {
             let started = started.clone();
-            queue.spawn(ADDRESSES[0], async move {
+            queue.spawn(CALLERS[0], async move {
                 let _ = started.send(());
             });
         }
@@ -271,7 +325,7 @@ mod tests {
         let kept = Arc::new(());
         for _ in 0..100_000 {
             let kept = Arc::clone(&kept);
-            queue.spawn(ADDRESSES[0], async move { drop(kept) });
+            queue.spawn(CALLERS[0], async move { drop(kept) });
         }
         drop(runtime);
         assert_eq!(Arc::strong_count(&kept), 1);

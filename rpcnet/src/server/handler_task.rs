@@ -16,7 +16,8 @@ use tokio::{
 };
 
 use super::{
-    dispatch::{HandlerFuture, panicked},
+    dispatch::HandlerFuture,
+    panics::panicked,
     router::{Route, Router},
     thread_clock::ThreadClock,
 };
@@ -108,7 +109,7 @@ impl ReplyFuture {
         self.route.offload.end_offloaded_poll(clock, start, start.elapsed());
         match polled {
             Ok(polled) => polled,
-            Err(_) => Poll::Ready(panicked(self.route.name)),
+            Err(_) => Poll::Ready(panicked(&self.route, self.context.peer_addr())),
         }
     }
 
@@ -135,11 +136,12 @@ impl ReplyFuture {
         self.queued_at.map_or(Duration::ZERO, |queued_at| started_at - queued_at)
     }
 
-    /// Drops the handler, and ignores panics of its destructors.
+    /// Drops the handler. A panic of its destructors does not change the response to the call.
     fn drop_handler(&mut self) {
         let handler = self.handler.take();
-        // A panic can be ignored, because the call already has its response.
-        let _ = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| drop(handler))));
+        if catch_unwind(AssertUnwindSafe(|| self.context.enter(|| drop(handler)))).is_err() {
+            self.route.panics.record(self.context.peer_addr());
+        }
     }
 }
 
@@ -254,7 +256,7 @@ mod tests {
     use crate::{
         Metadata, MethodKind,
         call::Origin,
-        server::{offload::OffloadPolicy, response_size::LargestResponse},
+        server::{offload::OffloadPolicy, panics::PanicLimit, response_size::LargestResponse},
     };
 
     struct Task;
@@ -275,6 +277,7 @@ mod tests {
             raw: true,
             offload: OffloadPolicy::default(),
             largest_response: LargestResponse::default(),
+            panics: PanicLimit::default(),
         })
     }
 

@@ -15,12 +15,13 @@ use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
 use super::{
-    dispatch::Dispatch,
+    dispatch::{Dispatch, FirstPoll},
     drain::LaneCommand,
     handler_task::{ReplyFuture, SpawnHandler},
     memory::{MemoryReservation, SMALL_MESSAGE_BYTES},
     message_bytes::BatchBytes,
     offload::{Precaution, SLOW, busy_time},
+    panics::panicked,
     responder::Responder,
     response_queue::{CompletedCalls, ResponseQueue},
     response_timer::ResponseTimer,
@@ -333,7 +334,7 @@ impl Lane {
         }
         route.offload.end_inline_poll(&mut self.thread_clock, start, poll);
         match outcome {
-            Ok(reply) => {
+            FirstPoll::Ready(reply) => {
                 let bytes = reply.message.as_slice().len();
                 if bytes > LANE_MESSAGE_BYTES_MAX {
                     let bytes = bytes.min(self.connection.response_bytes_max());
@@ -341,10 +342,11 @@ impl Lane {
                 }
                 self.respond(head.call_id, reply);
             }
-            Err(handler) => {
+            FirstPoll::Pending(handler) => {
                 let handler = ReplyFuture::started(handler, self.context.share(), Arc::clone(route));
                 self.spawn(head.call_id, handler, request_bytes, false);
             }
+            FirstPoll::Panicked => self.respond(head.call_id, panicked(route, Some(self.connection.peer))),
         }
     }
 

@@ -50,6 +50,7 @@ pub(crate) async fn serve(
     let compression = head.fields.take_compression(connection.compression());
     let admitted = connection.admit_large_unary(&head);
     let admitted = admitted.and_then(|request| reserve_metadata(&mut stream, &mut head, request));
+    let stream = Arc::new(stream);
     // The memory is reserved until the client has acknowledged the response.
     let CountedReply { reply, memory: _memory } = match admitted {
         // The call counts towards the limits from here on, because a partially received message takes memory as well.
@@ -60,7 +61,7 @@ pub(crate) async fn serve(
                 let call = EncodedCall::new(head.method_id, message, head.fields.encoding);
                 let context = Context::new(route.name, deadline, route.cancellable, connection.origin(), metadata);
                 open.start(&context);
-                run(&connection, &mut frames, route, call, context, permit).await
+                run(&connection, &mut frames, route, call, context, permit, Arc::clone(&stream)).await
             }
             Err(refusal) => refusal?.into(),
         },
@@ -217,7 +218,8 @@ fn refusal(error: RpcError) -> Result<Reply, RpcError> {
 }
 
 /// Runs the handler on the application runtime, and cancels it if the client resets its half of the stream. The call
-/// counts as in flight until the handler has stopped, even if this future is dropped.
+/// counts as in flight until the handler has stopped, even if this future is dropped. So does `stream`, the memory
+/// reservation that includes the call's metadata.
 async fn run(
     connection: &ConnectionShared,
     frames: &mut FrameReceiver,
@@ -225,9 +227,11 @@ async fn run(
     call: EncodedCall,
     context: Context,
     mut permit: CallPermit,
+    stream: Arc<MemoryReservation>,
 ) -> CountedReply {
     let (compression, bytes_max) = (connection.compression(), connection.response_bytes_max());
     let finish = move |reply: Reply| {
+        drop(stream);
         let mut reply = reply.bounded(bytes_max).compress(compression);
         // The response counts from here on, because handlers may return faster than the IO thread sends responses.
         let memory = permit.reservation();

@@ -94,6 +94,11 @@ impl ConnectionMemory {
         }
     }
 
+    /// Returns whether a stream waits for its handler to read requests.
+    pub(super) fn is_blocked_on_handler(&self) -> bool {
+        self.blocked_on_handler.load(Ordering::Relaxed) > 0
+    }
+
     /// Waits for a handler. Until it is ready, the client does not count as stalled.
     pub(crate) async fn blocked_on_handler<T>(&self, handler: impl Future<Output = T>) -> T {
         let mut handler = pin!(handler);
@@ -114,7 +119,7 @@ impl ConnectionMemory {
     /// so far. Its growth also counts as progress, because the last megabyte of a response is recorded as acknowledged
     /// only when the client has acknowledged the whole response.
     pub(crate) fn is_stalled(&self, since: &mut Option<LastProgress>, sent: usize, bytes_min: usize) -> bool {
-        let is_blocked = self.blocked_on_handler.load(Ordering::Relaxed) > 0;
+        let is_blocked = self.is_blocked_on_handler();
         let waiting = self.waiting.load(Ordering::Relaxed);
         let progress = self.progress.load(Ordering::Relaxed);
         if let Some(last) = since
@@ -376,7 +381,7 @@ impl Drop for MemoryReservation {
 #[derive(Debug)]
 pub(super) struct StreamBudget {
     reservation: MemoryReservation,
-    /// The size of the response that waits for memory. It counts only towards `delayed_bytes` of the server.
+    /// The size of the response that waits for memory. It does not count towards the reservation.
     delayed: usize,
 }
 
@@ -399,17 +404,29 @@ impl StreamBudget {
         connection.is_within_share(Usage { server: usage.server + reserved, ..usage }, Purpose::Existing)
     }
 
-    /// Replaces the size of the response that waits for memory. Returns the total size of all such responses.
-    fn set_delayed(&mut self, bytes: usize) -> usize {
+    /// Replaces the size of the response that waits for memory. Returns whether it may wait: a quarter of the memory
+    /// limit is available for this, and is divided fairly among the addresses.
+    fn set_delayed(&mut self, bytes: usize) -> bool {
         // If the size has decreased, the difference wraps around, so that adding it subtracts.
         let more = bytes.wrapping_sub(mem::replace(&mut self.delayed, bytes));
-        self.reservation.connection.server.delayed_bytes.fetch_add(more, Ordering::Relaxed).wrapping_add(more)
+        let connection = &self.reservation.connection;
+        let add = |counter: &AtomicUsize| counter.fetch_add(more, Ordering::Relaxed).wrapping_add(more);
+        let (server, address) = (add(&connection.server.delayed_bytes), add(&connection.address.delayed_bytes));
+        let limits = &connection.server.config.settings().limits;
+        // A batch is slightly larger than its last item.
+        let guaranteed = limits.message_bytes_max.saturating_mul(2);
+        let limit = (limits.buffer_bytes_max() / 4).max(guaranteed);
+        Usage { server, connection: 0, address }.is_fair(limit, guaranteed, Purpose::New)
     }
 }
 
 impl ByteBudget for StreamBudget {
     fn resize(&mut self, bytes: usize) -> bool {
         let before = self.reservation.bytes;
+        if bytes > before && self.delayed > 0 {
+            // The waiting response was pushed without another call of `fits`, because its handler was dropped.
+            self.set_delayed(0);
+        }
         let is_resized = self.reservation.resize(bytes, Purpose::Existing);
         let (after, streamed) = (self.reservation.bytes, &self.reservation.connection.memory.streamed);
         // If the reservation has shrunk, the difference wraps around, so that adding it subtracts.
@@ -425,8 +442,7 @@ impl ByteBudget for StreamBudget {
         if self.has_room_for(bytes) {
             return true;
         }
-        let delayed_max = self.reservation.connection.server.config.settings().limits.buffer_bytes_max() / 4;
-        let may_wait = self.set_delayed(bytes) <= delayed_max;
+        let may_wait = self.set_delayed(bytes);
         if !may_wait {
             self.set_delayed(0);
         }

@@ -24,6 +24,7 @@ mod message_bytes;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod offload;
+mod panics;
 mod port;
 pub(crate) mod rate_limit;
 mod refusals;
@@ -73,6 +74,9 @@ pub(crate) use shared::ServerShared;
 ///
 /// While the threads of this runtime are busy, clients with different IP addresses take turns to start handlers. So a
 /// client with thousands of calls does not delay the others for long.
+///
+/// If a handler panics, only its own call fails. The clients of one IP address may cause 1,000 panics at once in each
+/// method, and then 100 per second. Above this rate, their calls of the method are refused as overloaded.
 ///
 /// Handlers must not block their thread. Use `tokio::task::spawn_blocking` for blocking code. `block_in_place` panics
 /// on IO threads.

@@ -8,6 +8,7 @@ use futures::Stream;
 use super::{
     dispatch::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     offload::OffloadPolicy,
+    panics::PanicLimit,
     response_size::LargestResponse,
 };
 use crate::{
@@ -41,6 +42,7 @@ pub(crate) struct Route {
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
     pub(crate) largest_response: LargestResponse,
+    pub(crate) panics: PanicLimit,
 }
 
 /// A service, from which dispatchers for [lanes](super::lane) are created.
@@ -68,6 +70,7 @@ impl Route {
             raw,
             offload: OffloadPolicy::default(),
             largest_response: LargestResponse::default(),
+            panics: PanicLimit::default(),
         }
     }
 

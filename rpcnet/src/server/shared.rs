@@ -387,15 +387,19 @@ impl ConnectionShared {
 
     /// Returns whether the given memory usage is permitted. If not, tries to make room by disconnecting another client,
     /// unless this is for new work of a connection that already uses more memory than one message of maximum size.
+    /// Connections that have reached their own limit do not disconnect others either.
     pub(super) fn allows(&self, usage: Usage, purpose: Purpose) -> bool {
         if self.is_within_share(usage, purpose) {
             return true;
         }
         let usage = usage.without(self.release_read());
-        let may_evict =
-            purpose == Purpose::Existing || usage.connection <= self.server.config.settings().limits.message_bytes_max;
+        let limits = &self.server.config.settings().limits;
+        let evicts_up_to = match purpose {
+            Purpose::New => limits.message_bytes_max,
+            Purpose::Existing => limits.buffer_bytes_per_connection_max(),
+        };
         self.is_fair(usage, purpose)
-            || may_evict
+            || usage.connection <= evicts_up_to
                 && self
                     .server
                     .connections
@@ -435,6 +439,11 @@ impl ConnectionShared {
         if head.fields.are_unsupported() {
             self.server.log_refusal(self.peer, "call refused: it uses a feature of a newer version of rpcnet");
             return Err(Status::Unsupported);
+        }
+        if route.panics.is_exceeded_by(self.peer.ip()) {
+            let reason = "call refused: the client's address causes more than 100 panics per second in ";
+            self.server.log_refusal_with(self.peer, reason, format_args!("`{}`", route.name));
+            return Err(Status::Overloaded);
         }
         if !self.has_room_for_call(route.kind) {
             return Err(Status::Overloaded);

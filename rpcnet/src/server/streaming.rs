@@ -6,6 +6,7 @@
 use std::{
     convert::Infallible,
     future::{pending, poll_fn},
+    mem,
     pin::pin,
     sync::Arc,
 };
@@ -17,13 +18,14 @@ use super::{
     fair_share::Purpose,
     large_call::{read_head, read_message, refuse_stream, reserve_metadata, respond},
     memory::{MemoryReservation, StreamBudget, out_of_memory},
+    router::Route,
     sent_buffers::SentBuffers,
     shared::{ConnectionShared, deadline_of},
-    streaming_handler::{StreamingRequest, spawn_streaming},
+    streaming_handler::{QUEUE_BYTES_MAX, StreamingRequest, spawn_streaming},
 };
 use crate::{
-    ErrorKind, Executed, MethodKind, RpcError,
-    call::{BUDGET_STEP_BYTES, Queue, StreamingHandler, call_cancelled},
+    ErrorKind, Executed, Metadata, MethodKind, RpcError,
+    call::{BUDGET_STEP_BYTES, ByteBudget, Queue, StreamingHandler, call_cancelled},
     codec::{Body, copy_if_small},
     lifecycle::CountGuard,
     proto::{Frame, ProtocolError, RequestHead, Status},
@@ -43,7 +45,10 @@ pub(crate) async fn serve(
     };
     let _counted = CountGuard::begin(&connection.server.streams);
     let open = connection.drain.open_stream(send.id());
-    let handler = match start(&connection, &mut stream, &mut head, &mut frames).await? {
+    let admitted = connection.admit_large_request(&head);
+    let admitted = admitted.and_then(|request| reserve_metadata(&mut stream, &mut head, request));
+    let stream = Arc::new(stream);
+    let handler = match start(&connection, admitted, &stream, &head, &mut frames).await? {
         Ok(handler) => handler,
         Err(refusal) => {
             return respond(&connection, send, head.call_id, refusal.bounded(connection.response_bytes_max())).await;
@@ -64,26 +69,28 @@ pub(crate) async fn serve(
     };
     // A client that cancels resets its half of the stream and stops reading the other one. Either may be noticed first.
     let was_reset = frames.was_reset();
+    // QUIC keeps each buffer until the client has acknowledged all of it.
+    let in_transit = handler.responses.in_transit();
     drop(frames);
     handler.cancel(request_error(&left, was_reset || send.was_stopped()));
     if was_reset {
         // The client may still read, for example if only its stream of requests has failed.
         drop(open);
-        deliver(&mut stream, &mut send).await;
+        deliver(&connection, &mut send, in_transit).await;
     }
     Err(left)
 }
 
-/// Starts the handler, or returns the reply that refuses the call. Adds the size of the metadata to `stream`, the
-/// memory reservation of the call's QUIC stream.
+/// Starts the handler, or returns the reply that refuses the call. The handler shares `stream`, the memory
+/// reservation that includes the call's metadata, because it may outlive the QUIC stream.
 async fn start(
     connection: &Arc<ConnectionShared>,
-    stream: &mut MemoryReservation,
-    head: &mut RequestHead,
+    admitted: Result<(&Arc<Route>, Metadata), Status>,
+    stream: &Arc<MemoryReservation>,
+    head: &RequestHead,
     frames: &mut FrameReceiver,
 ) -> Result<Result<StreamingHandler, Reply>, RpcError> {
-    let admitted = connection.admit_large_request(head);
-    let (route, metadata) = match admitted.and_then(|request| reserve_metadata(stream, head, request)) {
+    let (route, metadata) = match admitted {
         Ok(admitted) => admitted,
         Err(status) => return Ok(Err(Reply::status(status, ""))),
     };
@@ -112,7 +119,7 @@ async fn start(
         response_bytes_max: connection.response_bytes_max(),
         budget: Some(Box::new(StreamBudget::new(connection))),
     };
-    Ok(Ok(spawn_streaming(&**connection, &connection.server.router, route, call, permit)))
+    Ok(Ok(spawn_streaming(&**connection, &connection.server.router, route, call, (permit, Arc::clone(stream)))))
 }
 
 /// Sends the handler's responses until the last one.
@@ -159,14 +166,13 @@ async fn receive_requests(
     let requests = &handler.requests;
     let bytes_max = connection.server.config.settings().limits.message_bytes_max;
     let mut reservation = MemoryReservation::new(Arc::clone(connection));
+    let _remaining = RemainingRequests { connection, requests };
     loop {
         let room = tokio::select! {
             biased;
             room = wait_for_room(connection, handler) => room,
             error = frames.failed() => return Err(error),
         };
-        // The reservation is for the previous message. A large message fills the queue, so if there is room again, the
-        // handler has taken it.
         reservation.release();
         let read = match room {
             Ok(()) => frames.next_message(bytes_max, |bytes| reservation.add_received(bytes, Purpose::Existing)).await,
@@ -179,7 +185,12 @@ async fn receive_requests(
             // allocated.
             Ok(Some(message)) => {
                 connection.message_bytes.add_received(message.len());
-                requests.push_with_overhead(copy_if_small(message.into_bytes()), frames.take_skipped())
+                requests.push_with_overhead(copy_if_small(message.into_bytes()), frames.take_skipped());
+                // A large message counts until the handler takes it. Smaller ones are bounded by the size of the queue.
+                if reservation.bytes() >= QUEUE_BYTES_MAX {
+                    let next = MemoryReservation::new(Arc::clone(connection));
+                    requests.keep_until_read(mem::replace(&mut reservation, next));
+                }
             }
             Ok(None) => {
                 requests.end(Ok(()));
@@ -201,6 +212,27 @@ async fn receive_requests(
     match frames.next().await? {
         None => pending().await,
         Some(Frame { kind, .. }) => Err(ProtocolError::UnexpectedFrame { kind: kind.byte() }.into()),
+    }
+}
+
+/// A guard that reserves memory for the requests that the handler has not read when their stream ends. The limit of
+/// streams then no longer bounds them.
+struct RemainingRequests<'a> {
+    connection: &'a Arc<ConnectionShared>,
+    requests: &'a Queue,
+}
+
+impl Drop for RemainingRequests<'_> {
+    fn drop(&mut self) {
+        let bytes = self.requests.bytes();
+        if bytes > 0 {
+            let mut reservation = MemoryReservation::new(Arc::clone(self.connection));
+            reservation.wait_for_server();
+            // This releases the reservation of a large message first, so that it does not count twice.
+            self.requests.keep_until_read(());
+            reservation.force(bytes);
+            self.requests.keep_until_read(reservation);
+        }
     }
 }
 
@@ -236,12 +268,14 @@ async fn wait_for_room(connection: &ConnectionShared, handler: &StreamingHandler
     }
 }
 
-/// Waits until the client has received the responses that were sent, if there is memory for them.
+/// Waits until the client has received the responses that were sent, if there is memory for them. `bytes` is
+/// their size.
 ///
 /// The stream is reset when it is dropped. In s2n-quic 1.91, its final size then includes data that was not sent yet. If
 /// this exceeds the client's flow-control window, the client closes the connection.
-async fn deliver(reservation: &mut MemoryReservation, send: &mut FrameSender) {
-    if reservation.resize_for_response(send.unacknowledged()) {
+async fn deliver(connection: &Arc<ConnectionShared>, send: &mut FrameSender, bytes: usize) {
+    let mut budget = StreamBudget::new(connection);
+    if budget.resize(bytes) {
         poll_fn(|cx| send.poll_acknowledged(cx)).await;
     }
 }

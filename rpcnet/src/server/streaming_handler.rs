@@ -89,4 +89,4 @@ impl Drop for FinalResponse {
 }
 
 /// The maximum size in bytes of a call's request queue, and of its response queue.
-const QUEUE_BYTES_MAX: usize = 64 * 1024;
+pub(super) const QUEUE_BYTES_MAX: usize = 64 * 1024;

@@ -18,15 +18,15 @@ use crate::transport::quic;
 pub(super) struct UnreadMemory {
     connection: Arc<ConnectionShared>,
     unread: quic::Unread,
-    /// Whether there was no room for the data at the last update.
-    is_refused: bool,
+    /// The number of consecutive updates at which there was no room for the data.
+    refusals: u32,
     updated_at: Instant,
 }
 
 impl UnreadMemory {
     pub(super) fn new(connection: &Arc<ConnectionShared>) -> Self {
         let unread = quic::Unread::of(&connection.handle);
-        Self { connection: Arc::clone(connection), unread, is_refused: false, updated_at: Instant::now() }
+        Self { connection: Arc::clone(connection), unread, refusals: 0, updated_at: Instant::now() }
     }
 
     /// Waits until the amount of unread data may have changed.
@@ -36,14 +36,14 @@ impl UnreadMemory {
     /// Cancel safe.
     pub(super) async fn changed(&self) {
         let read = async {
-            match self.connection.memory.unread.load(Ordering::Relaxed) > 0 || self.is_refused {
+            match self.connection.memory.unread.load(Ordering::Relaxed) > 0 || self.refusals > 0 {
                 true => sleep_until(self.updated_at + UPDATE_INTERVAL).await,
                 false => pending().await,
             }
         };
         tokio::select! {
             // After a failed update, the next one is delayed, because the tasks that read the data may be about to run.
-            () = self.unread.grown(), if !self.is_refused => {}
+            () = self.unread.grown(), if self.refusals == 0 => {}
             () = read => {}
         }
     }
@@ -54,7 +54,8 @@ impl UnreadMemory {
         self.unread.has_old_gap(progress_min, STALL_CHECKS)
     }
 
-    /// Updates the reservation. Returns `false` if the data has exceeded the client's share twice in a row.
+    /// Updates the reservation. If the data exceeds the client's share repeatedly, discards the requests of streams
+    /// whose handlers do not read. Returns `false` if this did not help.
     pub(super) fn update(&mut self) -> bool {
         let (bytes, reserved) = (self.unread.bytes(), &self.connection.memory.unread);
         self.connection.limit_unread(bytes);
@@ -64,12 +65,12 @@ impl UnreadMemory {
         if has_room {
             reserved.fetch_add(more, Ordering::Relaxed);
         }
-        let was_refused = std::mem::replace(&mut self.is_refused, !has_room);
-        if !has_room {
-            self.connection.memory.no_room_for_unread.notify_waiters();
+        self.refusals = if has_room { 0 } else { self.refusals + 1 };
+        if self.refusals == REFUSALS_MAX {
+            self.connection.discard_unread();
         }
         self.updated_at = Instant::now();
-        has_room || !was_refused
+        self.refusals <= REFUSALS_MAX
     }
 }
 
@@ -80,6 +81,20 @@ impl Drop for UnreadMemory {
 }
 
 impl ConnectionShared {
+    /// Returns whether most of the client's memory is data that waits in QUIC, while a handler does not read.
+    pub(super) fn has_mostly_unread_requests(&self) -> bool {
+        self.memory.is_blocked_on_handler() && self.memory.unread.load(Ordering::Relaxed) > self.memory.held() / 2
+    }
+
+    /// Discards the further requests of all streams whose handlers do not read. These handlers receive `Overloaded`.
+    ///
+    /// The memory is released in advance, because all other clients that wait for it would otherwise discard their
+    /// requests as well. Data that remains is counted again by the next [`UnreadMemory::update`].
+    pub(super) fn discard_unread(&self) {
+        self.memory.no_room_for_unread.notify_waiters();
+        self.limit_unread(0);
+    }
+
     /// Releases memory that is reserved for unread data if the data has been read since the last update. Otherwise, the
     /// data would count twice for up to [`UPDATE_INTERVAL`], since it also counts for its request. Returns the number
     /// of released bytes.
@@ -101,3 +116,7 @@ impl ConnectionShared {
 }
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The number of refused updates before requests are discarded. At the first one, the tasks that read the data may be
+/// about to run.
+const REFUSALS_MAX: u32 = 2;

@@ -39,7 +39,7 @@ pin_project_lite::pin_project! {
         // Earlier items are sent before the final response, however the handler has ended.
         fn drop(this: Pin<&mut Self>) {
             let this = this.project();
-            this.batch.truncate(this.complete.frame_bytes);
+            truncate(this.batch, this.complete.frame_bytes);
             push(this.responses, this.batch, this.complete);
         }
     }
@@ -73,8 +73,14 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
         let mut this = self.project();
         let mut polled_bytes = 0;
         loop {
+            if this.batch.is_empty() {
+                // The next item is produced only when there is room, because its memory would not be counted while it
+                // waits. `poll_room` fails if the reader was dropped. The handler of a `no_cancel` method then still
+                // runs to its end.
+                let _ = ready!(this.responses.poll_room(cx));
+            }
             if this.batch.len() >= BATCH_BYTES {
-                ready!(poll_room(this.responses, this.batch.len(), this.retry, cx));
+                ready!(poll_fits(this.responses, this.batch.len(), this.retry, cx));
                 polled_bytes += this.batch.len();
                 push(this.responses, this.batch, this.complete);
                 if this.responses.has_overflowed() {
@@ -84,10 +90,11 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     cx.waker().wake_by_ref();
                     return Poll::Pending;
                 }
+                continue;
             }
             let Poll::Ready(item) = this.items.as_mut().poll_next(cx) else {
                 if !this.batch.is_empty() {
-                    ready!(poll_room(this.responses, this.batch.len(), this.retry, cx));
+                    ready!(poll_fits(this.responses, this.batch.len(), this.retry, cx));
                     push(this.responses, this.batch, this.complete);
                     if this.responses.has_overflowed() {
                         return Poll::Ready(Reply::status(Status::ResponseDiscarded, ""));
@@ -113,16 +120,13 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
     }
 }
 
-/// Waits until there is room for a batch of `bytes`.
-fn poll_room(
+/// Waits until a batch of `bytes` fits into the memory limit. An empty queue always has room, even for large items.
+fn poll_fits(
     responses: &Queue,
     bytes: usize,
     retry: &mut Option<Pin<Box<Sleep>>>,
     cx: &mut task::Context<'_>,
 ) -> Poll<()> {
-    // This fails if the reader was dropped. The handler of a `no_cancel` method then still runs to its end.
-    let _ = ready!(responses.poll_room(cx));
-    // An empty queue always has room, but a large batch must also fit into the memory limit.
     while bytes >= BUDGET_STEP_BYTES && !responses.fits(bytes) {
         let timer = retry.get_or_insert_with(|| Box::pin(sleep(RETRY_INTERVAL)));
         ready!(timer.as_mut().poll(cx));
@@ -140,9 +144,15 @@ fn put_item<R>(item: R, encode: EncodeItem<R>, bytes_max: usize, batch: &mut Vec
     });
     match encoded {
         Ok(_) => end_message(batch, start),
-        Err(_) => batch.truncate(start.frame()),
+        Err(_) => truncate(batch, start.frame()),
     }
     encoded
+}
+
+/// Shortens a batch, and frees the rest of its memory, because only its length counts towards the memory limit.
+fn truncate(batch: &mut Vec<u8>, bytes: usize) {
+    batch.truncate(bytes);
+    batch.shrink_to_fit();
 }
 
 fn push(responses: &Queue, batch: &mut Vec<u8>, complete: &mut Complete) {
@@ -174,6 +184,8 @@ const BYTES_PER_POLL_MAX: usize = 128 * 1024;
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+
     use futures::{FutureExt, StreamExt, stream};
 
     use super::*;
@@ -193,11 +205,11 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn ends_if_the_last_item_was_discarded_and_no_other_is_ready() {
+    /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.
+    fn send_item(bytes: usize, responses: &Arc<Queue>) -> Option<Status> {
         let streams = CallStreams {
             requests: Arc::new(Queue::new(1)),
-            responses: Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Exhausted)))),
+            responses: Arc::clone(responses),
             response_bytes_max: 1 << 20,
             messages: CountedMessages::default(),
         };
@@ -205,8 +217,21 @@ mod tests {
             batch.extend(item);
             Ok(())
         };
-        let items = stream::iter([vec![1; 5000]]).chain(stream::pending());
-        let reply = SendItems::new(items, encode, streams).now_or_never();
-        assert_eq!(reply.map(|reply| reply.status), Some(Status::ResponseDiscarded));
+        let items = stream::iter([vec![1; bytes]]).chain(stream::pending());
+        SendItems::new(items, encode, streams).now_or_never().map(|reply| reply.status)
+    }
+
+    #[tokio::test]
+    async fn ends_if_the_last_item_was_discarded_and_no_other_is_ready() {
+        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Exhausted))));
+        assert_eq!(send_item(5000, &responses), Some(Status::ResponseDiscarded));
+    }
+
+    #[tokio::test]
+    async fn frees_the_memory_of_an_item_that_is_too_large() {
+        let responses = Arc::new(Queue::new(1 << 20));
+        assert_eq!(send_item(2 << 20, &responses), Some(Status::ResponseTooLarge));
+        let started = poll_fn(|cx| responses.poll_next(cx)).await.expect("the start of the response");
+        assert!(Vec::from(started.expect("no error")).capacity() < 100);
     }
 }
