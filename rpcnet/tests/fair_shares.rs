@@ -13,7 +13,7 @@ use std::{
 
 use bytes::Bytes;
 use common::{development, raw_client};
-use futures::future::join_all;
+use futures::future::{join_all, select_all};
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
 use tokio::{runtime::Builder, sync::Barrier, task::JoinSet};
 
@@ -477,4 +477,21 @@ async fn unread_stream_does_not_disconnect_a_busy_client() {
         tokio::time::sleep(Duration::from_millis(50)).await;
         assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endless_uploads_that_exceed_the_memory_are_cancelled() {
+    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(4 << 20);
+    let ignore = |requests: Streaming<Bytes>| async move {
+        let _unread = requests;
+        Ok(stream::iter([pending::<Result<Bytes, RpcError>>().await]))
+    };
+    let server = Server::builder(config.build().expect("valid")).register_streaming("ignore", ignore);
+    let server = server.start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let chunks = stream::repeat(Bytes::from(vec![1_u8; 100_000]));
+    let uploads = (0..6).map(|_| Box::pin(client.call_client_streaming("ignore", chunks.clone())));
+    let (first, ..) = tokio::time::timeout(common::TEST_TIMEOUT, select_all(uploads)).await.expect("in time");
+    let error = first.expect_err("the handler never responds");
+    assert!(!matches!(error.kind(), ErrorKind::Connection | ErrorKind::DeadlineExceeded), "{error}");
 }

@@ -198,10 +198,17 @@ async fn receive_requests(
             }
             Err(error) if matches!(error.kind(), ErrorKind::MessageTooLarge | ErrorKind::Overloaded) => {
                 reservation.release();
-                requests.end(Err(error));
+                requests.end(Err(error.clone()));
                 // The handler receives the error and can still send responses. Later requests are discarded, because
                 // they would otherwise take memory until the stream ends.
-                frames.discard().await?;
+                if error.kind() == ErrorKind::MessageTooLarge {
+                    frames.discard().await?;
+                } else if !frames.discard_up_to(DISCARDED_BYTES_MAX).await? {
+                    connection.note_out_of_memory();
+                    let reason = "call cancelled: the client continues an upload for which there was no memory";
+                    connection.server.log_refusal(connection.peer, reason);
+                    return Err(error);
+                }
                 return pending().await;
             }
             Err(error) => return Err(error),
@@ -284,3 +291,7 @@ async fn deliver(connection: &Arc<ConnectionShared>, send: &mut FrameSender, byt
 fn request_error(error: &RpcError, gave_up: bool) -> RpcError {
     if gave_up { call_cancelled() } else { error.clone().with_executed(Executed::Yes) }
 }
+
+/// The number of bytes that a client may still send on a stream after there was no memory for a request. Then the call
+/// is cancelled, because its handler may never read the error, and the client would continue at full speed.
+const DISCARDED_BYTES_MAX: usize = 16 << 20;

@@ -202,6 +202,15 @@ impl FrameReceiver {
         Ok(())
     }
 
+    /// Like [`discard`](Self::discard), but stops after `bytes_max`. Returns whether the stream has ended.
+    pub(crate) async fn discard_up_to(&mut self, mut bytes_max: usize) -> Result<bool, RpcError> {
+        while let Some(chunk) = self.receive().await? {
+            let Some(left) = bytes_max.checked_sub(chunk.len()) else { return Ok(false) };
+            bytes_max = left;
+        }
+        Ok(true)
+    }
+
     /// Returns the size in bytes of the frames that were skipped since the last call.
     pub(crate) fn take_skipped(&mut self) -> usize {
         mem::take(&mut self.skipped)
