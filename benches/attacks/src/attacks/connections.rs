@@ -6,7 +6,7 @@ use anyhow::Result;
 use futures::future::join_all;
 use tokio::time::{interval, sleep, timeout};
 
-use crate::hostile::{CONTROL, Hostile, Peer, Request, Windows, arguments, binary, kind, read_frame};
+use crate::hostile::{ATTACKER, CONTROL, Hostile, Peer, Request, Windows, arguments, binary, kind, read_frame};
 
 pub(super) async fn many(hostile: Hostile) {
     let dialers = (0..DIALERS).map(async |_| {
@@ -33,6 +33,28 @@ pub(super) async fn abandoned(hostile: Hostile) {
             hostile.log.done(1);
         }
     }
+}
+
+pub(super) async fn pending_handshakes(hostile: Hostile) {
+    // The handshakes pass through a relay that drops the server's packets, so they stay pending on the server.
+    let Ok(relay) = tokio::net::UdpSocket::bind((ATTACKER, 0)).await else { return };
+    let Ok(address) = relay.local_addr() else { return };
+    let forward = async {
+        let mut packet = vec![0; 64 << 10];
+        while let Ok((bytes, from)) = relay.recv_from(&mut packet).await {
+            if from != hostile.server && relay.send_to(&packet[..bytes], hostile.server).await.is_ok() {
+                hostile.log.done(1);
+            }
+        }
+    };
+    let mut relayed = hostile.clone();
+    relayed.server = address;
+    let dialers = join_all((0..2000).map(async |_| {
+        while let Ok(connecting) = relayed.handshake(Windows::NARROW) {
+            let _ = timeout(Duration::from_secs(2), connecting).await;
+        }
+    }));
+    tokio::join!(forward, dialers);
 }
 
 pub(super) async fn unknown(hostile: Hostile) {
@@ -129,10 +151,10 @@ async fn call_steadily(peer: Peer, hostile: Hostile) -> Result<()> {
             }
         }
         tokio::select! {
-        // Reconnects after a `GO_AWAY` frame. No call is in flight at this point.
-                    () = &mut told_to_go => return Ok(()),
-                    () = sleep(Duration::from_millis(10)) => {}
-                }
+            // Reconnects after a `GO_AWAY` frame. No call is in flight at this point.
+            () = &mut told_to_go => return Ok(()),
+            () = sleep(Duration::from_millis(10)) => {}
+        }
     }
 }
 

@@ -2,12 +2,15 @@
 
 use std::{future::pending, time::Duration};
 
+use anyhow::{Result, ensure};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use tokio::time::sleep;
 
 use super::swarm;
-use crate::hostile::{CALL, Hostile, Request, STREAMING, Windows, arguments, binary, frame, kind, number};
+use crate::hostile::{
+    CALL, Hostile, Peer, Request, STREAMING, Windows, arguments, binary, frame, kind, number, read_frame,
+};
 
 /// Encodes requests whose responses have the given size.
 fn downloads(calls: u32, bytes: u64) -> Vec<u8> {
@@ -21,13 +24,54 @@ pub(super) async fn slow_readers(hostile: Hostile) {
         let _lane = peer.lane(&requests).await?;
         let mut answer = peer.quic.accept_uni().await?;
         // Reads one response slowly, which the server counts as progress on the whole connection.
-        while let Some(chunk) = answer.read_chunk(16 << 10, true).await? {
-            drop(chunk);
+        while answer.read_exact(&mut [0; 16 << 10]).await.is_ok() {
             sleep(Duration::from_secs(1)).await;
         }
         pending().await
     })
     .await;
+}
+
+pub(super) async fn paused_readers(hostile: Hostile) {
+    let requests = downloads(15, LARGE.into());
+    swarm(hostile, 9, Windows { stream: 64 << 10, connection: 1 << 20 }, async |peer, _| {
+        let _lane = peer.lane(&requests).await?;
+        pending().await
+    })
+    .await;
+}
+
+pub(super) async fn answers_at_once(hostile: Hostile) {
+    const CALLS: u32 = 17;
+    let requests = downloads(CALLS, LARGE.into());
+    swarm(hostile, 1, Windows::OPEN, async |peer, hostile| {
+        let (mut send, mut receive) = peer.lane(&[]).await?;
+        let calls = async {
+            loop {
+                send.write_all(&requests).await?;
+                try_join_all((0..CALLS).map(|_| read_download(&peer))).await?;
+                hostile.log.done(CALLS.into());
+            }
+        };
+        // Only errors are small enough to arrive on the lane.
+        let failed = tokio::select! {
+            failed = calls => failed,
+            frame = read_frame(&mut receive) => frame.map(drop),
+        };
+        hostile.log.broken();
+        failed
+    })
+    .await;
+}
+
+/// Reads the next large response at full speed.
+async fn read_download(peer: &Peer) -> Result<()> {
+    let (mut answer, mut bytes) = (peer.quic.accept_uni().await?, 0);
+    while let Some(chunk) = answer.read_chunk(usize::MAX, true).await? {
+        bytes += chunk.bytes.len();
+    }
+    ensure!(bytes > LARGE as usize, "a response has only {bytes} bytes");
+    Ok(())
 }
 
 pub(super) async fn trickled_uploads(hostile: Hostile) {
@@ -36,16 +80,23 @@ pub(super) async fn trickled_uploads(hostile: Hostile) {
     let upload = most.chunks(64 << 10).flat_map(|part| frame(kind::FRAGMENT, part));
     let upload = Bytes::from([Request::new("echo", &[]).frame(), upload.collect()].concat());
     swarm(hostile, 9, Windows::OPEN, async |peer, _| {
-        let streams = try_join_all((0..16).map(async |_| {
+        let uploads = join_all((0..16).map(async |_| {
             let (mut send, receive) = peer.open(CALL, &[]).await?;
             send.write_chunk(upload.clone()).await?;
             anyhow::Ok((send, receive))
         }));
-        let mut streams = streams.await?;
-        loop {
+        // The server refuses some of the uploads.
+        let mut streams: Vec<_> = uploads.await.into_iter().flatten().collect();
+        while !streams.is_empty() {
             sleep(Duration::from_secs(5)).await;
-            streams[0].0.write_all(&frame(kind::FRAGMENT, &[7])).await?;
+            let byte = frame(kind::FRAGMENT, &[7]);
+            for (mut send, receive) in std::mem::take(&mut streams) {
+                if send.write_all(&byte).await.is_ok() {
+                    streams.push((send, receive));
+                }
+            }
         }
+        Ok(())
     })
     .await;
 }

@@ -27,6 +27,8 @@ pub(crate) struct Attack {
 pub(crate) enum Answer {
     /// The attacker is slowed down, refused or disconnected.
     Stop,
+    /// The attacker violates the protocol, and is disconnected.
+    Reject,
     /// No reaction is needed as long as other clients are not affected.
     Endure,
     /// The attacker is served, because it does not violate the protocol.
@@ -52,6 +54,8 @@ attacks! {
     "reset-streams" Stop streams::reset_calls, "streaming calls opened and reset at full speed";
     "reset-empty-streams" Stop streams::reset_empty, "streams opened and reset without a byte";
     "slow-readers" Stop memory::slow_readers, "nine connections with 15 responses of 4 MB, read at 16 KiB/s";
+    "paused-readers" Stop memory::paused_readers, "nine connections with 15 responses of 4 MB, never read";
+    "answers-at-once" Serve memory::answers_at_once, "a well-behaved client that reads 17 responses of 4 MB at once";
     "trickled-uploads" Stop memory::trickled_uploads, "nine connections with 16 uploads of 4 MB, then a byte every 5 s";
     "unread-lanes" Stop memory::unread_lanes, "32 connections with 16 streams for small calls, responses never read";
     "many-lanes" Stop memory::many_lanes, "600 connections with 16 streams, each with an unread response of 15 KB";
@@ -63,27 +67,28 @@ attacks! {
     "high-call-ids" Endure calls::high_ids, "300 connections with 16 streams, each with a call that has the highest id";
     "tiny-arrays" Stop calls::tiny_arrays, "requests with 4 MiB of empty arrays";
     "slow-requests" Endure calls::slow_requests, "requests with 60,000 empty arrays, each followed by 599 tiny ones";
-    "metadata" Stop calls::metadata, "requests with 1,296 metadata entries";
-    "panics" Endure calls::panics, "calls whose handler panics";
+    "metadata" Reject calls::metadata, "requests with 1,296 metadata entries";
+    "panics" Stop calls::panics, "calls whose handler panics";
     "cancels" Endure calls::cancels, "calls that are cancelled immediately";
     "separate-streams" Endure calls::separate_streams, "16 busy streams, and 3,600 calls on streams of their own";
     "stopped-answers" Endure calls::stopped_answers, "large responses, which the client cancels as soon as they begin";
     "many-connections" Stop connections::many, "12,000 connections from one address";
-    "abandoned-handshakes" Endure connections::abandoned, "handshakes that are never finished";
+    "abandoned-handshakes" Endure connections::abandoned, "handshakes that are closed after the first packet";
+    "pending-handshakes" Endure connections::pending_handshakes, "1,000 handshakes per second, server's packets ignored";
     "unknown-connections" Endure connections::unknown, "datagrams with unknown connection ids";
     "slow-hellos" Stop connections::slow_hellos, "1,000 connections that send one byte of their hello frame per second";
     "address-changes" Serve connections::address_changes, "a well-behaved client whose address changes every second";
     "address-flood" Endure connections::address_flood, "a client whose address changes every 5 ms";
-    "pings" Endure frames::pings, "pings at full speed";
-    "unread-pongs" Endure frames::unread_pongs, "pings at full speed, responses never read";
+    "pings" Stop frames::pings, "pings at full speed";
+    "unread-pongs" Stop frames::unread_pongs, "pings at full speed, responses never read";
     "void-frames" Endure frames::void, "void frames, which the server ignores, sent at full speed";
     "tiny-fragments" Endure frames::tiny_fragments, "messages of 1 MB in fragments of one byte";
     "empty-fragments" Endure frames::empty_fragments, "an endless message of empty fragments";
     "tiny-packets" Endure frames::tiny_packets, "requests sent in packets of one byte";
     "tiny-windows" Endure frames::tiny_windows, "streams read through a window of 16 bytes";
-    "silent-streams" Stop streams::silent, "70 connections, each with 250 empty streams and ten more per second";
+    "silent-streams" Stop streams::silent, "70 connections, each with up to 250 empty streams and ten more per second";
     "idle-streams" Stop streams::idle, "64 connections with 1,000 streams that carry one byte each";
-    "control-streams" Stop streams::control, "300 connections with 1,000 additional control streams without a hello frame";
+    "control-streams" Reject streams::control, "300 connections with 1,000 additional control streams without a hello frame";
     "refused-streams" Endure streams::refused, "200 connections with 127 or more refused calls, refusals never read";
 }
 

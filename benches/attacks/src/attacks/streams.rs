@@ -3,6 +3,7 @@
 use std::{future::pending, time::Duration};
 
 use anyhow::Result;
+use futures::FutureExt;
 use tokio::time::sleep;
 
 use super::swarm;
@@ -45,8 +46,14 @@ pub(super) async fn refused(hostile: Hostile) {
 pub(super) async fn silent(hostile: Hostile) {
     swarm(hostile, 70, Windows::NARROW, async |peer, hostile| {
         let mut streams = Vec::new();
-        for _ in 0..250 {
-            streams.push(peer.quic.open_bi().await?);
+        // The server permits fewer streams on later connections of an address.
+        while streams.len() <= 250
+            && let Some(stream) = peer.quic.open_bi().now_or_never()
+        {
+            streams.push(stream?);
+        }
+        if let Some((send, _)) = streams.last_mut() {
+            send.write_all(&[CALL]).await?;
         }
         loop {
             // Sending data on this stream implicitly opens all earlier streams.

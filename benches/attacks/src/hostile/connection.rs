@@ -132,4 +132,4 @@ impl Peer {
 }
 
 /// A loopback address in a different network than 127.0.0.1, because limits may apply to address prefixes.
-const ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 1);
+pub(crate) const ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 66, 0, 1);

@@ -28,6 +28,8 @@ pub(crate) struct Observations {
     pub(crate) reason: Option<String>,
     /// The number of legitimate calls that got no response.
     pub(crate) broken: u64,
+    /// The number of calls that the server did not understand, and of connections closed for a protocol violation.
+    pub(crate) invalid: u64,
 }
 
 impl Log {
@@ -49,6 +51,8 @@ impl Log {
     pub(crate) fn answered(&self, status: u8) {
         match status {
             0x11 => self.refused(),
+            // The method is unknown, or the request is malformed or unsupported.
+            0x10 | 0x14 | 0x16 => self.lock().invalid += 1,
             _ => self.done(1),
         }
     }
@@ -70,6 +74,8 @@ impl Log {
         let mut observations = self.lock();
         observations.closed += 1;
         observations.first_closed.get_or_insert(after);
+        observations.invalid +=
+            u64::from(matches!(reason, ApplicationClosed(close) if close.error_code == 1_u32.into()));
         observations.reason.get_or_insert_with(|| reason.to_string());
     }
 

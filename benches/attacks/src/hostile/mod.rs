@@ -5,7 +5,7 @@ mod log;
 mod message;
 mod wire;
 
-pub(crate) use connection::{Hostile, Peer, Windows};
+pub(crate) use connection::{ATTACKER, Hostile, Peer, Windows};
 pub(crate) use log::{Log, Observations};
 pub(crate) use message::{arguments, binary, number, tiny_arrays};
 pub(crate) use wire::{CALL, CONTROL, Request, STREAMING, frame, kind, read_frame, status};

@@ -73,20 +73,21 @@ impl Outcome {
     fn check(&mut self, answer: Answer, length: Duration) {
         let Report { calls, refused, failed, .. } = self.during;
         let p99_max = P99_MS_MAX.max(3.0 * self.quiet.p99_ms);
-        let long = length >= STALL;
+        let must_stop = matches!(answer, Answer::Stop | Answer::Reject) && length >= STALL;
         let unanswered = self.push_back.is_none();
         let bars = [
             (refused + failed > 0, format!("{refused} calls refused and {failed} failed, of {calls}")),
             (self.during.p99_ms > p99_max, format!("p99 of {:.1} ms, above {p99_max:.1}", self.during.p99_ms)),
             (self.memory_mb >= MEMORY_MB_MAX, format!("{} MB of memory", self.memory_mb)),
-            (answer == Answer::Stop && long && unanswered, "the attacker was not stopped".into()),
-            (
-                answer == Answer::Stop && long && !LOG_LINES.contains(&self.log_lines),
-                format!("{} log lines", self.log_lines),
-            ),
+            (must_stop && unanswered, "the attacker was not stopped".into()),
+            (must_stop && !LOG_LINES.contains(&self.log_lines), format!("{} log lines", self.log_lines)),
             (
                 answer == Answer::Serve && (self.observations.broken > 0 || self.observations.closed > 0),
                 format!("{} legitimate calls of the attacker got no response", self.observations.broken),
+            ),
+            (
+                answer != Answer::Reject && self.observations.invalid > 0,
+                "the attack is faulty: the server did not understand it".into(),
             ),
         ];
         self.missed.extend(bars.into_iter().filter(|(missed, _)| *missed).map(|(_, bar)| bar));
