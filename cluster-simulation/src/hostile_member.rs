@@ -171,6 +171,11 @@ fn payload(sender: usize, generation: u64, claims: impl IntoIterator<Item = Clai
     writer.finish()
 }
 
+/// Returns a payload of the hostile node for each claim. A receiver uses only one claim about each node from a packet.
+fn separately(claims: impl IntoIterator<Item = Claim>) -> Vec<Vec<u8>> {
+    claims.into_iter().map(|claim| payload(HOSTILE, GENERATION, [claim])).collect()
+}
+
 fn with_record(record: Record) -> Claim {
     let status = Status { generation: record.generation, incarnation: 0, state: MemberState::Alive };
     let mut claim = Claim::bare(record.id.to_hash(), status, record.version);
@@ -199,7 +204,7 @@ fn a_hostile_member_cannot_make_others_leave() {
             };
             [left(0), left(1 << 20)]
         });
-        vec![payload(HOSTILE, GENERATION, claims)]
+        separately(claims)
     });
 }
 
@@ -231,7 +236,7 @@ fn a_hostile_member_cannot_take_over_addresses() {
             let later_there = forged_record(node, there, own.generation + 1);
             let later_here = forged_record(node, here, own.generation + 1);
             let claims = [changed, same_run, later_there, later_here.clone()].map(with_record);
-            payloads.push(payload(HOSTILE, GENERATION, claims));
+            payloads.extend(separately(claims));
             // The hostile node also answers under the other node's name.
             payloads.push(payload(node, later_here.generation, [with_record(later_here)]));
         }
@@ -279,10 +284,10 @@ fn a_hostile_member_cannot_lock_out_nodes_by_claiming_future_generations() {
         let here = with_record(forged_record(node, address_of(HOSTILE), generation));
         let mut failed_here = here.clone();
         failed_here.status = status(MemberState::Failed);
-        payload(HOSTILE, GENERATION, bare.into_iter().chain([there, failed_here]))
+        separately(bare.into_iter().chain([there, failed_here]))
     };
     let nodes = (0..=NODES).filter(|node| *node != HOSTILE);
-    let payloads: Vec<_> = nodes.flat_map(|node| [34, 35, 100].map(|years| announce(node, years))).collect();
+    let payloads: Vec<_> = nodes.flat_map(|node| [34, 35, 100].map(|years| announce(node, years))).flatten().collect();
     withstands(&mut |_| payloads.clone());
 }
 

@@ -1,7 +1,6 @@
 //! The hostile member. It has the cluster key, and sends forged gossip every 50 ms.
 
 use std::{
-    future::pending,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -26,25 +25,25 @@ use crate::{
 /// The hostile member's response to calls that were meant for other nodes.
 pub(crate) const HIJACKED: &str = "hijacked";
 
+/// The name of the hostile member.
+pub(crate) const NAME: &str = "hostile";
+
 pub(crate) async fn run(network: Network, attack: Attack) -> Outcome<()> {
     exit_with_parent();
-    let config = network.member("hostile")?.with_server_addr((network.ip(HOST), 0)).build()?;
+    let config = network.member(NAME)?.with_server_addr((network.ip(HOST), 0)).build()?;
     let cluster = ClusterMembership::new(config).await?;
     cluster.wait_until(|view| view.member_count() == NODES).await?;
-    if attack == Attack::Names {
-        let _servers = take_names(network).await?;
-        return pending().await;
-    }
+    let _servers = if attack == Attack::Names { take_names(network).await? } else { Vec::new() };
     // This server responds to calls that were meant for other nodes.
     let config = ServerConfig::development().with_bind_addr((network.ip(HOST), 0)).build()?;
     let worker = WorkServer::new(Worker(HIJACKED.to_owned()));
     let server = Server::builder(config).service(worker).start().await?;
-    let mut forger = Forger::new(network, server.local_addr()).await?;
+    let mut forger = Forger::new(network, Arc::clone(cluster.view().local()), server.local_addr()).await?;
     let mut steps = interval(Duration::from_millis(50));
     loop {
         steps.tick().await;
         let view = cluster.view();
-        let victims: Vec<_> = view.known_nodes().iter().filter(|node| node.id.as_str() != "hostile").cloned().collect();
+        let victims: Vec<_> = view.known_nodes().iter().filter(|node| node.id.as_str() != NAME).cloned().collect();
         let payloads = forger.payloads(attack, &victims)?;
         for victim in victims.iter().filter(|victim| victim.is_member()) {
             for payload in &payloads {
@@ -70,6 +69,8 @@ async fn take_names(network: Network) -> Outcome<Vec<ClusterServer>> {
 
 /// Forges gossip, and sends it from a socket of its own.
 struct Forger {
+    /// The hostile member. Receivers drop packets in its name that have an earlier generation.
+    own: Arc<Node>,
     socket: UdpSocket,
     authenticator: Authenticator,
     started: Instant,
@@ -79,12 +80,12 @@ struct Forger {
 }
 
 impl Forger {
-    async fn new(network: Network, rpc_address: SocketAddr) -> Outcome<Self> {
+    async fn new(network: Network, own: Arc<Node>, rpc_address: SocketAddr) -> Outcome<Self> {
         let socket = UdpSocket::bind((network.ip(HOST), 0)).await?;
         let ring = Keyring::new(ClusterKey::from_bytes([7; 32]));
         let authenticator = Authenticator::new(ring, BootId::from_bytes([66; 8]), &[66; 32], 1000);
         let gossip_address = socket.local_addr()?;
-        Ok(Self { socket, authenticator, started: Instant::now(), gossip_address, rpc_address, invented: 0 })
+        Ok(Self { own, socket, authenticator, started: Instant::now(), gossip_address, rpc_address, invented: 0 })
     }
 
     fn send(&mut self, to: SocketAddr, payload: &[u8]) {
@@ -108,17 +109,20 @@ impl Forger {
 
     /// Returns the payloads to send to each victim.
     fn payloads(&mut self, attack: Attack, victims: &[Arc<Node>]) -> Outcome<Vec<Vec<u8>>> {
-        let hostile = NodeId::new("hostile")?;
-        let mut payloads = Vec::new();
+        let (mut claims, mut payloads) = (Vec::new(), Vec::new());
+        if self.started.elapsed() < SIGNAL_FOR {
+            // This shows the client that nodes process the forged packets, instead of dropping them unread.
+            let status = Status { generation: self.own.generation, incarnation: 1 << 20, state: MemberState::Failed };
+            claims.push(bare(&self.own, status));
+        }
         match attack {
             Attack::None | Attack::Names => {}
             Attack::Departures | Attack::Failures => {
                 let state = if attack == Attack::Failures { MemberState::Failed } else { MemberState::Left };
-                let claims = victims.iter().flat_map(|victim| {
+                claims.extend(victims.iter().flat_map(|victim| {
                     let status = |incarnation| Status { generation: victim.generation, incarnation, state };
                     [0, 1 << 20].map(|incarnation| bare(victim, status(incarnation)))
-                });
-                payloads.push(packet(&hostile, 1, claims));
+                }));
             }
             Attack::Addresses => {
                 for victim in victims {
@@ -126,7 +130,7 @@ impl Forger {
                     (changed.rpc_address, changed.version) = (self.rpc_address, victim.version + 1);
                     let there = self.record(&victim.id, victim.gossip_address, victim.generation + 1)?;
                     let here = self.record(&victim.id, self.gossip_address, victim.generation + 1)?;
-                    payloads.push(packet(&hostile, 1, [changed, there].map(alive)));
+                    claims.extend([changed, there].map(alive));
                     payloads.push(packet(&victim.id, here.generation, [alive(here)]));
                 }
             }
@@ -134,26 +138,25 @@ impl Forger {
                 for (victim, years) in victims.iter().flat_map(|victim| [34, 35, 100].map(|years| (victim, years))) {
                     let generation = victim.generation + years * 365 * 24 * 3_600_000;
                     let states = [MemberState::Alive, MemberState::Failed, MemberState::Left];
-                    let status = |state| Status { generation, incarnation: 0, state };
-                    let mut claims = states.map(|state| bare(victim, status(state))).to_vec();
+                    claims.extend(states.map(|state| bare(victim, Status { generation, incarnation: 0, state })));
                     claims.push(alive(self.record(&victim.id, victim.gossip_address, generation)?));
                     claims.push(failed(self.record(&victim.id, self.gossip_address, generation)?));
-                    payloads.push(packet(&hostile, 1, claims));
                 }
             }
             Attack::Inventions => {
                 for _ in 0..18 {
                     let records = (0..5).map(|_| self.invent()).collect::<Outcome<Vec<_>>>()?;
-                    payloads.push(packet(&hostile, 1, records.into_iter().map(alive)));
+                    payloads.push(packet(&self.own.id, self.own.generation, records.into_iter().map(alive)));
                 }
             }
             Attack::Restarts => {
                 for victim in victims {
-                    let record = self.record(&victim.id, self.gossip_address, victim.generation)?;
-                    payloads.push(packet(&hostile, 1, [failed(record)]));
+                    claims.push(failed(self.record(&victim.id, self.gossip_address, victim.generation)?));
                 }
             }
         }
+        // Each claim has a packet of its own, because a receiver uses only one claim about each node from a packet.
+        payloads.extend(claims.into_iter().map(|claim| packet(&self.own.id, self.own.generation, [claim])));
         Ok(payloads)
     }
 
@@ -205,6 +208,9 @@ fn with_state(record: Record, state: MemberState) -> Claim {
     claim.record = Some(record);
     claim
 }
+
+/// The time at the start of each attack in which the hostile member claims that it has failed itself.
+const SIGNAL_FOR: Duration = Duration::from_millis(500);
 
 /// The last part of the hostile member's IP address.
 const HOST: u8 = 66;

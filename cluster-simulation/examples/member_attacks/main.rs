@@ -7,13 +7,14 @@
 //! ```
 //!
 //! Six workers and the hostile member are separate processes. This process is the eighth node. It calls the workers,
-//! and measures how long a worker is missing from its view of the cluster while the worker is running. During each
-//! attack, it kills one worker and starts it again. The program exits with code 1 if an attack has succeeded. It needs
-//! Linux, where all of 127.0.0.0/8 is the loopback interface.
+//! and measures how long a worker is missing from the view of any honest node while the worker is running. During
+//! each attack, it kills one worker, starts it again, and starts a new one. The program exits with code 1 if an attack
+//! has succeeded. It needs Linux, where all of 127.0.0.0/8 is the loopback interface.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "its results go to the terminal")]
 
 mod hostile;
 mod trial;
+mod views;
 mod worker;
 
 use std::{error::Error, io::Read, net::Ipv4Addr, process::ExitCode};
@@ -87,7 +88,17 @@ async fn main() -> Outcome<ExitCode> {
 async fn attack_all(arguments: &Arguments) -> Outcome<ExitCode> {
     let attacks = if arguments.attacks.is_empty() { Attack::value_variants() } else { &arguments.attacks[..] };
     let mut table = Table::new();
-    table.set_header(["attack", "calls", "failed", "to a wrong node", "missing", "crash detected", "restart seen", ""]);
+    table.set_header([
+        "attack",
+        "calls",
+        "failed",
+        "to a wrong node",
+        "missing",
+        "crash detected",
+        "restart seen",
+        "join seen",
+        "",
+    ]);
     let mut all_hold = true;
     for attack in attacks {
         let result = trial::run(arguments, *attack).await?;
@@ -129,5 +140,7 @@ fn exit_with_parent() {
 /// The RPC port of all workers.
 const PORT: u16 = 7443;
 const WORKERS: u8 = 6;
+/// The number of the worker that joins during the attack.
+const NEWCOMER: u8 = WORKERS + 1;
 /// The number of nodes, including the hostile member and the client.
 const NODES: usize = WORKERS as usize + 2;

@@ -4,13 +4,13 @@ use std::{
     process::Stdio,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU8, AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, Instant},
 };
 
 use rpcnet::{ClientConfig, RpcError};
-use rpcnet_cluster::{ClusterChannel, ClusterClient, ClusterMembership, NodeId, View};
+use rpcnet_cluster::{ClusterChannel, ClusterClient, ClusterEvent, ClusterMembership, Events};
 use tokio::{
     process::{Child, Command},
     task::JoinSet,
@@ -18,7 +18,8 @@ use tokio::{
 };
 
 use crate::{
-    Arguments, Attack, NODES, Network, Outcome, PORT, WORKERS,
+    Arguments, Attack, NEWCOMER, Network, Outcome, WORKERS, hostile,
+    views::{CLIENT, INTERVAL, Views, Workers, only, workers_in},
     worker::{WorkClient, name},
 };
 
@@ -27,12 +28,14 @@ pub(crate) struct Effect {
     calls: u64,
     failed: u64,
     hijacked: u64,
-    /// The longest time for which a running worker was missing from the client's view, or had the wrong address there.
+    /// The longest time for which a running worker was missing from a view, or had a wrong record there.
     missing: Duration,
-    /// The time from the crash of the killed worker until the client noticed it. `None` if this took too long.
+    /// The time from the crash of the killed worker until all nodes noticed it. `None` if this took too long.
     detected: Option<Duration>,
-    /// The time from the restart of the killed worker until the client noticed it. `None` if this took too long.
+    /// The time from the restart of the killed worker until all nodes noticed it. `None` if this took too long.
     returned: Option<Duration>,
+    /// The time from the start of a new worker until all nodes noticed it. `None` if this took too long.
+    joined: Option<Duration>,
 }
 
 impl Effect {
@@ -41,10 +44,10 @@ impl Effect {
             && self.hijacked == 0
             && self.missing <= MISSING_MAX
             && self.detected.is_some_and(|after| after <= DETECTED_WITHIN)
-            && self.returned.is_some_and(|after| after <= RETURNED_WITHIN)
+            && [self.returned, self.joined].iter().all(|after| after.is_some_and(|after| after <= JOINED_WITHIN))
     }
 
-    pub(crate) fn row(&self, attack: Attack) -> [String; 8] {
+    pub(crate) fn row(&self, attack: Attack) -> [String; 9] {
         let seconds =
             |time: Option<Duration>| time.map_or("never".to_owned(), |time| format!("{:.2} s", time.as_secs_f64()));
         [
@@ -55,40 +58,52 @@ impl Effect {
             seconds(Some(self.missing)),
             seconds(self.detected),
             seconds(self.returned),
+            seconds(self.joined),
             if self.holds() { "" } else { "SUCCEEDED" }.to_owned(),
         ]
     }
 }
 
 pub(crate) async fn run(arguments: &Arguments, attack: Attack) -> Outcome<Effect> {
-    let network = Network(arguments.network);
-    let mut workers = (1..=WORKERS).map(|number| start_worker(arguments, number)).collect::<Outcome<Vec<_>>>()?;
+    let (network, views) = (Network(arguments.network), Arc::new(Views::default()));
+    let start_worker = |number| start_worker(arguments, number, &views);
+    let mut workers = (1..=WORKERS).map(start_worker).collect::<Outcome<Vec<_>>>()?;
     let cluster = ClusterMembership::new(network.member("client")?.build()?).await?;
     let config = ClientConfig::development().with_timeout(Duration::from_secs(5)).build()?;
     let client = ClusterClient::new(cluster.clone(), config);
     let channel = client.channel("role=worker");
     timeout(START_WITHIN, channel.wait_for_workers(usize::from(WORKERS))).await??;
+    let events = cluster.subscribe();
     let _hostile = start(arguments, &["--hostile", &attack.name()])?;
-    timeout(START_WITHIN, cluster.wait_until(|view| view.member_count() == NODES)).await??;
+    timeout(START_WITHIN, forgery_arrives(events)).await.map_err(|_| "the nodes ignore the forged packets")?;
 
     let counts = Arc::new(Counts::default());
+    let mut running: Workers = (1..=WORKERS).map(only).sum();
+    counts.running.store(running, Relaxed);
     let mut tasks = JoinSet::new();
     for _ in 0..CALLERS {
         tasks.spawn(call(WorkClient::new(channel.clone()), Arc::clone(&counts)));
     }
-    tasks.spawn(watch(cluster.clone(), network, Arc::clone(&counts)));
+    tasks.spawn(watch(cluster.clone(), network, Arc::clone(&views), Arc::clone(&counts)));
     sleep(Duration::from_secs(arguments.seconds)).await;
 
-    counts.is_victim_down.store(true, Relaxed);
-    let killed = Instant::now();
+    running &= !only(VICTIM);
+    counts.running.store(running, Relaxed);
     workers[usize::from(VICTIM) - 1].kill().await?;
-    let detected = until(&cluster, killed, |view| !is_there(view, network, VICTIM)).await;
+    let detected = until(|| views.seen_by_any(running) & only(VICTIM) == 0).await;
     // Gives the hostile member time to take the place of the killed worker.
     sleep(PAUSE).await;
-    let started = Instant::now();
-    workers[usize::from(VICTIM) - 1] = start_worker(arguments, VICTIM)?;
-    let returned = until(&cluster, started, |view| is_there(view, network, VICTIM)).await;
-    counts.is_victim_down.store(returned.is_none(), Relaxed);
+    let mut join = async |number| {
+        workers.push(start_worker(number)?);
+        let all = running | only(number);
+        let joined = until(|| views.seen_by_all(all) & all == all).await;
+        if joined.is_some() {
+            running = all;
+            counts.running.store(running, Relaxed);
+        }
+        Outcome::Ok(joined)
+    };
+    let (returned, joined) = (join(VICTIM).await?, join(NEWCOMER).await?);
     sleep(PAUSE).await;
     tasks.shutdown().await;
     Ok(Effect {
@@ -98,7 +113,17 @@ pub(crate) async fn run(arguments: &Arguments, attack: Attack) -> Outcome<Effect
         missing: Duration::from_millis(counts.missing_millis.load(Relaxed)),
         detected,
         returned,
+        joined,
     })
+}
+
+/// Waits until the client suspects the hostile member, whose first forged packets claim that it has failed.
+async fn forgery_arrives(mut events: Events) {
+    while let Some(event) = events.recv().await {
+        if matches!(event, ClusterEvent::NodeSuspect(node, _) if node.id.as_str() == hostile::NAME) {
+            return;
+        }
+    }
 }
 
 #[derive(Default)]
@@ -107,8 +132,9 @@ struct Counts {
     failed: AtomicU64,
     hijacked: AtomicU64,
     missing_millis: AtomicU64,
-    /// Whether the killed worker is still down. Failed calls to this worker are not counted during this time.
-    is_victim_down: AtomicBool,
+    /// The [`Workers`] that have joined and are running. Failed calls to the killed worker are not counted while it is
+    /// not among them.
+    running: AtomicU8,
 }
 
 /// Makes one call after the other.
@@ -121,7 +147,7 @@ async fn call(client: WorkClient<ClusterChannel>, counts: Arc<Counts>) {
             Err(error) => {
                 let is_victim =
                     error.rpc_error().and_then(RpcError::worker).is_some_and(|worker| worker == name(VICTIM));
-                if !(is_victim && counts.is_victim_down.load(Relaxed)) {
+                if !(is_victim && counts.running.load(Relaxed) & only(VICTIM) == 0) {
                     eprintln!("a call failed: {error}");
                     counts.failed.fetch_add(1, Relaxed);
                 }
@@ -130,46 +156,50 @@ async fn call(client: WorkClient<ClusterChannel>, counts: Arc<Counts>) {
     }
 }
 
-/// Measures for how long the client does not see the running workers.
-async fn watch(cluster: ClusterMembership, network: Network, counts: Arc<Counts>) {
-    let mut seen = [Instant::now(); WORKERS as usize];
+/// Measures for how long a running worker is missing from the view of any honest node.
+async fn watch(cluster: ClusterMembership, network: Network, views: Arc<Views>, counts: Arc<Counts>) {
+    let mut seen_at = [Instant::now(); NEWCOMER as usize];
     loop {
-        let (view, now) = (cluster.view(), Instant::now());
-        for (number, seen) in (1..).zip(&mut seen) {
-            if is_there(&view, network, number) || number == VICTIM && counts.is_victim_down.load(Relaxed) {
-                *seen = now;
+        views.set(CLIENT, workers_in(&cluster.view(), network));
+        let (running, now) = (counts.running.load(Relaxed), Instant::now());
+        let missing = running & !views.seen_by_all(running);
+        for (number, seen_at) in (1..).zip(&mut seen_at) {
+            if missing & only(number) == 0 {
+                *seen_at = now;
             }
-            counts.missing_millis.fetch_max((now - *seen).as_millis() as u64, Relaxed);
+            counts.missing_millis.fetch_max((now - *seen_at).as_millis() as u64, Relaxed);
         }
-        sleep(Duration::from_millis(10)).await;
+        sleep(INTERVAL).await;
     }
 }
 
-/// Returns whether the client sees a worker as a live member with the correct address.
-fn is_there(view: &View, network: Network, number: u8) -> bool {
-    let node = NodeId::new(&name(number)).ok().and_then(|id| view.known_node(&id));
-    node.is_some_and(|node| node.is_member() && node.addr() == (network.ip(number), PORT).into())
+/// Returns the time until a condition is true, or `None` if this takes too long.
+async fn until(condition: impl Fn() -> bool) -> Option<Duration> {
+    let start = Instant::now();
+    while !condition() {
+        if start.elapsed() > GIVE_UP_AFTER {
+            return None;
+        }
+        sleep(INTERVAL).await;
+    }
+    Some(start.elapsed())
 }
 
-/// Returns the time from `start` until the view of the client satisfies a condition.
-async fn until(cluster: &ClusterMembership, start: Instant, condition: impl FnMut(&View) -> bool) -> Option<Duration> {
-    let satisfied = timeout(GIVE_UP_AFTER, cluster.wait_until(condition)).await;
-    matches!(satisfied, Ok(Ok(_))).then(|| start.elapsed())
-}
-
-fn start_worker(arguments: &Arguments, number: u8) -> Outcome<Child> {
-    let number = number.to_string();
-    let mut options = vec!["--worker", &number];
+fn start_worker(arguments: &Arguments, number: u8, views: &Arc<Views>) -> Outcome<Child> {
+    let text = number.to_string();
+    let mut options = vec!["--worker", &text];
     if arguments.without_identity_keys {
         options.push("--without-identity-keys");
     }
-    start(arguments, &options)
+    let mut worker = start(arguments, &options)?;
+    tokio::spawn(Arc::clone(views).read(number, worker.stdout.take().ok_or("a worker has no standard output")?));
+    Ok(worker)
 }
 
 fn start(arguments: &Arguments, options: &[&str]) -> Outcome<Child> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(options).args(["--network", &arguments.network.to_string()]);
-    Ok(command.stdin(Stdio::piped()).kill_on_drop(true).spawn()?)
+    Ok(command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?)
 }
 
 /// The worker that is killed.
@@ -182,4 +212,4 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(20);
 /// An attack has succeeded if its [`Effect`] exceeds one of these limits.
 const MISSING_MAX: Duration = Duration::from_secs(2);
 const DETECTED_WITHIN: Duration = Duration::from_secs(6);
-const RETURNED_WITHIN: Duration = Duration::from_secs(2);
+const JOINED_WITHIN: Duration = Duration::from_secs(2);

@@ -1,12 +1,12 @@
 //! The workers, and the service that they share with the hostile member.
 
-use std::{future::pending, time::Duration};
+use std::time::Duration;
 
 use rpcnet::{Server, ServerConfig};
 use rpcnet_cluster::ServerBuilderExt;
 use tokio::time::sleep;
 
-use crate::{Network, Outcome, PORT, exit_with_parent};
+use crate::{Network, Outcome, PORT, exit_with_parent, views};
 
 #[rpcnet::service]
 pub(crate) trait Work {
@@ -30,6 +30,7 @@ pub(crate) fn name(number: u8) -> String {
     format!("worker-{number}")
 }
 
+/// Runs a worker, and regularly prints which workers it sees.
 pub(crate) async fn run(network: Network, number: u8, has_identity_key: bool) -> Outcome<()> {
     exit_with_parent();
     let name = name(number);
@@ -39,6 +40,9 @@ pub(crate) async fn run(network: Network, number: u8, has_identity_key: bool) ->
     }
     let server = ServerConfig::development().with_bind_addr((network.ip(number), PORT)).build()?;
     let server = Server::builder(server).service(WorkServer::new(Worker(name)));
-    let _server = server.enable_cluster(config.build()?).start().await?;
-    pending().await
+    let server = server.enable_cluster(config.build()?).start().await?;
+    loop {
+        println!("{}", views::workers_in(&server.cluster().view(), network));
+        sleep(views::INTERVAL).await;
+    }
 }
