@@ -74,7 +74,7 @@ pub(crate) async fn run(arguments: &Arguments, attack: Attack) -> Outcome<Effect
     let channel = client.channel("role=worker");
     timeout(START_WITHIN, channel.wait_for_workers(usize::from(WORKERS))).await??;
     let events = cluster.subscribe();
-    let _hostile = start(arguments, &["--hostile", &attack.name()])?;
+    let hostile = start(arguments, &["--hostile", &attack.name()])?;
     timeout(START_WITHIN, forgery_arrives(events)).await.map_err(|_| "the nodes ignore the forged packets")?;
 
     let counts = Arc::new(Counts::default());
@@ -106,6 +106,10 @@ pub(crate) async fn run(arguments: &Arguments, attack: Attack) -> Outcome<Effect
     let (returned, joined) = (join(VICTIM).await?, join(NEWCOMER).await?);
     sleep(PAUSE).await;
     tasks.shutdown().await;
+    // The next attack uses the same addresses, so it must wait until these processes have ended.
+    for mut process in workers.into_iter().chain([hostile]) {
+        process.kill().await?;
+    }
     Ok(Effect {
         calls: counts.calls.load(Relaxed),
         failed: counts.failed.load(Relaxed),
