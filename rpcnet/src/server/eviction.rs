@@ -78,6 +78,8 @@ impl Connections {
     /// nothing unless the largest client uses more than four times as much as `asking`. Returns whether some of the
     /// resource will be free soon.
     ///
+    /// If the largest client mostly holds requests that its handlers have not read, discards these requests instead.
+    ///
     /// `usage` includes the requested amount. `is_fair` returns whether a usage is permitted.
     #[cold]
     pub(super) fn make_room_for(
