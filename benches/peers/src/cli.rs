@@ -31,6 +31,9 @@ pub(crate) struct Options {
     /// Measures how the systems scale: from 1 to 1,000 connections, and with payloads from 64 B to 1 MiB.
     #[arg(long)]
     pub(crate) growth: bool,
+    /// Compares rpcnet with the version in another build of this program, instead of with other systems.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["growth", "parts", "systems", "plot"])]
+    pub(crate) baseline: Option<PathBuf>,
     /// Also writes the results to this file, as an array of objects.
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,

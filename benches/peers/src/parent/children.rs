@@ -1,4 +1,4 @@
-//! Runs child processes from the same binary. Each process is killed when its handle is dropped.
+//! Runs child processes from this binary or a baseline. Each process is killed when its handle is dropped.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -71,8 +71,10 @@ impl ServerChild {
 }
 
 fn command(task: &str, cell: &Cell, flavor: Flavor, core: Option<usize>, bench: &Bench) -> Result<Command> {
-    let own = std::env::current_exe().context("finding this binary")?;
-    let mut command = Command::new(own);
+    let mut command = match &cell.baseline {
+        Some(program) => Command::new(program),
+        None => Command::new(std::env::current_exe().context("finding this binary")?),
+    };
     command.arg(task);
     argument(&mut command, "--system", cell.system);
     argument(&mut command, "--flavor", flavor);

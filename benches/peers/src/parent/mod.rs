@@ -27,7 +27,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let bench = Bench::new(&plan)?;
     let arrangements = pilot::run(&plan, &bench)?;
     let outcomes = measure::run(&plan, &arrangements, &bench)?;
-    let weighs = !options.growth && options.parts.contains(&Part::Idle);
+    let weighs = !options.growth && options.baseline.is_none() && options.parts.contains(&Part::Idle);
     let idle = if weighs { idle::run(options, &bench)? } else { Vec::new() };
     bench.clear();
 

@@ -1,5 +1,6 @@
 //! The plan of a run: comparisons with their contenders.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -53,10 +54,11 @@ pub(super) enum Section {
     Connections,
     #[serde(rename = "growth-payloads")]
     Payloads,
+    Baseline,
 }
 
 impl Section {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::Grid,
         Self::Apart,
         Self::Compute,
@@ -67,6 +69,7 @@ impl Section {
         Self::Layers,
         Self::Connections,
         Self::Payloads,
+        Self::Baseline,
     ];
 }
 
@@ -88,6 +91,8 @@ pub(super) struct Cell {
     pub(super) layers: Option<Layers>,
     /// The arrangement of runtimes and cores. `None` if the pilot selects it.
     pub(super) arrangement: Option<Arrangement>,
+    /// Another build of this program, which runs the server and the client.
+    pub(super) baseline: Option<PathBuf>,
 }
 
 /// The tokio runtimes and the cores of the server and client processes.
@@ -117,6 +122,7 @@ impl Cell {
             server_threads: None,
             layers: None,
             arrangement: None,
+            baseline: None,
         }
     }
 
@@ -139,6 +145,9 @@ impl Cell {
         }
         if let Some(bytes) = self.flow_bytes {
             name += &format!("-beside-{}-mib", bytes >> 20);
+        }
+        if self.baseline.is_some() {
+            name += "-baseline";
         }
         name
     }
@@ -167,10 +176,12 @@ impl Cell {
 impl Plan {
     /// Creates the plan for the given options.
     pub(super) fn of(options: &Options) -> Self {
-        Self {
-            comparisons: if options.growth { growth(options) } else { comparison(options) },
-            timing: Timing::of(options),
-        }
+        let comparisons = match &options.baseline {
+            Some(program) => baseline(options, program),
+            None if options.growth => growth(options),
+            None => comparison(options),
+        };
+        Self { comparisons, timing: Timing::of(options) }
     }
 
     /// Returns the number of measurements in the pilot.
@@ -396,6 +407,23 @@ fn growth(options: &Options) -> Vec<Comparison> {
     connections.into_iter().chain(payloads).collect()
 }
 
+/// Compares rpcnet in this program with rpcnet in another build. Each arrangement is a separate comparison, because a
+/// change may help in one and harm in another.
+fn baseline(options: &Options, program: &Path) -> Vec<Comparison> {
+    let mut comparisons = Vec::new();
+    for &payload in &options.payloads {
+        for &in_flight in &options.in_flight {
+            let cell = Cell::echo(SystemName::Rpcnet, payload, in_flight);
+            for arrangement in cell.arrangements() {
+                let own = Cell { arrangement: Some(arrangement), ..cell.clone() };
+                let other = Cell { baseline: Some(program.to_owned()), ..own.clone() };
+                comparisons.push(Comparison { section: Section::Baseline, contenders: vec![own, other] });
+            }
+        }
+    }
+    comparisons
+}
+
 const ONE_CORE: Arrangement = Arrangement::new(Flavor::Current, Flavor::Current, Placement::OneCore);
 const A_CORE_EACH: Arrangement = Arrangement::new(Flavor::Current, Flavor::Current, Placement::Apart);
 const ALL_CORES: Arrangement = Arrangement::new(Flavor::Multi, Flavor::Multi, Placement::Free);
@@ -470,6 +498,16 @@ mod tests {
                 assert_eq!((cell.payload_bytes, cell.in_flight), (64, 1));
                 assert_eq!(cell.arrangements(), [A_CORE_EACH]);
             }
+        }
+    }
+
+    #[test]
+    fn a_baseline_is_measured_with_the_same_settings() {
+        let plan = plan(&["--baseline", "before", "--payloads", "64", "--in-flight", "1,64"]);
+        assert_eq!((plan.comparisons.len(), plan.trials()), (6, 0));
+        for Comparison { contenders, .. } in plan.comparisons {
+            assert_eq!(contenders[0].baseline, None);
+            assert_eq!(contenders[1], Cell { baseline: Some("before".into()), ..contenders[0].clone() });
         }
     }
 

@@ -138,6 +138,12 @@ fn columns(section: Section) -> Vec<Column> {
             row.ratio(|ratios| ratios.calls_per_second)
         }),
     ]);
+    if section == Section::Baseline {
+        columns.push(column("95% interval", |row| {
+            let interval = row.ratios.and_then(|ratios| ratios.calls_per_second_interval);
+            interval.map_or_else(String::new, |(low, high)| format!("{low:.3}-{high:.3}"))
+        }));
+    }
     if !items {
         columns.extend([
             column("p50 us", |row| format!("{:.1}", row.medians.p50_us)),
@@ -182,7 +188,13 @@ fn setting(section: Section, cell: &Cell) -> String {
         Section::Compute => format!("{} in flight", cell.in_flight),
         Section::Stream => format!("{} items", size(cell.payload_bytes)),
         Section::Large => format!("{} of {}, {} in flight", large(cell.work), size(cell.payload_bytes), cell.in_flight),
-        Section::Grid | Section::Apart | Section::Mtu | Section::Mixed | Section::Layers | Section::Payloads => {
+        Section::Grid
+        | Section::Apart
+        | Section::Mtu
+        | Section::Mixed
+        | Section::Layers
+        | Section::Payloads
+        | Section::Baseline => {
             format!("{}, {} in flight", size(cell.payload_bytes), cell.in_flight)
         }
     }
@@ -209,6 +221,7 @@ fn title(section: Section) -> &'static str {
         Section::Layers => "Echo with and without an interceptor, metrics and spans on the server",
         Section::Connections => "Scaling: 64 B, 1,000 calls in flight on an increasing number of connections",
         Section::Payloads => "Scaling: increasing payload sizes, one connection",
+        Section::Baseline => "Echo on one connection: this version of rpcnet and the baseline",
     }
 }
 

@@ -36,6 +36,18 @@ pub(super) fn median(figures: &[f64]) -> f64 {
     }
 }
 
+/// Returns a confidence interval of 95% for the median, or `None` if there are too few values.
+///
+/// The number of values below the median has a binomial distribution, whatever the distribution of the values. The
+/// ranks of the bounds use its normal approximation (Conover, "Practical Nonparametric Statistics", section 3.2).
+fn median_interval(figures: &[f64]) -> Option<(f64, f64)> {
+    let mut sorted = figures.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    let count = sorted.len() as f64;
+    let rank = ((count - 1.96 * count.sqrt()) / 2.0) as usize;
+    (rank > 0).then(|| (sorted[rank - 1], sorted[sorted.len() - rank]))
+}
+
 /// The medians of a contender over the rounds, with NaN for values that were not measured.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Medians {
@@ -72,6 +84,8 @@ impl Medians {
 pub(super) struct Ratios {
     /// The rate of the reference, divided by the rate of the contender.
     pub(super) calls_per_second: Spread,
+    /// The confidence interval of 95% for the median of `calls_per_second`. `None` with fewer than eight rounds.
+    pub(super) calls_per_second_interval: Option<(f64, f64)>,
     /// The median latency of the contender, divided by that of the reference.
     pub(super) p50: Spread,
     /// The 99th percentile latency of the contender, divided by that of the reference.
@@ -82,12 +96,14 @@ impl Ratios {
     /// Compares the reference with `contender` within each round.
     pub(super) fn of(outcome: &Outcome, contender: &Measured) -> Option<Self> {
         let reference = outcome.contenders.first()?;
-        let spread = |ratio: fn(&LoadReport, &LoadReport) -> f64| {
-            let rounds = reference.rounds.iter().zip(&contender.rounds);
-            Spread::of(&rounds.map(|(a, b)| ratio(a, b)).collect::<Vec<_>>())
+        let ratios = |ratio: fn(&LoadReport, &LoadReport) -> f64| -> Vec<f64> {
+            reference.rounds.iter().zip(&contender.rounds).map(|(a, b)| ratio(a, b)).collect()
         };
+        let spread = |ratio| Spread::of(&ratios(ratio));
+        let rates = ratios(|a, b| calls_per_second(a) / calls_per_second(b));
         Some(Self {
-            calls_per_second: spread(|a, b| calls_per_second(a) / calls_per_second(b)),
+            calls_per_second: Spread::of(&rates),
+            calls_per_second_interval: median_interval(&rates),
             p50: spread(|a, b| latency(b, |latency| latency.p50_us) / latency(a, |latency| latency.p50_us)),
             p99: spread(|a, b| latency(b, |latency| latency.p99_us) / latency(a, |latency| latency.p99_us)),
         })
@@ -137,6 +153,15 @@ mod tests {
         assert_eq!(median(&[3.0, 1.0, 2.0]), 2.0);
         assert_eq!(median(&[4.0, 1.0, 2.0, 3.0]), 2.5);
         assert!(median(&[]).is_nan());
+    }
+
+    #[test]
+    fn the_interval_of_the_median_needs_eight_values() {
+        let values = |count| (1..=count).rev().map(f64::from).collect::<Vec<_>>();
+        assert_eq!(median_interval(&values(7)), None);
+        assert_eq!(median_interval(&values(8)), Some((1.0, 8.0)));
+        // The exact binomial distribution gives the same ranks.
+        assert_eq!(median_interval(&values(100)), Some((40.0, 61.0)));
     }
 
     #[test]
