@@ -33,6 +33,8 @@ pin_project_lite::pin_project! {
         complete: Complete,
         // Ends a pause while there is no memory for a large batch.
         retry: Option<Pin<Box<Sleep>>>,
+        // The final reply, while the last batch waits for memory.
+        reply: Option<Reply>,
     }
 
     impl<St, R> PinnedDrop for SendItems<St, R> {
@@ -61,7 +63,8 @@ impl<St, R> SendItems<St, R> {
         let batch = Vec::from(started(metadata.map_or_else(Bytes::new, |metadata| metadata.encode())));
         let complete = Complete { frame_bytes: batch.len(), message_bytes: 0 };
         let CallStreams { responses, messages, response_bytes_max, .. } = streams;
-        Self { items, encode, responses, messages, item_bytes_max: response_bytes_max, batch, complete, retry: None }
+        let item_bytes_max = response_bytes_max;
+        Self { items, encode, responses, messages, item_bytes_max, batch, complete, retry: None, reply: None }
     }
 }
 
@@ -72,7 +75,10 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
         let mut this = self.project();
         let mut polled_bytes = 0;
-        loop {
+        let reply = loop {
+            if let Some(reply) = this.reply.take() {
+                break reply;
+            }
             if this.batch.is_empty() {
                 // The next item is produced only when there is room, because its memory would not be counted while it
                 // waits. `poll_room` fails if the reader was dropped. The handler of a `no_cancel` method then still
@@ -103,20 +109,25 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                 return Poll::Pending;
             };
             let added = item.map(|item| put_item(item, *this.encode, *this.item_bytes_max, this.batch));
-            let reply = match added {
+            match added {
                 Some(Ok(bytes)) => {
                     this.complete.frame_bytes = this.batch.len();
                     this.complete.message_bytes += bytes;
                     this.messages.count_sent();
-                    continue;
                 }
-                Some(Err(reply)) => reply,
-                None => Reply::status(Status::Ok, ""),
-            };
-            push(this.responses, this.batch, this.complete);
-            let is_discarded = this.responses.has_overflowed();
-            return Poll::Ready(if is_discarded { Reply::status(Status::ResponseDiscarded, "") } else { reply });
+                Some(Err(reply)) => break reply,
+                None => break Reply::status(Status::Ok, ""),
+            }
+        };
+        // A large error does not wait, because its memory would not be counted in the meantime.
+        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES;
+        if may_wait && poll_fits(this.responses, this.batch.len(), this.retry, cx).is_pending() {
+            *this.reply = Some(reply);
+            return Poll::Pending;
         }
+        push(this.responses, this.batch, this.complete);
+        let is_discarded = this.responses.has_overflowed();
+        Poll::Ready(if is_discarded { Reply::status(Status::ResponseDiscarded, "") } else { reply })
     }
 }
 
@@ -184,9 +195,14 @@ const BYTES_PER_POLL_MAX: usize = 128 * 1024;
 
 #[cfg(test)]
 mod tests {
-    use std::future::poll_fn;
+    use std::{
+        future::poll_fn,
+        pin::pin,
+        sync::atomic::{AtomicBool, Ordering},
+    };
 
     use futures::{FutureExt, StreamExt, stream};
+    use tokio::time::timeout;
 
     use super::*;
     use crate::call::ByteBudget;
@@ -205,20 +221,42 @@ mod tests {
         }
     }
 
-    /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.
-    fn send_item(bytes: usize, responses: &Arc<Queue>) -> Option<Status> {
+    /// A budget that makes batches wait until the flag is set.
+    #[derive(Debug)]
+    struct Limit(Arc<AtomicBool>);
+
+    impl ByteBudget for Limit {
+        fn resize(&mut self, _: usize) -> bool {
+            self.has_room()
+        }
+
+        fn has_room(&self) -> bool {
+            self.0.load(Ordering::Relaxed)
+        }
+
+        fn fits(&mut self, _: usize) -> bool {
+            self.has_room()
+        }
+    }
+
+    /// Sends items with the given sizes in bytes to `responses`.
+    fn send_items<St: Stream<Item = usize>>(sizes: St, responses: &Arc<Queue>) -> SendItems<St, usize> {
         let streams = CallStreams {
             requests: Arc::new(Queue::new(1)),
             responses: Arc::clone(responses),
             response_bytes_max: 1 << 20,
             messages: CountedMessages::default(),
         };
-        let encode: EncodeItem<Vec<u8>> = |item, batch| {
-            batch.extend(item);
+        let encode: EncodeItem<usize> = |bytes, batch| {
+            batch.resize(batch.len() + bytes, 1);
             Ok(())
         };
-        let items = stream::iter([vec![1; bytes]]).chain(stream::pending());
-        SendItems::new(items, encode, streams).now_or_never().map(|reply| reply.status)
+        SendItems::new(sizes, encode, streams)
+    }
+
+    /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.
+    fn send_item(bytes: usize, responses: &Arc<Queue>) -> Option<Status> {
+        send_items(stream::iter([bytes]).chain(stream::pending()), responses).now_or_never().map(|reply| reply.status)
     }
 
     #[tokio::test]
@@ -233,5 +271,16 @@ mod tests {
         assert_eq!(send_item(2 << 20, &responses), Some(Status::ResponseTooLarge));
         let started = poll_fn(|cx| responses.poll_next(cx)).await.expect("the start of the response");
         assert!(Vec::from(started.expect("no error")).capacity() < 100);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_batch_waits_for_memory() {
+        let has_room = Arc::new(AtomicBool::new(false));
+        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Limit(Arc::clone(&has_room))))));
+        let mut sending = pin!(send_items(stream::iter([BATCH_BYTES / 2]), &responses));
+        assert!(timeout(10 * RETRY_INTERVAL, &mut sending).await.is_err(), "the stream waits");
+        has_room.store(true, Ordering::Relaxed);
+        assert_eq!(sending.await.status, Status::Ok);
+        assert_eq!(responses.take_message_bytes(), BATCH_BYTES / 2);
     }
 }
