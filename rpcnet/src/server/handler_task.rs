@@ -104,7 +104,8 @@ impl ReplyFuture {
         }
         self.started = true;
         self.polled_at = Some(start);
-        let clock = if self.route.offload.needs_cpu_time() { ThreadClock::read(start) } else { None };
+        let clock = if self.route.offload.needs_cpu_time() { ThreadClock::read() } else { None };
+        let start = clock.map_or(start, |clock| clock.at);
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
         self.route.offload.end_offloaded_poll(clock, start, start.elapsed());
         match polled {

@@ -321,10 +321,11 @@ impl Lane {
         }
         let call = EncodedCall::new(head.method_id, message, head.fields.encoding);
         let dispatcher = self.dispatchers[route.service].get_or_insert_with(|| router.dispatcher(route.service));
-        let start = self.clock;
+        let mut start = self.clock;
         let needs_cpu_time = route.offload.needs_cpu_time() || precaution == Precaution::Measure;
         if needs_cpu_time && self.thread_clock.is_none() {
-            self.thread_clock = ThreadClock::read(start);
+            self.thread_clock = ThreadClock::read();
+            start = self.thread_clock.map_or(start, |clock| clock.at);
         }
         let outcome = self.context.enter(|| dispatcher.poll_once(call));
         self.clock = Instant::now();

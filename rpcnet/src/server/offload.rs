@@ -26,6 +26,8 @@ pub(crate) struct OffloadPolicy {
     debt: AtomicU32,
     /// The number of upcoming polls whose CPU time is also measured, because an earlier poll was slow.
     cpu_timed_polls: AtomicU32,
+    /// The number of fast polls that must follow before a slightly slow one is ignored again.
+    polls_until_ignored: AtomicU32,
 }
 
 impl OffloadPolicy {
@@ -77,6 +79,9 @@ impl OffloadPolicy {
     }
 
     fn end_poll(&self, poll: Duration, busy: impl FnOnce() -> Duration) {
+        if self.is_interruption(poll) {
+            return;
+        }
         let cpu_timed_polls = self.cpu_timed_polls.load(Ordering::Relaxed);
         if cpu_timed_polls == 0 {
             if poll <= FAST {
@@ -87,6 +92,22 @@ impl OffloadPolicy {
         let poll = if poll <= FAST { poll } else { busy() };
         self.cpu_timed_polls.store(if poll <= FAST { cpu_timed_polls - 1 } else { CPU_TIMED_POLLS }, Ordering::Relaxed);
         self.record(poll);
+    }
+
+    /// Returns whether a poll was only slightly slow, and the first slow one in a while.
+    ///
+    /// Interrupts and page faults cause such polls many times a second, especially in virtual machines. If they counted,
+    /// almost all polls would be measured in CPU time.
+    fn is_interruption(&self, poll: Duration) -> bool {
+        let missing = self.polls_until_ignored.load(Ordering::Relaxed);
+        if poll > FAST {
+            self.polls_until_ignored.store(POLLS_BETWEEN_INTERRUPTIONS, Ordering::Relaxed);
+            return missing == 0 && poll < SLOW;
+        }
+        if missing > 0 {
+            self.polls_until_ignored.store(missing - 1, Ordering::Relaxed);
+        }
+        false
     }
 
     /// Adjusts the number of calls to offload after a poll that took `poll`.
@@ -109,8 +130,8 @@ impl Default for OffloadPolicy {
     /// A new method counts as slow at first, because the first call of a handler that computes for a second must not
     /// block a lane for a second.
     fn default() -> Self {
-        let [debt, cpu_timed_polls] = Default::default();
-        Self { fast_polls_missing: AtomicU32::new(FAST_POLLS_MIN), debt, cpu_timed_polls }
+        let [debt, cpu_timed_polls, polls_until_ignored] = Default::default();
+        Self { fast_polls_missing: AtomicU32::new(FAST_POLLS_MIN), debt, cpu_timed_polls, polls_until_ignored }
     }
 }
 
@@ -197,6 +218,10 @@ const BLOCKED_THREAD: Duration = Duration::from_millis(50);
 /// later calls by only about `FAST` per call on average.
 const CPU_TIMED_POLLS: u32 = 512;
 
+/// The number of fast polls between two that are ignored as interruptions. Ignored polls are shorter than [`SLOW`], so
+/// they delay later calls by less than `FAST` per call on average.
+const POLLS_BETWEEN_INTERRUPTIONS: u32 = 16;
+
 const FAST_POLLS_MIN: u32 = 8;
 
 /// The maximum `debt`, which is the number of upcoming calls to offload. Slow polls reach it after 20 s in total.
@@ -228,6 +253,23 @@ mod tests {
         assert!(is_inline_after([SLOW].into_iter()));
         assert!(!is_inline_after([SLOW, SLOW].into_iter()));
         assert!(!is_inline_after([BLOCKED_THREAD].into_iter()));
+    }
+
+    #[test]
+    fn rare_interruptions_cause_no_offloading_and_no_system_calls() {
+        let offload = OffloadPolicy::default();
+        calls_until_inline(&offload);
+        for call in 0..1000 {
+            let poll = Duration::from_micros(if call % 100 == 0 { 60 } else { 1 });
+            offload.end_inline_poll(&mut None, Instant::now(), poll);
+            assert!(offload.runs_inline() && !offload.needs_cpu_time(), "call {call}");
+        }
+    }
+
+    #[test]
+    fn frequent_slightly_slow_polls_cause_offloading() {
+        let polls = [60, 1, 1, 60, 1, 1, 60].map(Duration::from_micros);
+        assert!(!is_inline_after(polls.into_iter()));
     }
 
     #[test]

@@ -7,8 +7,8 @@ use tokio::time::Instant;
 /// A snapshot of a thread's CPU time and of how often it has waited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ThreadClock {
-    /// When the snapshot was taken.
-    at: Instant,
+    /// When the snapshot was complete. A poll is timed from here, so that the system calls do not make it slow.
+    pub(crate) at: Instant,
     /// The CPU time that the thread has used.
     worked: Duration,
     /// The number of voluntary context switches.
@@ -16,28 +16,28 @@ pub(crate) struct ThreadClock {
 }
 
 impl ThreadClock {
-    /// Takes a snapshot of the current thread, with two system calls. `at` is the approximate current time. Returns
-    /// `None` on systems without a CPU clock for threads.
+    /// Takes a snapshot of the current thread, with two system calls. Returns `None` on systems without a CPU clock for
+    /// threads.
     #[cfg(target_os = "linux")]
-    pub(crate) fn read(at: Instant) -> Option<Self> {
+    pub(crate) fn read() -> Option<Self> {
         use nix::{
             sys::resource::{UsageWho, getrusage},
             time::{ClockId, clock_gettime},
         };
         let worked = Duration::from(clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).ok()?);
         let waits = getrusage(UsageWho::RUSAGE_THREAD).ok()?.voluntary_context_switches();
-        Some(Self { at, worked, waits })
+        Some(Self { at: Instant::now(), worked, waits })
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(crate) fn read(_at: Instant) -> Option<Self> {
+    pub(crate) fn read() -> Option<Self> {
         None
     }
 
     /// Returns the thread's activity since `start`. Assumes that the thread used the CPU without interruption between
     /// this snapshot and `start`.
     pub(crate) fn activity_since(&self, start: Instant) -> Option<ThreadActivity> {
-        let now = Self::read(start)?;
+        let now = Self::read()?;
         let time = now.worked.saturating_sub(self.worked).saturating_sub(start - self.at);
         Some(ThreadActivity { time, has_blocked: now.waits != self.waits })
     }
@@ -61,11 +61,11 @@ mod tests {
     #[test]
     fn counts_cpu_time_but_not_sleep() {
         const TIME: Duration = Duration::from_millis(5);
-        let read_at = Instant::now();
-        let clock = ThreadClock::read(read_at).expect("supported on Linux");
+        let before = Instant::now();
+        let clock = ThreadClock::read().expect("supported on Linux");
         let activity = |start| clock.activity_since(start).expect("supported on Linux");
-        while activity(read_at).time < TIME {}
-        assert!(read_at.elapsed() >= TIME);
+        while activity(clock.at).time < TIME {}
+        assert!(before.elapsed() >= TIME);
         let start = Instant::now();
         thread::sleep(TIME);
         assert!(activity(start).has_blocked && activity(start).time < TIME);
