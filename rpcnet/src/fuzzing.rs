@@ -55,7 +55,7 @@ pub fn heads(data: &[u8]) {
 /// Decodes metadata. Encoding it again must give the same bytes, and nested calls must inherit all entries that are
 /// marked as propagated, and no others.
 fn metadata(field: &Bytes) {
-    let Some(metadata) = Metadata::decode(field.clone()) else {
+    let Some(metadata) = Metadata::decode(field) else {
         return;
     };
     assert_eq!(metadata.encode(), field);

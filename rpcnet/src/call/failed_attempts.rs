@@ -40,6 +40,7 @@ impl FailedAttempts {
 
     /// Returns the result of the whole call, given the response to its last attempt. If the server has refused that
     /// attempt, but an earlier one may have run, returns an error with [`Executed::Maybe`].
+    #[inline]
     pub(crate) fn final_response(&self, last: Response) -> Result<Response, RpcError> {
         if self.unanswered > 0
             && let Some(refusal) = last.error().filter(|error| error.executed() == Executed::No)

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 
 use crate::{ErrorKind, Executed, RpcError};
@@ -201,10 +201,12 @@ impl Metadata {
     }
 
     /// Encodes the metadata as the value of a field in a frame header. Returns an empty value for empty metadata.
+    #[inline]
     pub(crate) fn encode(&self) -> Bytes {
-        if self.is_empty() {
-            return Bytes::new();
-        }
+        if self.is_empty() { Bytes::new() } else { self.encode_entries() }
+    }
+
+    fn encode_entries(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(self.bytes());
         for Entry { name, value, is_propagated } in self.entries() {
             // `insert` and `decode` have checked the lengths.
@@ -217,24 +219,22 @@ impl Metadata {
     }
 
     /// Decodes the result of [`Metadata::encode`]. Returns `None` if the field is invalid.
-    pub(crate) fn decode(mut field: Bytes) -> Option<Self> {
-        use bytes::Buf;
+    pub(crate) fn decode(mut field: &[u8]) -> Option<Self> {
         if field.len() > Self::MAX_BYTES {
             return None;
         }
         let mut entries: Vec<Entry> = Vec::new();
         while field.has_remaining() {
             let first = field.try_get_u8().ok()?;
-            let name = split(&mut field, usize::from(first & !PROPAGATED))?;
-            let name = std::str::from_utf8(&name).ok().filter(|name| is_name(name))?;
+            let name = field.split_off(..usize::from(first & !PROPAGATED))?;
+            let name = std::str::from_utf8(name).ok().filter(|name| is_name(name))?;
             // The names must be in ascending order, so that decoding takes linear time for any input.
             if entries.len() >= Self::MAX_ENTRIES || entries.last().is_some_and(|last| *last.name >= *name) {
                 return None;
             }
             let length = usize::from(field.try_get_u16_le().ok()?);
-            let value = split(&mut field, length)?;
             // The value is copied, so that the entry does not keep the whole packet buffer in memory.
-            let value = Bytes::copy_from_slice(&value);
+            let value = Bytes::copy_from_slice(field.split_off(..length)?);
             entries.push(Entry { name: name.into(), value, is_propagated: first & PROPAGATED != 0 });
         }
         Some(Self { entries: (!entries.is_empty()).then(|| Arc::new(entries)) })
@@ -250,17 +250,14 @@ impl Metadata {
     }
 
     /// Returns the approximate memory usage.
+    #[inline]
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.entries().len() * ENTRY_MEMORY_BYTES + self.bytes()
+        if self.is_empty() { 0 } else { self.len() * ENTRY_MEMORY_BYTES + self.bytes() }
     }
 
     fn bytes(&self) -> usize {
         self.iter().map(|(name, value)| entry_bytes(name, value)).sum()
     }
-}
-
-fn split(field: &mut Bytes, length: usize) -> Option<Bytes> {
-    (length <= field.len()).then(|| field.split_to(length))
 }
 
 fn entry_bytes(name: &str, value: &[u8]) -> usize {
@@ -317,7 +314,7 @@ impl CapturedMetadata {
     /// Stores the encoded metadata of a response. Invalid metadata is treated as empty, because the response is still
     /// valid.
     pub(crate) fn set(&self, field: Option<&Bytes>) {
-        *self.received.lock() = field.and_then(|field| Metadata::decode(field.clone())).unwrap_or_default();
+        *self.received.lock() = field.and_then(|field| Metadata::decode(field)).unwrap_or_default();
     }
 }
 
@@ -349,7 +346,7 @@ mod tests {
     fn metadata_has_the_documented_encoding() {
         let encoded = metadata(&[("b", "hi"), ("a", "")]).encode();
         assert_eq!(&encoded[..], [1, b'a', 0, 0, 1, b'b', 2, 0, b'h', b'i']);
-        assert_eq!(Metadata::decode(encoded), Some(metadata(&[("a", ""), ("b", "hi")])));
+        assert_eq!(Metadata::decode(&encoded), Some(metadata(&[("a", ""), ("b", "hi")])));
         assert!(Metadata::new().encode().is_empty());
     }
 
@@ -359,11 +356,11 @@ mod tests {
 
     #[test]
     fn invalid_names_are_refused() {
-        assert_eq!(Metadata::decode(field(&["Tenant"])), None, "upper case");
+        assert_eq!(Metadata::decode(&field(&["Tenant"])), None, "upper case");
         for name in ["", "a b", "ä", &"a".repeat(65)] {
             let error = Metadata::new().insert(name, "x").expect_err(name);
             assert_eq!(error.kind(), ErrorKind::Configuration);
-            assert_eq!(Metadata::decode(field(&[name])), None, "{name}");
+            assert_eq!(Metadata::decode(&field(&[name])), None, "{name}");
         }
     }
 
@@ -376,14 +373,14 @@ mod tests {
         metadata.insert_propagated("Trace", "7").expect("fits");
         assert!(metadata.is_propagated("TRACE"));
         assert_eq!(metadata.remove("Trace").as_deref(), Some(&b"7"[..]));
-        assert_eq!(Metadata::decode(metadata.encode()), Some(metadata));
+        assert_eq!(Metadata::decode(&metadata.encode()), Some(metadata));
     }
 
     #[test]
     fn encoded_names_must_be_unique_and_in_ascending_order() {
-        assert_eq!(Metadata::decode(field(&["a", "aa", "b"])), Some(metadata(&[("a", ""), ("aa", ""), ("b", "")])));
+        assert_eq!(Metadata::decode(&field(&["a", "aa", "b"])), Some(metadata(&[("a", ""), ("aa", ""), ("b", "")])));
         for names in [["b", "a"], ["a", "a"], ["aa", "a"]] {
-            assert_eq!(Metadata::decode(field(&names)), None, "{names:?}");
+            assert_eq!(Metadata::decode(&field(&names)), None, "{names:?}");
         }
     }
 
@@ -393,9 +390,9 @@ mod tests {
         largest.insert("b", vec![0; Metadata::MAX_BYTES - 9]).expect("it just fits");
         let mut field = largest.encode().to_vec();
         assert_eq!(field.len(), Metadata::MAX_BYTES);
-        assert_eq!(Metadata::decode(field.clone().into()), Some(largest));
+        assert_eq!(Metadata::decode(&field), Some(largest));
         field.extend(b"\x01c\x00\x00");
-        assert_eq!(Metadata::decode(field.into()), None);
+        assert_eq!(Metadata::decode(&field), None);
     }
 
     #[test]
@@ -438,7 +435,7 @@ mod tests {
         marked.insert_propagated("b", "hi").expect("fits");
         let encoded = marked.encode();
         assert_eq!(&encoded[..], [1, b'a', 0, 0, 0x81, b'b', 2, 0, b'h', b'i']);
-        assert_eq!(Metadata::decode(encoded), Some(marked.clone()));
+        assert_eq!(Metadata::decode(&encoded), Some(marked.clone()));
         marked.insert("b", "hi").expect("fits");
         assert!(!marked.is_propagated("b"), "replaced");
     }
@@ -460,7 +457,7 @@ mod tests {
         #[test]
         fn arbitrary_bytes_are_refused_or_round_trip(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             let field = Bytes::from(bytes);
-            if let Some(metadata) = Metadata::decode(field.clone()) {
+            if let Some(metadata) = Metadata::decode(&field) {
                 prop_assert_eq!(metadata.encode(), field);
             }
         }

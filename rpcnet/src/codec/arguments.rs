@@ -92,8 +92,9 @@ macro_rules! tuples {
 
                 match encoding {
                     Encoding::MessagePack => {
-                        let names = Names { known: names, accepts_unknown: true };
-                        decode::read(message.into(), memory, |decoder| decoder.deserialize_map(Map(names, PhantomData)))
+                        // The decoder is faster for a struct than for a map, because it expects the names in order.
+                        let map = || Map(Names { known: names, accepts_unknown: true }, PhantomData);
+                        decode::read(message.into(), memory, |decoder| decoder.deserialize_struct("", names, map()))
                             .map_err(not_decoded)
                     }
                     #[cfg(feature = "json")]
@@ -146,6 +147,11 @@ struct Unknown {
 }
 
 impl Unknown {
+    #[cold]
+    fn record(&mut self, name: &[u8]) {
+        self.last = printable(&String::from_utf8_lossy(name));
+    }
+
     fn keep_if(&mut self, IsSet(is_set): IsSet) {
         if is_set {
             self.ignored = Some(mem::take(&mut self.last));
@@ -226,10 +232,11 @@ impl Visitor<'_> for Name<'_> {
         self.visit_bytes(name.as_bytes())
     }
 
+    #[inline]
     fn visit_bytes<E: de::Error>(self, name: &[u8]) -> Result<Self::Value, E> {
         let position = self.0.position(name)?;
         if position.is_none() {
-            self.1.last = printable(&String::from_utf8_lossy(name));
+            self.1.record(name);
         }
         Ok(position)
     }

@@ -7,7 +7,11 @@ use std::thread;
 /// Copying many megabytes into new memory takes tens of milliseconds. If IO threads need the same core, the system lets
 /// them run only after several milliseconds, so this function yields to them regularly.
 #[inline]
-pub(super) fn append(out: &mut Vec<u8>, mut bytes: &[u8]) {
+pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
+    if out.len() + bytes.len() < YIELD_BYTES { out.extend_from_slice(bytes) } else { append_in_parts(out, bytes) }
+}
+
+fn append_in_parts(out: &mut Vec<u8>, mut bytes: &[u8]) {
     out.reserve(bytes.len());
     while let Some((part, rest)) = bytes.split_at_checked(YIELD_BYTES - out.len() % YIELD_BYTES) {
         out.extend_from_slice(part);

@@ -163,7 +163,8 @@ impl Lane {
             return Poll::Pending;
         }
         self.collect_responses();
-        let batch_end = Instant::now() + BATCH_TIME_MAX;
+        self.clock = Instant::now();
+        let batch_end = self.clock + BATCH_TIME_MAX;
         loop {
             let served = self.serve_frames(batch_end);
             self.connection.message_bytes.add_batch(&mut self.message_bytes);
@@ -240,6 +241,9 @@ impl Lane {
     /// Serves the frames that have arrived. Returns `true` if frames are left because the time or size limit of the
     /// batch was reached.
     fn serve_frames(&mut self, batch_end: Instant) -> Result<bool, RpcError> {
+        if self.reader.is_at_boundary() {
+            return Ok(false);
+        }
         // The reference is cloned once for the batch, not for each request.
         let connection = Arc::clone(&self.connection);
         // Tasks that a handler spawns run on the application runtime, not on this IO thread.

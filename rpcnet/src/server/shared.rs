@@ -417,6 +417,7 @@ impl ConnectionShared {
     }
 
     /// Returns the route and metadata of a request, or the status with which it is refused.
+    #[inline]
     pub(crate) fn admit_request(&self, head: &RequestHead) -> Result<(&Arc<Route>, Metadata), Status> {
         self.check_request(head).inspect_err(|status| self.server.refusals.count_status(*status))
     }
@@ -450,7 +451,7 @@ impl ConnectionShared {
         }
         let metadata = match head.fields.metadata.is_empty() {
             true => Metadata::default(),
-            false => Metadata::decode(head.fields.metadata.clone()).ok_or_else(|| self.refuse_metadata())?,
+            false => Metadata::decode(&head.fields.metadata).ok_or_else(|| self.refuse_metadata())?,
         };
         Ok((route, metadata))
     }

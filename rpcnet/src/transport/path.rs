@@ -52,6 +52,7 @@ pub(crate) struct Path {
 impl Path {
     /// Records the endpoint's measurements. Called after each attempt to send, whether or not QUIC has sent a packet,
     /// and also for each acknowledgement and timeout.
+    #[inline]
     pub(crate) fn record(&self, timeouts: u32, smoothed_rtt: Duration, min_rtt: Duration) {
         self.record_attempt(uptime_ms);
         let before = self.timeouts.load(Ordering::Relaxed);
@@ -149,7 +150,7 @@ impl Path {
     }
 
     /// Returns whether the connection has been idle for the idle timeout. In that case, the peer has closed it, too
-    /// (RFC 9000, section 10.1).
+    /// (RFC 9000, section 10.1). Only for clients.
     ///
     /// QUIC's own timer is not sufficient if the process was suspended. When the process resumes, it may send a call or
     /// read old packets before the timer fires, which restarts the timer.

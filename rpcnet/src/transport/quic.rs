@@ -413,6 +413,14 @@ impl PathWatch {
     }
 }
 
+/// Records the time of a packet on a client. Servers do not call [`Path::has_expired`], so they need not read the clock.
+#[inline]
+fn record_activity(path: &Path, meta: &ConnectionMeta) {
+    if let events::EndpointType::Client { .. } = meta.endpoint_type {
+        path.record_activity(meta.timestamp.duration_since_start());
+    }
+}
+
 impl Subscriber for PathWatch {
     type ConnectionContext = Arc<Path>;
 
@@ -420,6 +428,7 @@ impl Subscriber for PathWatch {
         Arc::default()
     }
 
+    #[inline]
     fn on_recovery_metrics(&mut self, path: &mut Arc<Path>, _: &ConnectionMeta, metrics: &events::RecoveryMetrics<'_>) {
         path.record(metrics.pto_count, metrics.smoothed_rtt, metrics.min_rtt);
     }
@@ -440,18 +449,21 @@ impl Subscriber for PathWatch {
         path.record_address_change();
     }
 
+    #[inline]
     fn on_packet_received(&mut self, path: &mut Arc<Path>, meta: &ConnectionMeta, _: &events::PacketReceived) {
         path.record_received();
-        path.record_activity(meta.timestamp.duration_since_start());
+        record_activity(path, meta);
     }
 
+    #[inline]
     fn on_tx_stream_progress(&mut self, path: &mut Arc<Path>, _: &ConnectionMeta, progress: &events::TxStreamProgress) {
         path.record_stream_bytes(progress.bytes);
     }
 
+    #[inline]
     fn on_packet_sent(&mut self, path: &mut Arc<Path>, meta: &ConnectionMeta, _: &events::PacketSent) {
         path.send();
-        path.record_activity(meta.timestamp.duration_since_start());
+        record_activity(path, meta);
     }
 }
 

@@ -393,6 +393,7 @@ impl Connection {
     }
 
     /// Returns the optional fields for the head of a request.
+    #[inline]
     fn request_fields(&self, called: CalledSchema, metadata: &Metadata, encoding: Encoding) -> Fields {
         #[cfg(not(feature = "reflection"))]
         let _ = called;
@@ -527,6 +528,7 @@ impl Connection {
     }
 
     /// Returns an error if the request is larger than the server accepts.
+    #[inline]
     fn check_request_size(&self, length: usize) -> Result<(), RpcError> {
         match self.request_bytes_max {
             bytes_max if length <= bytes_max => Ok(()),

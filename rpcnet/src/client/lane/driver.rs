@@ -62,10 +62,10 @@ impl Driver {
             // instead of sending them.
             self.exchange.now = Some(Instant::now());
         }
+        // If the server has dropped the idle connection, the requests stay in the lane. They then fail as "not sent",
+        // and can be retried.
+        let has_expired = self.lane.has_expired();
         loop {
-            // If the server has dropped the idle connection, the requests stay in the lane. They then fail as "not
-            // sent", and can be retried.
-            let has_expired = self.lane.has_expired();
             self.exchange.is_blocked = has_expired || !self.unsent.is_empty();
             // Responses that arrived before a failure are delivered first.
             let exchanged = self.lane.exchange(&mut self.exchange, cx);

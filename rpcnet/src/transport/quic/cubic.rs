@@ -65,23 +65,28 @@ pub(super) struct PathCubic {
 impl CongestionController for PathCubic {
     type PacketInfo = ();
 
+    #[inline]
     fn congestion_window(&self) -> u32 {
         // The minimum is two packets (RFC 9002, section 7.2).
         self.cubic.congestion_window().min(self.window_max.max(2 * u32::from(self.max_datagram_size)))
     }
 
+    #[inline]
     fn bytes_in_flight(&self) -> u32 {
         self.cubic.bytes_in_flight()
     }
 
+    #[inline]
     fn is_congestion_limited(&self) -> bool {
         self.congestion_window().saturating_sub(self.bytes_in_flight()) < u32::from(self.max_datagram_size)
     }
 
+    #[inline]
     fn requires_fast_retransmission(&self) -> bool {
         self.cubic.requires_fast_retransmission()
     }
 
+    #[inline]
     fn on_packet_sent<P: Publisher>(
         &mut self,
         time_sent: Timestamp,
@@ -93,6 +98,7 @@ impl CongestionController for PathCubic {
         self.cubic.on_packet_sent(time_sent, sent_bytes, app_limited, rtt, publisher);
     }
 
+    #[inline]
     fn on_rtt_update<P: Publisher>(
         &mut self,
         time_sent: Timestamp,
@@ -104,6 +110,7 @@ impl CongestionController for PathCubic {
         self.cubic.on_rtt_update(time_sent, now, rtt, publisher);
     }
 
+    #[inline]
     fn on_ack<P: Publisher>(
         &mut self,
         newest_time_sent: Timestamp,
@@ -143,6 +150,7 @@ impl CongestionController for PathCubic {
         self.cubic.on_packet_discarded(sent_bytes, publisher);
     }
 
+    #[inline]
     fn earliest_departure_time(&self) -> Option<Timestamp> {
         self.cubic.earliest_departure_time().filter(|_| self.is_paced)
     }

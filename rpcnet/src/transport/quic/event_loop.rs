@@ -118,7 +118,9 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
         self
     }
 
-    fn round(&mut self, cx: &mut Context<'_>) -> Round {
+    /// Runs one iteration. Only the first one of a poll checks the timer, so that the last one need not read the clock.
+    /// A timer that expires in the meantime causes another poll.
+    fn round(&mut self, is_first: bool, cx: &mut Context<'_>) -> Round {
         let Ok(requested) = self.poll_wakeups(cx) else {
             return Round::Ended;
         };
@@ -128,12 +130,12 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
             false => self.receiver.poll_ready(cx),
         };
         let writable = self.sender.poll_ready(cx);
-        if E::ENDPOINT_TYPE.is_client() && self.timer.is_late(&self.clock) {
+        if E::ENDPOINT_TYPE.is_client() && readable.is_ready() && self.timer.is_late(&self.clock) {
             // The process was suspended. Sending packets first closes the connections that have expired. Otherwise,
             // packets that arrived before the suspension would make them appear alive.
             self.sender.queue(|packets| self.endpoint.transmit(packets, &self.clock));
         }
-        let has_expired = self.timer.has_expired(&self.clock);
+        let has_expired = is_first && self.timer.has_expired(&self.clock);
         if !is_woken && !has_expired && readable.is_pending() && writable.is_pending() {
             return Round::Idle;
         }
@@ -198,9 +200,9 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
 
     fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (mut has_requested, mut may_poll_busily) = (false, true);
-        for _ in 0..ROUNDS_MAX {
+        for number in 0..ROUNDS_MAX {
             self.clock.refresh();
-            let mut round = self.round(cx);
+            let mut round = self.round(number == 0, cx);
             // Polls busily at most once per call of this function, and not if packets have woken other tasks of this
             // thread.
             if matches!(round, Round::Idle) && has_requested && mem::take(&mut may_poll_busily) {

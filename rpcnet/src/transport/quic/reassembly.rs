@@ -21,7 +21,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -45,18 +45,24 @@ pub(super) struct FrameObserver {
     windows: Windows,
     /// Each connection holds a clone, so the reference count shows the number of connections.
     connections: Arc<()>,
-    refused: Arc<AtomicU64>,
+    state: Arc<FilterState>,
 }
 
 /// Removes the contents of received packets if their connection has exceeded a limit of this module. An empty packet is
 /// a protocol violation, so s2n-quic closes the connection. Also lowers the limits in MAX_STREAM_DATA frames that are
 /// sent.
 pub(super) struct PacketFilter {
-    /// The id of the connection to close. [`FrameObserver`] sets it when a connection that has exceeded a limit
-    /// receives another packet.
-    refused: Arc<AtomicU64>,
+    state: Arc<FilterState>,
     /// The number of bytes by which the announced limit of a stream is lower than the enforced one.
     reserve: u32,
+}
+
+/// The state that [`FrameObserver`] sets for [`PacketFilter`]. Both run in the endpoint's task.
+struct FilterState {
+    /// The id of the connection to close. Set when a connection that has exceeded a limit receives another packet.
+    refused: AtomicU64,
+    /// Whether the packet that is being written has a MAX_STREAM_DATA frame. Other packets need not be decoded.
+    has_limit: AtomicBool,
 }
 
 /// The flow-control windows that an endpoint grants to its peers, in bytes.
@@ -68,13 +74,14 @@ pub(super) struct Windows {
 
 /// Returns the observer and the filter for an endpoint.
 pub(super) fn observe(windows: Windows) -> (FrameObserver, PacketFilter) {
-    let refused = Arc::new(AtomicU64::new(u64::MAX));
+    let state = Arc::new(FilterState { refused: AtomicU64::new(u64::MAX), has_limit: AtomicBool::new(false) });
     // With small windows, a larger reserve could prevent the peer from sending.
     let reserve = (windows.stream / 2).min(RESET_RESERVE_BYTES) as u32;
-    let filter = PacketFilter { refused: Arc::clone(&refused), reserve };
-    (FrameObserver { windows, connections: Arc::default(), refused }, filter)
+    let filter = PacketFilter { state: Arc::clone(&state), reserve };
+    (FrameObserver { windows, connections: Arc::default(), state }, filter)
 }
 
+// The methods are inlined, so that the compiler omits the parts of the events that they do not read.
 impl Subscriber for FrameObserver {
     type ConnectionContext = Received;
 
@@ -82,16 +89,25 @@ impl Subscriber for FrameObserver {
         Received::new(self.windows, Arc::clone(&self.connections))
     }
 
+    #[inline]
     fn on_packet_received(&mut self, received: &mut Received, meta: &ConnectionMeta, _: &events::PacketReceived) {
         received.add_packet();
         if received.is_refused {
-            self.refused.store(meta.id, Ordering::Relaxed);
+            self.state.refused.store(meta.id, Ordering::Relaxed);
         }
     }
 
+    #[inline]
     fn on_packet_sent(&mut self, received: &mut Received, _: &ConnectionMeta, packet: &events::PacketSent) {
         if let events::PacketHeader::OneRtt { number, .. } = packet.packet_header {
             received.on_sent(number, packet.packet_len);
+        }
+    }
+
+    #[inline]
+    fn on_frame_sent(&mut self, _: &mut Received, _: &ConnectionMeta, sent: &events::FrameSent) {
+        if let events::Frame::MaxStreamData { .. } = sent.frame {
+            self.state.has_limit.store(true, Ordering::Relaxed);
         }
     }
 
@@ -101,6 +117,7 @@ impl Subscriber for FrameObserver {
         }
     }
 
+    #[inline]
     fn on_ack_range_received(
         &mut self,
         received: &mut Received,
@@ -110,6 +127,7 @@ impl Subscriber for FrameObserver {
         received.on_acknowledged(*ack.ack_range.end());
     }
 
+    #[inline]
     fn on_frame_received(&mut self, received: &mut Received, _: &ConnectionMeta, frame: &events::FrameReceived<'_>) {
         match frame.frame {
             events::Frame::Stream { id, offset, len, .. } => {
@@ -120,6 +138,7 @@ impl Subscriber for FrameObserver {
         }
     }
 
+    #[inline]
     fn on_rx_stream_progress(
         &mut self,
         received: &mut Received,
@@ -132,6 +151,7 @@ impl Subscriber for FrameObserver {
 
 impl PacketInterceptor for PacketFilter {
     /// Called for each packet after [`FrameObserver::on_packet_received`], and before its frames are processed.
+    #[inline]
     fn intercept_rx_payload<'a>(
         &mut self,
         subject: &Subject,
@@ -139,20 +159,25 @@ impl PacketInterceptor for PacketFilter {
         payload: DecoderBufferMut<'a>,
     ) -> DecoderBufferMut<'a> {
         match subject {
-            Subject::Connection { id, .. } if *id == self.refused.load(Ordering::Relaxed) => {
+            Subject::Connection { id, .. } if *id == self.state.refused.load(Ordering::Relaxed) => {
                 DecoderBufferMut::new(&mut [])
             }
             _ => payload,
         }
     }
 
+    #[inline]
     fn intercept_tx_payload(&mut self, _: &Subject, _: &Packet, payload: &mut scatter::Buffer<'_>) {
-        // The data of the last STREAM frame may be stored separately. No frame follows it.
-        lower_limits(payload.inner_mut().0.as_mut_slice(), self.reserve);
+        if self.state.has_limit.load(Ordering::Relaxed) {
+            self.state.has_limit.store(false, Ordering::Relaxed);
+            // The data of the last STREAM frame may be stored separately. No frame follows it.
+            lower_limits(payload.inner_mut().0.as_mut_slice(), self.reserve);
+        }
     }
 }
 
 /// Reduces the limits in all MAX_STREAM_DATA frames of a packet by `reserve` bytes.
+#[cold]
 fn lower_limits(frames: &mut [u8], reserve: u32) {
     let mut end = 0;
     while let Ok((frame, rest)) = DecoderBufferMut::new(&mut frames[end..]).decode::<FrameMut<'_>>() {

@@ -117,12 +117,17 @@ impl rx::Queue for Receiver {
                 backlog.process(on_packet);
                 self.has_received = true;
             }
-            backlog => {
+            // A single packet needs no time limit, which saves reading the clock.
+            Some(backlog) if buffers.has_several_packets(received) => {
                 let end = Instant::now() + BATCH_TIME_MAX;
-                buffers.for_each(received, local_addr, |header, packet| match backlog {
-                    Some(backlog) if Instant::now() > end => backlog.push(header, packet),
-                    _ => on_packet(header, packet),
+                buffers.for_each(received, local_addr, |header, packet| match Instant::now() > end {
+                    true => backlog.push(header, packet),
+                    false => on_packet(header, packet),
                 });
+                self.has_received = true;
+            }
+            _ => {
+                buffers.for_each(received, local_addr, on_packet);
                 self.has_received = received > 0;
             }
         }
@@ -156,6 +161,15 @@ impl Buffers {
     /// Receives a batch. See [`Socket::receive`].
     fn receive(&mut self, socket: &Socket, slots_max: usize, is_direct: bool) -> (usize, bool) {
         socket.receive(&mut self.slots, &mut self.metas, slots_max, is_direct)
+    }
+
+    /// Returns whether the first `received` slots contain more than one packet.
+    fn has_several_packets(&self, received: usize) -> bool {
+        match &self.metas[..received] {
+            [] => false,
+            [only] => only.len > only.stride,
+            _ => true,
+        }
     }
 
     /// Calls `on_packet` for each packet in the first `received` slots, which came from the socket with `local_addr`.
