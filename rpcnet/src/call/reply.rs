@@ -70,6 +70,11 @@ impl Reply {
         self
     }
 
+    /// Copies the message into a buffer of its own, because the reusable buffer may be much larger.
+    pub(crate) fn shrink(&mut self) {
+        self.message = Message::Shared(Bytes::copy_from_slice(self.message.as_slice()));
+    }
+
     /// Compresses a large message. The reply must then be sent on a stream of its own.
     pub(crate) fn compress(self, compression: Compression) -> Self {
         let (message, compression) = codec::compress(self.message.into_bytes(), compression);

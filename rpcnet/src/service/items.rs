@@ -10,7 +10,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures::Stream;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::{
     Context,
@@ -33,8 +33,8 @@ pin_project_lite::pin_project! {
         complete: Complete,
         // Ends a pause while there is no memory for a large batch.
         retry: Option<Pin<Box<Sleep>>>,
-        // The final reply, while the last batch waits for memory.
-        reply: Option<Reply>,
+        // The final reply while the last batch waits for memory, and the time at which the wait ends.
+        ending: Option<Box<(Reply, Instant)>>,
     }
 
     impl<St, R> PinnedDrop for SendItems<St, R> {
@@ -64,7 +64,7 @@ impl<St, R> SendItems<St, R> {
         let complete = Complete { frame_bytes: batch.len(), message_bytes: 0 };
         let CallStreams { responses, messages, response_bytes_max, .. } = streams;
         let item_bytes_max = response_bytes_max;
-        Self { items, encode, responses, messages, item_bytes_max, batch, complete, retry: None, reply: None }
+        Self { items, encode, responses, messages, item_bytes_max, batch, complete, retry: None, ending: None }
     }
 }
 
@@ -75,9 +75,9 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
         let mut this = self.project();
         let mut polled_bytes = 0;
-        let reply = loop {
-            if let Some(reply) = this.reply.take() {
-                break reply;
+        let (mut reply, wait_end) = loop {
+            if let Some(ending) = this.ending.take() {
+                break *ending;
             }
             if this.batch.is_empty() {
                 // The next item is produced only when there is room, because its memory would not be counted while it
@@ -115,14 +115,15 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     this.complete.message_bytes += bytes;
                     this.messages.count_sent();
                 }
-                Some(Err(reply)) => break reply,
-                None => break Reply::status(Status::Ok, ""),
+                Some(Err(reply)) => break (reply, Instant::now() + LAST_WAIT_MAX),
+                None => break (Reply::status(Status::Ok, ""), Instant::now() + LAST_WAIT_MAX),
             }
         };
         // A large error does not wait, because its memory would not be counted in the meantime.
-        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES;
+        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES && Instant::now() < wait_end;
         if may_wait && poll_fits(this.responses, this.batch.len(), this.retry, cx).is_pending() {
-            *this.reply = Some(reply);
+            reply.shrink();
+            *this.ending = Some(Box::new((reply, wait_end)));
             return Poll::Pending;
         }
         push(this.responses, this.batch, this.complete);
@@ -189,6 +190,9 @@ const BATCH_BYTES: usize = 16 * 1024;
 
 /// How often a large batch checks for memory.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How long the last batch waits for memory. The memory may belong to requests of calls that all wait for their end.
+const LAST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The maximum number of bytes to encode before other tasks can run.
 const BYTES_PER_POLL_MAX: usize = 128 * 1024;
@@ -282,5 +286,13 @@ mod tests {
         has_room.store(true, Ordering::Relaxed);
         assert_eq!(sending.await.status, Status::Ok);
         assert_eq!(responses.take_message_bytes(), BATCH_BYTES / 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_last_batch_does_not_wait_forever() {
+        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Limit(Arc::default())))));
+        let sending = send_items(stream::iter([BATCH_BYTES / 2]), &responses);
+        let reply = timeout(2 * LAST_WAIT_MAX, sending).await.expect("the call ends");
+        assert_eq!(reply.status, Status::ResponseDiscarded);
     }
 }
