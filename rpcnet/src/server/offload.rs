@@ -26,7 +26,7 @@ pub(crate) struct OffloadPolicy {
     debt: AtomicU32,
     /// The number of upcoming polls whose CPU time is also measured, because an earlier poll was slow.
     cpu_timed_polls: AtomicU32,
-    /// The number of fast polls that must follow before a slightly slow one is ignored again.
+    /// The number of fast inline polls that must follow before a slightly slow one is ignored again.
     polls_until_ignored: AtomicU32,
 }
 
@@ -62,7 +62,9 @@ impl OffloadPolicy {
         if poll >= BLOCKED_THREAD {
             return self.record(poll);
         }
-        self.end_poll(poll, || busy_time(clock, start, poll));
+        if !self.is_interruption(poll) {
+            self.end_poll(poll, || busy_time(clock, start, poll));
+        }
     }
 
     /// Records a poll of an offloaded handler, like [`end_inline_poll`](Self::end_inline_poll).
@@ -79,9 +81,6 @@ impl OffloadPolicy {
     }
 
     fn end_poll(&self, poll: Duration, busy: impl FnOnce() -> Duration) {
-        if self.is_interruption(poll) {
-            return;
-        }
         let cpu_timed_polls = self.cpu_timed_polls.load(Ordering::Relaxed);
         if cpu_timed_polls == 0 {
             if poll <= FAST {
@@ -94,10 +93,10 @@ impl OffloadPolicy {
         self.record(poll);
     }
 
-    /// Returns whether a poll was only slightly slow, and the first slow one in a while.
+    /// Returns whether an inline poll was only slightly slow, and the first slow one in a while.
     ///
-    /// Interrupts and page faults cause such polls many times a second, especially in virtual machines. If they counted,
-    /// almost all polls would be measured in CPU time.
+    /// Interrupts and page faults cause such polls many times a second, especially in virtual machines. If they
+    /// counted, almost all polls would be measured in CPU time.
     fn is_interruption(&self, poll: Duration) -> bool {
         let missing = self.polls_until_ignored.load(Ordering::Relaxed);
         if poll > FAST {
@@ -213,13 +212,13 @@ const FAST: Duration = Duration::from_micros(20);
 /// unless the machine is extremely overloaded.
 const BLOCKED_THREAD: Duration = Duration::from_millis(50);
 
-/// After a slow poll, this number of polls is measured in CPU time as well. The slow poll itself causes no offloading.
-/// So if at most one poll in 512 is slow, the handler keeps running inline. Even with slow polls of 10 ms, this delays
-/// later calls by only about `FAST` per call on average.
+/// After a slow poll that is not ignored, this number of polls is measured in CPU time as well. The slow poll itself
+/// causes no offloading. So if at most one poll in 512 is slow, the handler keeps running inline. Even with slow polls
+/// of 10 ms, this delays later calls by only about `FAST` per call on average.
 const CPU_TIMED_POLLS: u32 = 512;
 
-/// The number of fast polls between two that are ignored as interruptions. Ignored polls are shorter than [`SLOW`], so
-/// they delay later calls by less than `FAST` per call on average.
+/// The number of fast inline polls between two that are ignored as interruptions. Ignored polls are shorter than
+/// [`SLOW`], so they delay later calls by less than `FAST` per call on average.
 const POLLS_BETWEEN_INTERRUPTIONS: u32 = 16;
 
 const FAST_POLLS_MIN: u32 = 8;
@@ -270,6 +269,19 @@ mod tests {
     fn frequent_slightly_slow_polls_cause_offloading() {
         let polls = [60, 1, 1, 60, 1, 1, 60].map(Duration::from_micros);
         assert!(!is_inline_after(polls.into_iter()));
+    }
+
+    #[test]
+    fn later_polls_of_a_call_do_not_excuse_its_slow_first_poll() {
+        let offload = OffloadPolicy::default();
+        calls_until_inline(&offload);
+        for _ in 0..3 {
+            offload.end_inline_poll(&mut None, Instant::now(), SLOW - FAST);
+            for _ in 0..POLLS_BETWEEN_INTERRUPTIONS {
+                offload.end_offloaded_poll(None, Instant::now(), Duration::from_micros(1));
+            }
+        }
+        assert!(!offload.runs_inline());
     }
 
     #[test]

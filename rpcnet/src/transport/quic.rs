@@ -413,7 +413,7 @@ impl PathWatch {
     }
 }
 
-/// Records the time of a packet on a client. Servers do not call [`Path::has_expired`], so they need not read the clock.
+/// Records the time of a packet on a client. Servers do not call [`Path::has_expired`], so they need not read a clock.
 #[inline]
 fn record_activity(path: &Path, meta: &ConnectionMeta) {
     if let events::EndpointType::Client { .. } = meta.endpoint_type {

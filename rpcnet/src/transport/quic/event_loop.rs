@@ -118,7 +118,7 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
         self
     }
 
-    /// Runs one iteration. Only the first one of a poll checks the timer, so that the last one need not read the clock.
+    /// Runs one iteration. Checks the timer only if `is_first`, so that idle iterations need not read the clock.
     /// A timer that expires in the meantime causes another poll.
     fn round(&mut self, is_first: bool, cx: &mut Context<'_>) -> Round {
         let Ok(requested) = self.poll_wakeups(cx) else {
