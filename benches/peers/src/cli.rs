@@ -52,7 +52,7 @@ pub(crate) struct Options {
     /// Parts of the comparison to run.
     #[arg(long, value_delimiter = ',', default_values_t = Part::DEFAULT)]
     pub(crate) parts: Vec<Part>,
-    /// Number of rounds. Each round measures every system once [default: 5, quick: 3].
+    /// Number of rounds. Each round measures every system once [default: 5, quick: 3, with a baseline: 15].
     #[arg(long)]
     pub(crate) rounds: Option<usize>,
     /// Duration of each measurement in seconds [default: 2, quick: 0.28].

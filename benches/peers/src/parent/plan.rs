@@ -208,8 +208,10 @@ impl Timing {
         } else {
             Self { rounds: 5, warm_up: millis(500), measure: millis(2_000), pilot: millis(500), pilot_trials: 2 }
         };
+        // Two versions differ less than two systems, and a confidence interval needs at least eight rounds.
+        let rounds = if options.baseline.is_some() { 15 } else { timing.rounds };
         Self {
-            rounds: options.rounds.unwrap_or(timing.rounds).max(1),
+            rounds: options.rounds.unwrap_or(rounds).max(1),
             measure: options.seconds.unwrap_or(timing.measure),
             ..timing
         }
