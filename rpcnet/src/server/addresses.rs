@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::offload::SlowPolls;
+use super::{accept_turns::TurnQueue, offload::SlowPolls};
 use crate::transport::quic::network;
 
 /// The resources that all connections from one client address use together.
@@ -31,6 +31,8 @@ pub(crate) struct AddressUsage {
     pub(super) response_timers: AtomicUsize,
     /// The number of connections on which QUIC keeps trying to send without success.
     pub(super) spinning: AtomicUsize,
+    /// The connections that wait for their turn to accept more streams.
+    pub(super) accepting: TurnQueue,
 }
 
 /// The usage of each client address.
@@ -76,6 +78,12 @@ impl Addresses {
         let usage = self.all.lock().get(&network(address)).and_then(Weak::upgrade);
         let own = usage.map_or(0, |usage| usage.connections.load(Ordering::Relaxed));
         (self.connections.load(Ordering::Relaxed), own)
+    }
+
+    /// Returns whether there are connections from addresses other than `address`.
+    pub(super) fn has_others(&self, address: IpAddr) -> bool {
+        let (all, own) = self.connections(address);
+        all > own
     }
 
     /// Returns the usage of an address, which all its connections share.

@@ -17,6 +17,7 @@ use tokio::{
 use tracing::Level;
 
 use super::{
+    accept_turns::AcceptTurns,
     connection_age::wait_replaced,
     drain::wait_drained,
     lane::Lane,
@@ -134,6 +135,7 @@ async fn accept_streams(shared: Arc<ConnectionShared>, mut acceptor: StreamAccep
     let path = quic::path(&shared.handle);
     let (mut last_spin_ms, mut _spinning) = (0, None);
     let mut abandoned = RateLimiter::new(ABANDONED_INTERVAL, ABANDONED_BURST);
+    let mut turns = AcceptTurns::default();
     let mut unread = UnreadMemory::new(&shared);
     loop {
         // Completed tasks are removed first, since they take memory, and a client may open and end streams faster than
@@ -144,9 +146,10 @@ async fn accept_streams(shared: Arc<ConnectionShared>, mut acceptor: StreamAccep
             }
         }
         tokio::select! {
-            accepted = next_stream(&mut acceptor, abandoned.next_permitted()) => match accepted {
+            accepted = next_stream(&mut acceptor, &mut turns, abandoned.next_permitted()) => match accepted {
                 Ok(Some(stream)) => {
                     streams.spawn(serve_stream(Arc::clone(&shared), stream));
+                    turns.record(&shared.address.accepting, || shared.server.addresses.has_others(peer.ip()));
                 }
                 Ok(None) => return (CloseCode::Done, "closed by the client".into()),
                 Err(failure) => {
@@ -190,11 +193,13 @@ async fn accept_streams(shared: Arc<ConnectionShared>, mut acceptor: StreamAccep
     }
 }
 
-/// Accepts the next stream. If `earliest` is set, first waits until that time.
+/// Accepts the next stream. First waits for the connection's turn, and until `earliest` if it is set.
 async fn next_stream(
     acceptor: &mut StreamAcceptor,
+    turns: &mut AcceptTurns,
     earliest: Option<Instant>,
 ) -> Result<Option<BidirectionalStream>, ConnectionFailure> {
+    turns.wait().await;
     if let Some(earliest) = earliest {
         sleep_until(earliest).await;
     }

@@ -360,8 +360,7 @@ impl Lane {
     fn record_slow_poll(&self, start: Instant, poll: Duration, precaution: Precaution) {
         let (server, address) = (&self.connection.server, &self.connection.address);
         let busy = busy_time(self.thread_clock, start, poll);
-        let (all, own) = server.addresses.connections(self.connection.peer.ip());
-        if busy >= SLOW && all > own {
+        if busy >= SLOW && server.addresses.has_others(self.connection.peer.ip()) {
             address.slow_polls.record(self.clock - server.started_at, busy, precaution);
             server.addresses.keep_slow(address);
         }

@@ -1,5 +1,6 @@
 //! The server, which serves one or more services on a UDP port.
 
+mod accept_turns;
 mod addresses;
 mod blocked_addresses;
 mod builder;

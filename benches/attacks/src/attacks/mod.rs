@@ -89,6 +89,7 @@ attacks! {
     "silent-streams" Stop streams::silent, "70 connections, each with up to 250 empty streams and ten more per second";
     "idle-streams" Stop streams::idle, "64 connections with 1,000 streams that carry one byte each";
     "control-streams" Reject streams::control, "300 connections with 1,000 additional control streams without a hello frame";
+    "reopened-streams" Endure streams::reopened, "300 connections that open all permitted streams, close and reconnect";
     "refused-streams" Endure streams::refused, "200 connections with 127 or more refused calls, refusals never read";
 }
 

@@ -35,6 +35,19 @@ pub(super) async fn control(hostile: Hostile) {
     swarm(hostile, 300, Windows::NARROW, async |peer, _| hold(&peer, CONTROL, &[]).await).await;
 }
 
+pub(super) async fn reopened(hostile: Hostile) {
+    swarm(hostile, 300, Windows::NARROW, async |peer, _| {
+        let mut streams = Vec::new();
+        while let Some(stream) = peer.open(CALL, &[]).now_or_never() {
+            streams.push(stream?);
+        }
+        // The server needs some time to accept the streams.
+        sleep(Duration::from_millis(100)).await;
+        Ok(())
+    })
+    .await;
+}
+
 pub(super) async fn refused(hostile: Hostile) {
     // The server counts 8 KiB for each stream, so it has memory for about 15,400 of them.
     let call = Request::new("unknown", &[]).frame();

@@ -1,0 +1,100 @@
+//! Lets the connections of an address take turns to accept many streams.
+//!
+//! One packet can open hundreds of streams, and each stream gets a task. Limits for each connection are not sufficient,
+//! because a client can reconnect. Without turns, the tasks of other clients would wait behind thousands of these.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio::{sync::Mutex, task::yield_now};
+
+/// The queue of an address's connections that wait for their turn.
+#[derive(Debug, Default)]
+pub(super) struct TurnQueue(Arc<Mutex<()>>);
+
+/// Counts the streams that a connection has accepted in its current turn.
+#[derive(Default)]
+pub(super) struct AcceptTurns {
+    accepted: u32,
+    /// Completes at the start of the next turn.
+    next_turn: Option<BoxFuture<'static, ()>>,
+}
+
+impl AcceptTurns {
+    /// Records an accepted stream. At the end of a turn, joins `queue` if `has_other_clients` returns `true`.
+    pub(super) fn record(&mut self, queue: &TurnQueue, has_other_clients: impl FnOnce() -> bool) {
+        self.accepted = (self.accepted + 1) % STREAMS_PER_TURN;
+        if self.accepted == 0 && has_other_clients() {
+            let queue = Arc::clone(&queue.0);
+            self.next_turn = Some(Box::pin(async move {
+                let _first = queue.lock().await;
+                yield_now().await;
+            }));
+        }
+    }
+
+    /// Waits until the connection may accept another stream. Between two turns of an address, the runtime runs other
+    /// tasks and checks for packets.
+    ///
+    /// # Cancel safety
+    ///
+    /// The connection keeps its place in the queue. So this method must be called again soon, because the other
+    /// connections of the address wait for it.
+    pub(super) async fn wait(&mut self) {
+        if let Some(next_turn) = &mut self.next_turn {
+            next_turn.await;
+            self.next_turn = None;
+        }
+    }
+}
+
+/// Serving the start of this many streams takes about as long as a handshake.
+const STREAMS_PER_TURN: u32 = 32;
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn other_tasks_run_between_the_turns_of_an_address() {
+        const CONNECTIONS: u32 = 20;
+        const STREAMS: u32 = 10 * STREAMS_PER_TURN;
+        let (queue, accepted) = (Arc::new(TurnQueue::default()), Arc::new(AtomicU32::new(0)));
+        for _ in 0..CONNECTIONS {
+            let (queue, accepted) = (Arc::clone(&queue), Arc::clone(&accepted));
+            tokio::spawn(async move {
+                let mut turns = AcceptTurns::default();
+                for _ in 0..STREAMS {
+                    turns.wait().await;
+                    accepted.fetch_add(1, Ordering::Relaxed);
+                    turns.record(&queue, || true);
+                }
+            });
+        }
+        let other_task = tokio::spawn(async move {
+            let mut before = accepted.load(Ordering::Relaxed);
+            assert_eq!(before, CONNECTIONS * STREAMS_PER_TURN, "the first turn of each connection starts at once");
+            while before < CONNECTIONS * STREAMS {
+                yield_now().await;
+                let now = accepted.load(Ordering::Relaxed);
+                // Tasks that have yielded continue in any order, so two turns may follow each other.
+                assert!(now - before <= 2 * STREAMS_PER_TURN, "{before} to {now}");
+                before = now;
+            }
+        });
+        other_task.await.expect("no panic");
+    }
+
+    #[test]
+    fn an_address_without_other_clients_does_not_wait() {
+        let (queue, mut turns) = (TurnQueue::default(), AcceptTurns::default());
+        for _ in 0..10 * STREAMS_PER_TURN {
+            assert!(turns.wait().now_or_never().is_some());
+            turns.record(&queue, || false);
+        }
+    }
+}
