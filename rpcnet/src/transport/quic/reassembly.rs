@@ -267,6 +267,8 @@ pub(super) struct Received {
     /// All connections of the endpoint hold a clone, so the reference count shows their number.
     connections: Arc<()>,
     streams: BTreeMap<u64, ReceivedStream>,
+    /// For each of QUIC's four types of streams, the lowest id that has not been accepted or opened.
+    next_ids: [u64; 4],
     /// The number of entries in `streams` at which some of them are removed.
     streams_max: usize,
     /// The number of stream bytes received since the unread bytes were last counted.
@@ -320,6 +322,7 @@ impl Received {
             windows,
             connections,
             streams: BTreeMap::new(),
+            next_ids: [0; 4],
             streams_max: STREAMS_MAX,
             progress: 0,
             grown: Arc::default(),
@@ -347,6 +350,8 @@ impl Received {
         let stream = self.stream(id);
         stream.read = Some(read);
         let unread = stream.end.min(window);
+        let next_id = &mut self.next_ids[stream_type(id)];
+        *next_id = (*next_id).max(id + 4);
         self.add_progress(unread as usize);
     }
 
@@ -422,8 +427,10 @@ impl Received {
     fn unread(&self) -> usize {
         // The numbers of bytes are limited to the window sizes. If a frame exceeds a window, QUIC ignores its data and
         // closes the connection.
-        let stream_bytes = |stream: &ReceivedStream| stream.unread().unwrap_or(0).min(self.windows.stream);
-        let bytes = self.streams.values().map(stream_bytes).sum::<u64>().min(self.windows.connection);
+        let stream_bytes = |(id, stream): (&u64, &ReceivedStream)| {
+            stream.unread(*id, &self.next_ids).unwrap_or(0).min(self.windows.stream)
+        };
+        let bytes = self.streams.iter().map(stream_bytes).sum::<u64>().min(self.windows.connection);
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         if bytes < self.uncounted_bytes() { 0 } else { bytes }
     }
@@ -448,25 +455,30 @@ impl Received {
         is_old
     }
 
-    /// Removes at least half of the records of streams that are not being read, since nearly all of these streams have
-    /// ended. Keeps the records with the most frames out of order, because they matter most for the limit.
+    /// Removes at least half of the records of streams that are no longer being read, since nearly all of these streams
+    /// have ended. Keeps the records with the most frames out of order, because they matter most for the limit.
     fn forget_streams(&mut self) {
-        let others = self.streams.values().filter(|stream| stream.unread().is_none());
-        let mut counts: Vec<u32> = others.map(|stream| stream.out_of_order).collect();
+        let next_ids = &self.next_ids;
+        let others = self.streams.iter().filter(|(id, stream)| stream.unread(**id, next_ids).is_none());
+        let mut counts: Vec<u32> = others.map(|(_, stream)| stream.out_of_order).collect();
         let middle = counts.len() / 2;
         if middle > 0 {
             let (_, median, _) = counts.select_nth_unstable(middle);
-            self.streams.retain(|_, stream| stream.unread().is_some() || stream.out_of_order > *median);
+            self.streams.retain(|id, stream| stream.unread(*id, next_ids).is_some() || stream.out_of_order > *median);
         }
         self.streams_max = STREAMS_MAX.max(2 * self.streams.len());
     }
 }
 
 impl ReceivedStream {
-    /// Returns the number of bytes between the read offset and the largest received offset. `None` if the stream is not
-    /// being read.
-    fn unread(&self) -> Option<u64> {
-        self.position().map(|(offset, _)| self.end.saturating_sub(offset))
+    /// Returns the number of bytes between the read offset and the largest received offset. `None` if the stream is no
+    /// longer being read.
+    fn unread(&self, id: u64, next_ids: &[u64; 4]) -> Option<u64> {
+        match self.position() {
+            Some((offset, _)) => Some(self.end.saturating_sub(offset)),
+            // Streams are accepted in the order of their ids. QUIC limits the number of streams that wait for this.
+            None => (id >= next_ids[stream_type(id)]).then_some(self.end),
+        }
     }
 
     /// Returns the gap that the reader waits for.
@@ -480,6 +492,11 @@ impl ReceivedStream {
         let read = self.read.as_ref().filter(|read| Arc::strong_count(read) > 1)?.load(Ordering::Relaxed);
         Some((read >> 1, read & 1 == 1))
     }
+}
+
+/// Returns the type of a stream, from 0 to 3 (RFC 9000, section 2.1).
+fn stream_type(id: u64) -> usize {
+    (id % 4) as usize
 }
 
 /// The part of a stream's flow-control window that is reserved for resets: the size of the largest packet, unless
@@ -524,8 +541,8 @@ const GROUP_PACKETS: usize = 256;
 /// never causes that many.
 const SKIPPED_MAX: usize = 64;
 
-/// The maximum number of streams whose records are kept although they are not being read. These records take about 5
-/// KB.
+/// The maximum number of streams whose records are kept although they are no longer being read. These records take
+/// about 5 KB.
 const STREAMS_MAX: usize = 128;
 
 /// The number of connections above which smaller amounts of unread data are counted, too. With fewer connections, the
@@ -540,8 +557,11 @@ const FEW_BYTES: usize = 64 * 1024;
 mod tests {
     use super::*;
 
+    const WINDOWS: Windows = Windows { connection: 17 << 20, stream: 1 << 20 };
+
+    /// Returns the records of a connection that has accepted all its streams.
     fn received() -> Received {
-        Received::new(Windows { connection: 17 << 20, stream: 1 << 20 }, Arc::default())
+        Received { next_ids: [u64::MAX; 4], ..Received::new(WINDOWS, Arc::default()) }
     }
 
     fn is_refused(frames: impl IntoIterator<Item = (u64, u64, u64)>) -> bool {
@@ -635,6 +655,16 @@ mod tests {
         assert_eq!(received.unread(), 1 << 20, "at most one window");
         drop(position);
         assert_eq!(received.unread(), 0);
+    }
+
+    #[test]
+    fn data_of_streams_that_wait_to_be_accepted_counts_as_unread() {
+        let mut received = Received::new(WINDOWS, Arc::default());
+        (0..1000).for_each(|id| received.add_stream_frame(4 * id, 9999, 1));
+        assert_eq!(received.unread(), 1000 * 10_000);
+        // These streams are accepted and dropped.
+        (0..900).for_each(|id| received.begin_reading(4 * id, Arc::default()));
+        assert_eq!(received.unread(), 100 * 10_000);
     }
 
     #[test]
