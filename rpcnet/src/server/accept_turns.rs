@@ -1,16 +1,22 @@
 //! Lets the connections of an address take turns to accept many streams.
 //!
 //! One packet can open hundreds of streams, and each stream gets a task. Limits for each connection are not sufficient,
-//! because a client can reconnect. Without turns, the tasks of other clients would wait behind thousands of these.
+//! because a client can reconnect. Without turns, other clients would wait behind thousands of stream tasks.
 
-use std::sync::Arc;
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    thread::{self, ThreadId},
+};
 
 use futures::future::BoxFuture;
-use tokio::{sync::Mutex, task::yield_now};
+use parking_lot::Mutex;
+use tokio::{sync::Mutex as FairMutex, task::yield_now};
 
-/// The queue of an address's connections that wait for their turn.
+/// The connections of an address that wait for their turn. Each IO thread has its own queue, so that a busy or blocked
+/// thread does not delay the connections of other threads.
 #[derive(Debug, Default)]
-pub(super) struct TurnQueue(Arc<Mutex<()>>);
+pub(super) struct TurnQueues(Mutex<HashMap<ThreadId, Arc<FairMutex<()>>>>);
 
 /// Counts the streams that a connection has accepted in its current turn.
 #[derive(Default)]
@@ -21,11 +27,11 @@ pub(super) struct AcceptTurns {
 }
 
 impl AcceptTurns {
-    /// Records an accepted stream. At the end of a turn, joins `queue` if `has_other_clients` returns `true`.
-    pub(super) fn record(&mut self, queue: &TurnQueue, has_other_clients: impl FnOnce() -> bool) {
+    /// Records an accepted stream. At the end of a turn, joins a queue if `has_other_clients` returns `true`.
+    pub(super) fn record(&mut self, queues: &TurnQueues, has_other_clients: impl FnOnce() -> bool) {
         self.accepted = (self.accepted + 1) % STREAMS_PER_TURN;
         if self.accepted == 0 && has_other_clients() {
-            let queue = Arc::clone(&queue.0);
+            let queue = Arc::clone(queues.0.lock().entry(thread::current().id()).or_default());
             self.next_turn = Some(Box::pin(async move {
                 let _first = queue.lock().await;
                 yield_now().await;
@@ -48,14 +54,18 @@ impl AcceptTurns {
     }
 }
 
-/// Serving the start of this many streams takes about as long as a handshake.
+/// Starting this many streams takes about as long as a handshake.
 const STREAMS_PER_TURN: u32 = 32;
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::{
+        sync::atomic::{AtomicU32, Ordering},
+        time::Duration,
+    };
 
     use futures::FutureExt;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -63,7 +73,7 @@ mod tests {
     async fn other_tasks_run_between_the_turns_of_an_address() {
         const CONNECTIONS: u32 = 20;
         const STREAMS: u32 = 10 * STREAMS_PER_TURN;
-        let (queue, accepted) = (Arc::new(TurnQueue::default()), Arc::new(AtomicU32::new(0)));
+        let (queue, accepted) = (Arc::new(TurnQueues::default()), Arc::new(AtomicU32::new(0)));
         for _ in 0..CONNECTIONS {
             let (queue, accepted) = (Arc::clone(&queue), Arc::clone(&accepted));
             tokio::spawn(async move {
@@ -89,9 +99,22 @@ mod tests {
         other_task.await.expect("no panic");
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_blocked_thread_does_not_delay_other_threads() {
+        let queues = TurnQueues::default();
+        let end_turn = || {
+            let mut turns = AcceptTurns::default();
+            (0..STREAMS_PER_TURN).for_each(|_| turns.record(&queues, || true));
+            assert!(turns.wait().now_or_never().is_none());
+            turns
+        };
+        let _blocked = thread::scope(|scope| scope.spawn(end_turn).join().expect("no panic"));
+        timeout(Duration::from_secs(1), end_turn().wait()).await.expect("the next turn starts");
+    }
+
     #[test]
     fn an_address_without_other_clients_does_not_wait() {
-        let (queue, mut turns) = (TurnQueue::default(), AcceptTurns::default());
+        let (queue, mut turns) = (TurnQueues::default(), AcceptTurns::default());
         for _ in 0..10 * STREAMS_PER_TURN {
             assert!(turns.wait().now_or_never().is_some());
             turns.record(&queue, || false);

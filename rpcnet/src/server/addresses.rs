@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{accept_turns::TurnQueue, offload::SlowPolls};
+use super::{accept_turns::TurnQueues, offload::SlowPolls};
 use crate::transport::quic::network;
 
 /// The resources that all connections from one client address use together.
@@ -32,7 +32,7 @@ pub(crate) struct AddressUsage {
     /// The number of connections on which QUIC keeps trying to send without success.
     pub(super) spinning: AtomicUsize,
     /// The connections that wait for their turn to accept more streams.
-    pub(super) accepting: TurnQueue,
+    pub(super) accepting: TurnQueues,
 }
 
 /// The usage of each client address.

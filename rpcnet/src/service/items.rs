@@ -191,7 +191,7 @@ const BATCH_BYTES: usize = 16 * 1024;
 /// How often a large batch checks for memory.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long the last batch waits for memory. The memory may belong to requests of calls that all wait for their end.
+/// How long the last batch waits for memory. Other waiting calls may hold the memory, which would cause a deadlock.
 const LAST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The maximum number of bytes to encode before other tasks can run.
