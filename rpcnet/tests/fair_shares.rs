@@ -454,6 +454,59 @@ async fn only_few_large_items_wait_for_memory() {
     assert!(is_discarded());
 }
 
+#[tokio::test]
+async fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    respond_while_unread_requests_fill_the_memory(80_000).await;
+}
+
+#[tokio::test]
+async fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    respond_while_unread_requests_fill_the_memory(8_000).await;
+}
+
+/// Lets streams respond with an item of `item_bytes`, which fits only after one of them has ended.
+async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
+    const CALLS: usize = 10;
+    const REQUEST_BYTES: usize = 90_000;
+    // Each stream counts as 8 KiB.
+    const USED_BYTES: usize = CALLS * (REQUEST_BYTES + (8 << 10));
+    let (started, filled) = (Arc::new(Barrier::new(CALLS)), Arc::new(Barrier::new(CALLS + 1)));
+    let respond = {
+        let filled = Arc::clone(&filled);
+        move |unread: Streaming<Bytes>| {
+            let filled = Arc::clone(&filled);
+            let item = stream::once(async move { filled.wait().await }).map(move |_| {
+                let _kept = &unread;
+                Ok(vec![1_u8; item_bytes].into())
+            });
+            async { Ok(item) }
+        }
+    };
+    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(USED_BYTES + 4096);
+    let config = config.with_stall_timeout(Duration::from_secs(2)).build().expect("valid");
+    let server = Server::builder(config).register_streaming("respond", respond).start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let call = async || {
+        let started = Arc::clone(&started);
+        let (send, request) = futures::channel::mpsc::unbounded();
+        let mut items = client.call_streaming("respond", request).await?;
+        started.wait().await;
+        send.unbounded_send(Bytes::from(vec![1_u8; REQUEST_BYTES])).expect("the call is open");
+        items.next().await.expect("a result")
+    };
+    let fill = async {
+        common::until("the memory is full", || server.monitor().load().memory_for_messages >= USED_BYTES).await;
+        filled.wait().await;
+    };
+    let calls = tokio::time::timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
+    let (items, ()) = tokio::join!(calls, fill);
+    let errors: Vec<_> = items.expect("all calls end").into_iter().filter_map(Result::err).collect();
+    assert!(!errors.is_empty(), "no item fits while all streams are open");
+    for error in errors {
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::Yes), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_stream_does_not_disconnect_a_busy_client() {
     let config = development().with_stall_timeout(Duration::from_millis(400)).build().expect("valid");

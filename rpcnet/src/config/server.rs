@@ -339,9 +339,10 @@ impl ServerConfigBuilder {
     /// half of the limit, and two get a third each. The share is always enough for one message of the maximum size. A
     /// client that has used up its share must read earlier responses before its next calls start. Large requests are
     /// refused as [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. A response that does
-    /// not fit is discarded, and its call fails as `Overloaded`. Large items of a stream wait for memory instead. If
-    /// the memory is exhausted and a client that uses little of it needs more, the server disconnects the client that
-    /// uses the most, provided that it uses several times as much.
+    /// not fit is discarded, and its call fails as `Overloaded`. Large items of a stream wait for memory instead:
+    /// without a time limit if the client can make room by reading its streams, and otherwise for up to the
+    /// [stall timeout](Self::with_stall_timeout). If the memory is exhausted and a client that uses little of it needs
+    /// more, the server disconnects the client that uses the most, provided that it uses several times as much.
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.limits.buffer_bytes_max = Some(bytes);
         self

@@ -54,7 +54,7 @@ impl AcceptTurns {
     }
 }
 
-/// Starting this many streams takes about as long as a handshake.
+/// The number of streams that a connection accepts before other tasks can run.
 const STREAMS_PER_TURN: u32 = 32;
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use std::{
 use futures::poll;
 use tokio::{
     sync::{Mutex, Notify},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use super::{
@@ -383,11 +383,13 @@ pub(super) struct StreamBudget {
     reservation: MemoryReservation,
     /// The size of the response that waits for memory. It does not count towards the reservation.
     delayed: usize,
+    /// The time since which responses wait for memory that the client cannot release by reading.
+    blocked_since: Option<Instant>,
 }
 
 impl StreamBudget {
     pub(super) fn new(connection: &Arc<ConnectionShared>) -> Self {
-        Self { reservation: MemoryReservation::new(Arc::clone(connection)), delayed: 0 }
+        Self { reservation: MemoryReservation::new(Arc::clone(connection)), delayed: 0, blocked_since: None }
     }
 
     /// Returns whether the client's share has room for a response of `bytes`.
@@ -399,9 +401,30 @@ impl StreamBudget {
             // If the memory is exhausted, this disconnects the largest client.
             return connection.allows(usage, Purpose::Existing);
         }
+        self.is_within_share(usage)
+    }
+
+    fn is_within_share(&self, usage: Usage) -> bool {
+        let connection = &self.reservation.connection;
+        let limits = &connection.server.config.settings().limits;
         // If the client's address uses most of the memory, an eighth of the limit stays free for others.
         let reserved = if usage.address > usage.server / 2 { limits.buffer_bytes_max() / 8 } else { 0 };
         connection.is_within_share(Usage { server: usage.server + reserved, ..usage }, Purpose::Existing)
+    }
+
+    /// Returns whether a response of `bytes`, for which there is no room, has waited too long.
+    ///
+    /// The wait has no limit if the client can make room by reading the responses of its streams. Otherwise, the memory
+    /// may belong to calls that are waiting as well, so the stall timeout applies to prevent a deadlock.
+    fn has_timed_out(&mut self, bytes: usize) -> bool {
+        let connection = &self.reservation.connection;
+        let unread = connection.memory.streamed.load(Ordering::Relaxed);
+        if self.is_within_share(connection.usage().without(unread).with(bytes)) {
+            self.blocked_since = None;
+            return false;
+        }
+        let stall_timeout = connection.server.config.settings().limits.stall_timeout;
+        self.blocked_since.get_or_insert_with(Instant::now).elapsed() >= stall_timeout
     }
 
     /// Replaces the size of the response that waits for memory. Returns whether it may wait: a quarter of the memory
@@ -434,15 +457,17 @@ impl ByteBudget for StreamBudget {
         is_resized
     }
 
-    /// Also returns `true` if there is no room, but too many other responses are waiting. The stream then ends.
+    /// Also returns `true` if there is no room, but the response has waited too long, or too many others are waiting.
+    /// The stream then ends, unless [`resize`](Self::resize) can make room.
     fn fits(&mut self, bytes: usize) -> bool {
         if self.delayed > 0 {
             self.set_delayed(0);
         }
         if self.has_room_for(bytes) {
+            self.blocked_since = None;
             return true;
         }
-        let may_wait = self.set_delayed(bytes);
+        let may_wait = !self.has_timed_out(bytes) && self.set_delayed(bytes);
         if !may_wait {
             self.set_delayed(0);
         }

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures::Stream;
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Sleep, sleep};
 
 use crate::{
     Context,
@@ -33,8 +33,8 @@ pin_project_lite::pin_project! {
         complete: Complete,
         // Ends a pause while there is no memory for a large batch.
         retry: Option<Pin<Box<Sleep>>>,
-        // The final reply while the last batch waits for memory, and the time at which the wait ends.
-        ending: Option<Box<(Reply, Instant)>>,
+        // The final reply while the last batch waits for memory.
+        ending: Option<Box<Reply>>,
     }
 
     impl<St, R> PinnedDrop for SendItems<St, R> {
@@ -75,7 +75,7 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
         let mut this = self.project();
         let mut polled_bytes = 0;
-        let (mut reply, wait_end) = loop {
+        let mut reply = loop {
             if let Some(ending) = this.ending.take() {
                 break *ending;
             }
@@ -115,15 +115,15 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     this.complete.message_bytes += bytes;
                     this.messages.count_sent();
                 }
-                Some(Err(reply)) => break (reply, Instant::now() + LAST_WAIT_MAX),
-                None => break (Reply::status(Status::Ok, ""), Instant::now() + LAST_WAIT_MAX),
+                Some(Err(reply)) => break reply,
+                None => break Reply::status(Status::Ok, ""),
             }
         };
         // A large error does not wait, because its memory would not be counted in the meantime.
-        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES && Instant::now() < wait_end;
+        let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES;
         if may_wait && poll_fits(this.responses, this.batch.len(), this.retry, cx).is_pending() {
             reply.shrink();
-            *this.ending = Some(Box::new((reply, wait_end)));
+            *this.ending = Some(Box::new(reply));
             return Poll::Pending;
         }
         push(this.responses, this.batch, this.complete);
@@ -190,9 +190,6 @@ const BATCH_BYTES: usize = 16 * 1024;
 
 /// How often a large batch checks for memory.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How long the last batch waits for memory. Other waiting calls may hold the memory, which would cause a deadlock.
-const LAST_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The maximum number of bytes to encode before other tasks can run.
 const BYTES_PER_POLL_MAX: usize = 128 * 1024;
@@ -286,13 +283,5 @@ mod tests {
         has_room.store(true, Ordering::Relaxed);
         assert_eq!(sending.await.status, Status::Ok);
         assert_eq!(responses.take_message_bytes(), BATCH_BYTES / 2);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_last_batch_does_not_wait_forever() {
-        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Limit(Arc::default())))));
-        let sending = send_items(stream::iter([BATCH_BYTES / 2]), &responses);
-        let reply = timeout(2 * LAST_WAIT_MAX, sending).await.expect("the call ends");
-        assert_eq!(reply.status, Status::ResponseDiscarded);
     }
 }
