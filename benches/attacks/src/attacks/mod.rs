@@ -27,6 +27,8 @@ pub(crate) struct Attack {
 pub(crate) enum Answer {
     /// The attacker is slowed down, refused or disconnected.
     Stop,
+    /// The attacker is slowed down to this many operations per second, for the rest of the attack.
+    Throttle(u64),
     /// The attacker violates the protocol, and is disconnected.
     Reject,
     /// No reaction is needed as long as other clients are not affected.
@@ -36,12 +38,12 @@ pub(crate) enum Answer {
 }
 
 macro_rules! attacks {
-    ($($name:literal $answer:ident $run:path, $about:literal;)*) => {
+    ($($name:literal $answer:ident $(($rate:literal))? $run:path, $about:literal;)*) => {
         /// All attacks.
         pub(crate) const ATTACKS: &[Attack] = &[$(Attack {
             name: $name,
             about: $about,
-            answer: Answer::$answer,
+            answer: Answer::$answer $(($rate))?,
             run: |hostile| Box::pin($run(hostile)),
         }),*];
     };
@@ -51,8 +53,8 @@ attacks! {
     "none" Endure none, "no attack, as a baseline";
     "unread-streams" Stop streams::unread, "1,000 streaming calls on a connection, responses never read";
     "unread-streams-4" Stop streams::unread_on_four, "1,000 unread streaming calls on each of four connections";
-    "reset-streams" Stop streams::reset_calls, "streaming calls opened and reset at full speed";
-    "reset-empty-streams" Stop streams::reset_empty, "streams opened and reset without a byte";
+    "reset-streams" Throttle(1000) streams::reset_calls, "streaming calls opened and reset at full speed";
+    "reset-empty-streams" Throttle(1000) streams::reset_empty, "streams opened and reset without a byte";
     "slow-readers" Stop memory::slow_readers, "nine connections with 15 responses of 4 MB, read at 16 KiB/s";
     "paused-readers" Stop memory::paused_readers, "nine connections with 15 responses of 4 MB, never read";
     "answers-at-once" Serve memory::answers_at_once, "a well-behaved client that reads 17 responses of 4 MB at once";

@@ -106,6 +106,17 @@ impl Observations {
         [closed, refused, slowed].into_iter().flatten().min_by(|a, b| a.0.total_cmp(&b.0))
     }
 
+    /// Returns the average rate after the initial burst, if it is at most 5% above `limit` operations per second. The
+    /// burst must be more than twice as fast, which shows that the attacker is not slow by itself.
+    pub(crate) fn throttled_rate(&self, limit: u64, attack: Duration) -> Option<u64> {
+        const BURST_SECONDS: usize = 2;
+        // The last second is incomplete.
+        let seconds = (attack.as_secs() as usize).saturating_sub(BURST_SECONDS + 1);
+        let burst = *self.rates.iter().take(BURST_SECONDS).max()?;
+        let rate = self.rates.iter().skip(BURST_SECONDS).take(seconds).sum::<u64>().checked_div(seconds as u64)?;
+        (burst > 2 * limit && rate <= limit + limit / 20).then_some(rate)
+    }
+
     /// Returns the first second in which the rate was less than a tenth of the highest rate so far. Ignores the
     /// incomplete last second.
     fn first_slowed(&self, attack: Duration) -> Option<f64> {
@@ -131,6 +142,14 @@ mod tests {
     fn reports_the_second_in_which_the_rate_collapsed() {
         let observations = Observations { rates: vec![10, 100, 90, 5, 100], ..Observations::default() };
         assert_eq!(observations.first_push_back(ATTACK), Some((3.0, "slowed")));
+    }
+
+    #[test]
+    fn reports_throttling_only_if_a_fast_attacker_stays_within_the_limit() {
+        let throttled = |rates| Observations { rates, ..Observations::default() }.throttled_rate(100, ATTACK);
+        assert_eq!(throttled(vec![300, 100, 50, 150, 900]), Some(100));
+        assert_eq!(throttled(vec![300, 100, 0, 300, 0]), None, "a pause is not sufficient");
+        assert_eq!(throttled(vec![100; 5]), None, "the attacker was never faster");
     }
 
     #[test]

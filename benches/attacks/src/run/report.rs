@@ -49,7 +49,12 @@ impl Outcome {
     pub(super) fn new(attack: &Attack, length: Duration, measured: Measured) -> Self {
         let Measured { quiet, during, observations, before, after, memory_later, log } = measured;
         let (server_cores, machine_cores) = after.map_or((0.0, 0.0), |after| after.cores_since(&before));
-        let push_back = observations.first_push_back(length);
+        let push_back = match attack.answer {
+            Answer::Throttle(limit) => {
+                observations.throttled_rate(limit, length).map(|rate| format!("slowed to {rate}/s"))
+            }
+            _ => observations.first_push_back(length).map(|(after, how)| format!("{how} after {after:.1} s")),
+        };
         let mut outcome = Self {
             attack: attack.name,
             memory_mb: after.map_or(0, |after| after.memory_peak / 1_000_000),
@@ -58,7 +63,7 @@ impl Outcome {
             other_cores: (machine_cores - server_cores).max(0.0),
             quiet,
             during,
-            push_back: push_back.map(|(after, how)| format!("{how} after {after:.1} s")),
+            push_back,
             log_lines: log,
             observations,
             missed: Vec::new(),
@@ -73,7 +78,7 @@ impl Outcome {
     fn check(&mut self, answer: Answer, length: Duration) {
         let Report { calls, refused, failed, .. } = self.during;
         let p99_max = P99_MS_MAX.max(3.0 * self.quiet.p99_ms);
-        let must_stop = matches!(answer, Answer::Stop | Answer::Reject) && length >= STALL;
+        let must_stop = matches!(answer, Answer::Stop | Answer::Throttle(_) | Answer::Reject) && length >= STALL;
         let unanswered = self.push_back.is_none();
         let bars = [
             (refused + failed > 0, format!("{refused} calls refused and {failed} failed, of {calls}")),
