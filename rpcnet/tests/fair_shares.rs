@@ -13,9 +13,16 @@ use std::{
 
 use bytes::Bytes;
 use common::{development, raw_client};
-use futures::future::{join_all, select_all};
+use futures::{
+    Stream,
+    future::{join_all, select_all},
+};
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
-use tokio::{runtime::Builder, sync::Barrier, task::JoinSet};
+use tokio::{
+    runtime::Builder,
+    sync::{Barrier, watch},
+    task::JoinSet,
+};
 
 const LARGE: usize = 250_000;
 
@@ -34,17 +41,22 @@ async fn server_with(config: ServerConfigBuilder) -> Server {
         })
         .register("small", |_| async { Ok(vec![1_u8; 2000]) })
         .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
-        .register_streaming("store", |mut requests: Streaming<Bytes>| async move {
+        .register_streaming("store", |requests| async move {
             tokio::time::sleep(Duration::from_secs(1)).await;
-            let mut bytes = 0;
-            while let Some(request) = requests.next().await {
-                bytes += request?.len();
-            }
-            Ok(stream::iter([Ok(Bytes::from(bytes.to_string()))]))
+            count_bytes(requests).await
         })
         .start()
         .await
         .expect("a free port")
+}
+
+/// Reads all requests, and responds with their total size.
+async fn count_bytes(mut requests: Streaming<Bytes>) -> Result<impl Stream<Item = Result<Bytes, RpcError>>, RpcError> {
+    let mut bytes = 0;
+    while let Some(request) = requests.next().await {
+        bytes += request?.len();
+    }
+    Ok(stream::iter([Ok(Bytes::from(bytes.to_string()))]))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -311,27 +323,49 @@ async fn client_that_reads_a_stream_slowly_stays_connected() {
 }
 
 /// Uploads 3 MB from each client at the same time. Meanwhile, each client fills its flow-control window of 1 MiB.
-async fn upload(clients: &[Client]) -> Vec<Result<Bytes, RpcError>> {
-    let chunks = vec![Bytes::from(vec![1_u8; 100_000]); 30];
-    let uploads = clients.iter().map(|client| client.call_client_streaming("store", stream::iter(chunks.clone())));
-    join_all(uploads).await
+/// Calls `on_last_chunk` whenever a client sends its last chunk.
+async fn upload(clients: &[Client], on_last_chunk: impl Fn() + Clone + Send + 'static) -> Vec<Result<Bytes, RpcError>> {
+    const CHUNKS: usize = 30;
+    let chunk = Bytes::from(vec![1_u8; 100_000]);
+    let chunk_at = move |number| {
+        if number == CHUNKS {
+            on_last_chunk();
+        }
+        chunk.clone()
+    };
+    let chunks = || stream::iter((1..=CHUNKS).map(chunk_at.clone()));
+    join_all(clients.iter().map(|client| client.call_client_streaming("store", chunks()))).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_to_slow_handlers_count_only_once() {
     let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
     let clients = join_all((0..5).map(|_| raw_client(&server))).await;
-    for stored in upload(&clients).await {
+    for stored in upload(&clients, || ()).await {
         assert_eq!(stored.expect("no client is disconnected"), "3000000");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
-    const CLIENTS: usize = 12;
-    let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
+    // The windows of all clients take 1.5 times the memory, but fit into the server's buffer for packets. Otherwise, a
+    // busy server would lose packets, and it can free the data behind a gap only by closing the connection.
+    const CLIENTS: usize = 6;
+    let config = development().with_max_message_size(2 << 20).with_max_memory_for_messages(4 << 20);
+    // The handlers start to read when a client has sent all chunks, which it can do only if the server discards them.
+    let (has_sent_all, may_read) = watch::channel(false);
+    let store = move |requests: Streaming<Bytes>| {
+        let mut may_read = may_read.clone();
+        async move {
+            may_read.wait_for(|may_read| *may_read).await.expect("the test is running");
+            count_bytes(requests).await
+        }
+    };
+    let server = Server::builder(config.build().expect("valid")).register_streaming("store", store);
+    let server = server.start().await.expect("a free port");
     let clients = join_all((0..CLIENTS).map(|_| raw_client(&server))).await;
-    let errors: Vec<_> = upload(&clients).await.into_iter().filter_map(Result::err).collect();
+    let uploads = upload(&clients, move || has_sent_all.send_modify(|has_sent| *has_sent = true)).await;
+    let errors: Vec<_> = uploads.into_iter().filter_map(Result::err).collect();
     assert!((1..CLIENTS).contains(&errors.len()), "there is memory for some of the uploads: {errors:?}");
     for error in errors {
         assert_ne!(error.kind(), ErrorKind::Connection, "{error}");
@@ -359,7 +393,7 @@ async fn fill_memory(server: &Server, requests: usize) -> JoinSet<Result<Bytes, 
 async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
     let server = server().await;
     let _calls = fill_memory(&server, 30).await;
-    let stored = upload(&[client_at("127.0.0.3", &server).await]).await.remove(0);
+    let stored = upload(&[client_at("127.0.0.3", &server).await], || ()).await.remove(0);
     assert_eq!(stored.expect("the server makes room"), "3000000");
 }
 
