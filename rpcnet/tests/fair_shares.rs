@@ -15,16 +15,18 @@ use bytes::Bytes;
 use common::{development, raw_client};
 use futures::{
     Stream,
-    future::{join_all, select_all},
+    future::{join, join_all, select_all},
 };
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
 use tokio::{
     runtime::Builder,
     sync::{Barrier, watch},
     task::JoinSet,
+    time::timeout,
 };
 
 const LARGE: usize = 250_000;
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A server with memory for 32 large responses.
 async fn server() -> Server {
@@ -227,7 +229,7 @@ async fn large_responses_to_one_client_do_not_delay_the_calls_of_another() {
     let (greedy, other) = (raw_client(&server).await, raw_client(&server).await);
     assert_eq!(greedy.call("produce", "large").await.expect("a response").len(), LARGE);
     let calls = join_all((0..CALLS).map(|_| other.call("produce", "small")));
-    let answers = tokio::time::timeout(common::TEST_TIMEOUT, calls).await.expect("all of them run at once");
+    let answers = timeout(common::TEST_TIMEOUT, calls).await.expect("all of them run at once");
     assert!(answers.iter().all(Result::is_ok));
 }
 
@@ -272,7 +274,7 @@ async fn client_with_many_calls_leaves_capacity_for_others() {
     common::until("the others run", || server.calls_in_flight() >= 500).await;
     let other = raw_client(&server).await;
     let waiting = (0..200).map(|_| other.call("wait", ""));
-    let outcome = tokio::time::timeout(Duration::from_millis(300), join_all(waiting)).await;
+    let outcome = timeout(Duration::from_millis(300), join_all(waiting)).await;
     assert!(outcome.is_err(), "no call is refused");
 }
 
@@ -348,10 +350,8 @@ async fn uploads_to_slow_handlers_count_only_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
-    // The windows of all clients take 1.5 times the memory, but fit into the server's buffer for packets. Otherwise, a
-    // busy server would lose packets, and it can free the data behind a gap only by closing the connection.
-    const CLIENTS: usize = 6;
-    let config = development().with_max_message_size(2 << 20).with_max_memory_for_messages(4 << 20);
+    const CLIENTS: usize = 12;
+    let config = development().with_max_memory_for_messages(8 << 20);
     // The handlers start to read when a client has sent all chunks, which it can do only if the server discards them.
     let (has_sent_all, may_read) = watch::channel(false);
     let store = move |requests: Streaming<Bytes>| {
@@ -364,8 +364,17 @@ async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
     let server = Server::builder(config.build().expect("valid")).register_streaming("store", store);
     let server = server.start().await.expect("a free port");
     let clients = join_all((0..CLIENTS).map(|_| raw_client(&server))).await;
-    let uploads = upload(&clients, move || has_sent_all.send_modify(|has_sent| *has_sent = true)).await;
-    let errors: Vec<_> = uploads.into_iter().filter_map(Result::err).collect();
+    let on_last_chunk = move || has_sent_all.send_modify(|has_sent| *has_sent = true);
+    // Half of the clients start later. The windows of all of them would overflow a busy server's buffer for packets,
+    // and the data behind a lost packet can only be freed by closing the connection.
+    let (early, late) = clients.split_at(CLIENTS / 2);
+    let upload_late = async {
+        common::until("the windows are full", || server.monitor().load().memory_for_messages > 6_000_000).await;
+        upload(late, on_last_chunk.clone()).await
+    };
+    let uploads = timeout(Duration::from_secs(60), join(upload(early, on_last_chunk.clone()), upload_late));
+    let (early, late) = uploads.await.expect("all uploads end");
+    let errors: Vec<_> = early.into_iter().chain(late).filter_map(Result::err).collect();
     assert!((1..CLIENTS).contains(&errors.len()), "there is memory for some of the uploads: {errors:?}");
     for error in errors {
         assert_ne!(error.kind(), ErrorKind::Connection, "{error}");
@@ -425,7 +434,7 @@ async fn connection_at_its_own_limit_does_not_disconnect_others() {
     let chunks = || stream::iter(vec![Bytes::from(vec![1_u8; 900_000]); 3]).chain(stream::pending());
     let uploads = join_all((0..3).map(|_| client.call_client_streaming("store", chunks())));
     // The client exceeds its limit, so its uploads may fail.
-    let _ = tokio::time::timeout(Duration::from_millis(1500), uploads).await;
+    let _ = timeout(Duration::from_millis(1500), uploads).await;
     assert!(calls.try_join_next().is_none(), "no call of the others has failed");
 }
 
@@ -489,6 +498,27 @@ async fn only_few_large_items_wait_for_memory() {
 }
 
 #[tokio::test]
+async fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
+    const CALLS: usize = 6;
+    let together = Arc::new(Barrier::new(CALLS));
+    let fetch = move |_| {
+        let together = Arc::clone(&together);
+        let item = stream::once(async move { together.wait().await });
+        async { Ok(item.map(|_| Ok(vec![1_u8; LARGE].into()))) }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(1 << 20);
+    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let server = Server::builder(config).register_streaming("fetch", fetch).start().await.expect("a free port");
+    let client = slow_client(&server).await;
+    let streams = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))).await;
+    // A client that only leaves streams unread is disconnected after four times the timeout.
+    tokio::time::sleep(STALL_TIMEOUT * 3 / 2).await;
+    for item in join_all(streams.into_iter().map(async |items| items?.next().await.expect("a result"))).await {
+        assert_eq!(item.expect("no stream fails").len(), LARGE);
+    }
+}
+
+#[tokio::test]
 async fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
     respond_while_unread_requests_fill_the_memory(80_000).await;
 }
@@ -517,7 +547,7 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
         }
     };
     let config = development().with_max_message_size(100_000).with_max_memory_per_connection(USED_BYTES + 4096);
-    let config = config.with_stall_timeout(Duration::from_secs(2)).build().expect("valid");
+    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
     let server = Server::builder(config).register_streaming("respond", respond).start().await.expect("a free port");
     let client = raw_client(&server).await;
     let call = async || {
@@ -530,10 +560,13 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
     };
     let fill = async {
         common::until("the memory is full", || server.monitor().load().memory_for_messages >= USED_BYTES).await;
+        let filled_at = Instant::now();
         filled.wait().await;
+        filled_at
     };
-    let calls = tokio::time::timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
-    let (items, ()) = tokio::join!(calls, fill);
+    let calls = timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
+    let (items, filled_at) = join(calls, fill).await;
+    assert!(filled_at.elapsed() >= STALL_TIMEOUT, "the items wait first");
     let errors: Vec<_> = items.expect("all calls end").into_iter().filter_map(Result::err).collect();
     assert!(!errors.is_empty(), "no item fits while all streams are open");
     for error in errors {
@@ -578,7 +611,7 @@ async fn endless_uploads_that_exceed_the_memory_are_cancelled() {
     let client = raw_client(&server).await;
     let chunks = stream::repeat(Bytes::from(vec![1_u8; 100_000]));
     let uploads = (0..6).map(|_| Box::pin(client.call_client_streaming("ignore", chunks.clone())));
-    let (first, ..) = tokio::time::timeout(common::TEST_TIMEOUT, select_all(uploads)).await.expect("in time");
+    let (first, ..) = timeout(common::TEST_TIMEOUT, select_all(uploads)).await.expect("in time");
     let error = first.expect_err("the handler never responds");
     assert!(!matches!(error.kind(), ErrorKind::Connection | ErrorKind::DeadlineExceeded), "{error}");
 }

@@ -339,10 +339,13 @@ impl ServerConfigBuilder {
     /// half of the limit, and two get a third each. The share is always enough for one message of the maximum size. A
     /// client that has used up its share must read earlier responses before its next calls start. Large requests are
     /// refused as [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. A response that does
-    /// not fit is discarded, and its call fails as `Overloaded`. Large items of a stream wait for memory instead:
-    /// without a time limit if the client can make room by reading its streams, and otherwise for up to the
-    /// [stall timeout](Self::with_stall_timeout). If the memory is exhausted and a client that uses little of it needs
-    /// more, the server disconnects the client that uses the most, provided that it uses several times as much.
+    /// not fit is discarded, and its call fails as `Overloaded`. If the memory is exhausted and a client that uses
+    /// little of it needs more, the server disconnects the client that uses the most, provided that it uses several
+    /// times as much.
+    ///
+    /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit. They
+    /// wait without a time limit if clients can make room by reading their streams, and otherwise for up to the
+    /// [stall timeout](Self::with_stall_timeout).
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.limits.buffer_bytes_max = Some(bytes);
         self
@@ -366,6 +369,9 @@ impl ServerConfigBuilder {
     /// for the handler to read it. The timeout is four times as long for a client that only leaves responses of
     /// streaming calls unread, up to 8 MiB, because QUIC reports late that a client has read data. Other traffic on the
     /// connection counts as progress.
+    ///
+    /// The timeout also limits how long a response stream waits for memory that other calls hold (see
+    /// [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
     pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
         self.limits.stall_timeout = timeout;
         self

@@ -21,6 +21,8 @@ pub(crate) struct AddressUsage {
     pub(crate) calls: AtomicUsize,
     /// The number of buffered bytes.
     pub(crate) bytes: AtomicUsize,
+    /// The part of `bytes` that is for responses of streaming calls.
+    pub(super) streamed_bytes: AtomicUsize,
     /// The total size in bytes of the stream items that wait for memory.
     pub(super) delayed_bytes: AtomicUsize,
     /// The recent slow polls of handlers that clients with this address have called.

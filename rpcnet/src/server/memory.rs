@@ -346,6 +346,22 @@ impl ConnectionShared {
         [&self.server.buffered_bytes, &self.memory.held, &self.address.bytes]
     }
 
+    /// Returns the parts of the [`held_counters`](Self::held_counters) that are for responses of streaming calls.
+    fn streamed_counters(&self) -> [&AtomicUsize; 3] {
+        [&self.server.streamed_bytes, &self.memory.streamed, &self.address.streamed_bytes]
+    }
+
+    /// Returns the memory that would be in use if all clients had read the responses of their streaming calls.
+    fn usage_without_streamed(&self) -> Usage {
+        let held = self.usage();
+        let [server, connection, address] = self.streamed_counters().map(|counter| counter.load(Ordering::Relaxed));
+        Usage {
+            server: held.server.saturating_sub(server),
+            connection: held.connection.saturating_sub(connection),
+            address: held.address.saturating_sub(address),
+        }
+    }
+
     /// Counts `more` bytes as memory in use, unless `is_allowed` returns `false` for the new usage.
     pub(super) fn add_held(&self, more: usize, is_allowed: impl FnOnce(&Self, Usage) -> bool) -> bool {
         let add = |counter: &AtomicUsize| counter.fetch_add(more, Ordering::Relaxed) + more;
@@ -383,7 +399,7 @@ pub(super) struct StreamBudget {
     reservation: MemoryReservation,
     /// The size of the response that waits for memory. It does not count towards the reservation.
     delayed: usize,
-    /// The time since which responses wait for memory that the client cannot release by reading.
+    /// When the wait for memory began, if clients cannot make room by reading.
     blocked_since: Option<Instant>,
 }
 
@@ -395,9 +411,8 @@ impl StreamBudget {
     /// Returns whether the client's share has room for a response of `bytes`.
     fn has_room_for(&self, bytes: usize) -> bool {
         let connection = &self.reservation.connection;
-        let limits = &connection.server.config.settings().limits;
         let usage = connection.usage().with(bytes);
-        if usage.connection <= limits.message_bytes_max {
+        if usage.connection <= connection.server.config.settings().limits.message_bytes_max {
             // If the memory is exhausted, this disconnects the largest client.
             return connection.allows(usage, Purpose::Existing);
         }
@@ -408,18 +423,19 @@ impl StreamBudget {
         let connection = &self.reservation.connection;
         let limits = &connection.server.config.settings().limits;
         // If the client's address uses most of the memory, an eighth of the limit stays free for others.
-        let reserved = if usage.address > usage.server / 2 { limits.buffer_bytes_max() / 8 } else { 0 };
+        let is_greedy = usage.connection > limits.message_bytes_max && usage.address > usage.server / 2;
+        let reserved = if is_greedy { limits.buffer_bytes_max() / 8 } else { 0 };
         connection.is_within_share(Usage { server: usage.server + reserved, ..usage }, Purpose::Existing)
     }
 
-    /// Returns whether a response of `bytes`, for which there is no room, has waited too long.
+    /// Returns whether the stream, which has no room for a response of `bytes`, has waited too long.
     ///
-    /// The wait has no limit if the client can make room by reading the responses of its streams. Otherwise, the memory
-    /// may belong to calls that are waiting as well, so the stall timeout applies to prevent a deadlock.
+    /// The wait has no limit if clients can make room by reading the responses of their streams. Otherwise, the memory
+    /// may belong to calls that are waiting as well, so the stall timeout applies to prevent a deadlock. Later
+    /// responses do not wait again until there has been room, because each one would take the whole timeout.
     fn has_timed_out(&mut self, bytes: usize) -> bool {
         let connection = &self.reservation.connection;
-        let unread = connection.memory.streamed.load(Ordering::Relaxed);
-        if self.is_within_share(connection.usage().without(unread).with(bytes)) {
+        if self.is_within_share(connection.usage_without_streamed().with(bytes)) {
             self.blocked_since = None;
             return false;
         }
@@ -451,9 +467,10 @@ impl ByteBudget for StreamBudget {
             self.set_delayed(0);
         }
         let is_resized = self.reservation.resize(bytes, Purpose::Existing);
-        let (after, streamed) = (self.reservation.bytes, &self.reservation.connection.memory.streamed);
-        // If the reservation has shrunk, the difference wraps around, so that adding it subtracts.
-        streamed.fetch_add(after.wrapping_sub(before), Ordering::Relaxed);
+        for counter in self.reservation.connection.streamed_counters() {
+            // If the reservation has shrunk, the difference wraps around, so that adding it subtracts.
+            counter.fetch_add(self.reservation.bytes.wrapping_sub(before), Ordering::Relaxed);
+        }
         is_resized
     }
 
@@ -494,7 +511,7 @@ impl ByteBudget for StreamBudget {
 impl Drop for StreamBudget {
     fn drop(&mut self) {
         self.set_delayed(0);
-        self.reservation.connection.memory.streamed.fetch_sub(self.reservation.bytes, Ordering::Relaxed);
+        self.resize(0);
     }
 }
 

@@ -63,6 +63,8 @@ pub(crate) struct ServerShared {
     pub(super) queued_bytes: AtomicUsize,
     /// The total size in bytes of the stream items that wait for memory.
     pub(super) delayed_bytes: AtomicUsize,
+    /// The part of `buffered_bytes` that is for responses of streaming calls.
+    pub(super) streamed_bytes: AtomicUsize,
     pub(super) message_bytes: TotalBytes,
     /// The versions of the typed services, as sent to clients.
     #[cfg(feature = "reflection")]
@@ -168,6 +170,7 @@ impl ServerShared {
             buffered_bytes: AtomicUsize::new(0),
             queued_bytes: AtomicUsize::new(0),
             delayed_bytes: AtomicUsize::new(0),
+            streamed_bytes: AtomicUsize::new(0),
             message_bytes: TotalBytes::default(),
             addresses: Addresses::default(),
             blocked_addresses: BlockedAddresses::default(),

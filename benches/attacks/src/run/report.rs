@@ -84,7 +84,7 @@ impl Outcome {
             (refused + failed > 0, format!("{refused} calls refused and {failed} failed, of {calls}")),
             (self.during.p99_ms > p99_max, format!("p99 of {:.1} ms, above {p99_max:.1}", self.during.p99_ms)),
             (self.memory_mb >= MEMORY_MB_MAX, format!("{} MB of memory", self.memory_mb)),
-            (must_stop && unanswered, "the attacker was not stopped".into()),
+            (must_stop && unanswered, "no refusal, disconnection or slowdown of the attacker was detected".into()),
             (must_stop && !LOG_LINES.contains(&self.log_lines), format!("{} log lines", self.log_lines)),
             (
                 answer == Answer::Serve && (self.observations.broken > 0 || self.observations.closed > 0),
