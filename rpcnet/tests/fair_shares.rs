@@ -20,7 +20,7 @@ use futures::{
 use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
 use tokio::{
     runtime::Builder,
-    sync::{Barrier, watch},
+    sync::{Barrier, Mutex, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -354,9 +354,11 @@ async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
     let config = development().with_max_memory_for_messages(8 << 20);
     // The handlers start to read when a client has sent all chunks, which it can do only if the server discards them.
     let (has_sent_all, may_read) = watch::channel(false);
+    let may_read = Arc::new(Mutex::new(may_read));
     let store = move |requests: Streaming<Bytes>| {
-        let mut may_read = may_read.clone();
+        let may_read = Arc::clone(&may_read);
         async move {
+            let mut may_read = may_read.lock().await;
             may_read.wait_for(|may_read| *may_read).await.expect("the test is running");
             count_bytes(requests).await
         }
@@ -365,8 +367,8 @@ async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
     let server = server.start().await.expect("a free port");
     let clients = join_all((0..CLIENTS).map(|_| raw_client(&server))).await;
     let on_last_chunk = move || has_sent_all.send_modify(|has_sent| *has_sent = true);
-    // Half of the clients start later. The windows of all of them would overflow a busy server's buffer for packets,
-    // and the data behind a lost packet can only be freed by closing the connection.
+    // Half of the clients start later, and only one handler reads at a time. If all clients sent at once, a busy server
+    // would lose packets, and it can free the data behind a gap only by closing the connection.
     let (early, late) = clients.split_at(CLIENTS / 2);
     let upload_late = async {
         common::until("the windows are full", || server.monitor().load().memory_for_messages > 6_000_000).await;
