@@ -11,7 +11,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{accept_turns::TurnQueues, offload::SlowPolls};
+use super::{offload::SlowPolls, turns::TurnQueues};
 use crate::transport::quic::network;
 
 /// The resources that all connections from one client address use together.
@@ -33,8 +33,8 @@ pub(crate) struct AddressUsage {
     pub(super) response_timers: AtomicUsize,
     /// The number of connections on which QUIC keeps trying to send without success.
     pub(super) spinning: AtomicUsize,
-    /// The connections that wait for their turn to accept more streams.
-    pub(super) accepting: TurnQueues,
+    /// The tasks that wait for their turn to accept more streams, or to serve another batch of requests.
+    pub(super) turns: TurnQueues,
 }
 
 /// The usage of each client address.
@@ -83,9 +83,8 @@ impl Addresses {
     }
 
     /// Returns whether there are connections from addresses other than `address`.
-    pub(super) fn has_others(&self, address: IpAddr) -> bool {
-        let (all, own) = self.connections(address);
-        all > own
+    pub(super) fn has_others(&self, address: &AddressUsage) -> bool {
+        self.connections.load(Ordering::Relaxed) > address.connections.load(Ordering::Relaxed)
     }
 
     /// Returns the usage of an address, which all its connections share.

@@ -17,7 +17,6 @@ use tokio::{
 use tracing::Level;
 
 use super::{
-    accept_turns::AcceptTurns,
     connection_age::wait_replaced,
     drain::wait_drained,
     lane::Lane,
@@ -28,6 +27,7 @@ use super::{
     refusals::Refusal,
     shared::{ConnectionShared, ServerShared},
     streaming,
+    turns::AcceptTurns,
     unread::UnreadMemory,
 };
 use crate::{
@@ -149,7 +149,7 @@ async fn accept_streams(shared: Arc<ConnectionShared>, mut acceptor: StreamAccep
             accepted = next_stream(&mut acceptor, &mut turns, abandoned.next_permitted()) => match accepted {
                 Ok(Some(stream)) => {
                     streams.spawn(serve_stream(Arc::clone(&shared), stream));
-                    turns.record(&shared.address.accepting, || shared.server.addresses.has_others(peer.ip()));
+                    turns.record(&shared.address.turns, || shared.server.addresses.has_others(&shared.address));
                 }
                 Ok(None) => return (CloseCode::Done, "closed by the client".into()),
                 Err(failure) => {

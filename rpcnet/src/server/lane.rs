@@ -29,6 +29,7 @@ use super::{
     sent_buffers::SentBuffers,
     shared::{CallPermit, ConnectionShared},
     thread_clock::ThreadClock,
+    turns::NextTurn,
 };
 use crate::{
     Metadata, RpcError,
@@ -91,6 +92,8 @@ pub(crate) struct Lane {
     clock: Instant,
     /// The thread's CPU time, which is read once for several handlers.
     thread_clock: Option<ThreadClock>,
+    /// Set while this lane waits for the other busy lanes of its address.
+    next_turn: Option<NextTurn>,
 }
 
 impl Lane {
@@ -130,6 +133,7 @@ impl Lane {
             load_report_due: false,
             clock: Instant::now(),
             thread_clock: None,
+            next_turn: None,
         }
     }
 
@@ -156,6 +160,10 @@ impl Lane {
     }
 
     fn poll_serve(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<bool, RpcError>> {
+        if let Some(next_turn) = &mut self.next_turn {
+            ready!(next_turn.as_mut().poll(cx));
+            self.next_turn = None;
+        }
         self.response_queue.register(cx);
         // No requests are served while QUIC accepts no more responses, so that responses cannot accumulate here.
         if self.poll_flush(cx)?.is_pending() {
@@ -174,7 +182,7 @@ impl Lane {
                 ready!(self.poll_flush(cx))?;
             }
             if has_expired {
-                cx.waker().wake_by_ref();
+                self.end_turn(cx);
                 return Poll::Pending;
             }
             if more {
@@ -209,6 +217,19 @@ impl Lane {
                 }
             }
         }
+    }
+
+    /// Lets other tasks run before the next batch. If clients with other addresses are connected, the busy lanes of this
+    /// address take turns, so that their number does not increase their share of the thread.
+    fn end_turn(&mut self, cx: &mut task::Context<'_>) {
+        if self.connection.server.addresses.has_others(&self.connection.address) {
+            let mut next_turn = self.connection.address.turns.next_batch();
+            if next_turn.as_mut().poll(cx).is_pending() {
+                self.next_turn = Some(next_turn);
+                return;
+            }
+        }
+        cx.waker().wake_by_ref();
     }
 
     /// Accounts for a partially received request, so that a client that stops sending counts as stalled.
@@ -360,7 +381,7 @@ impl Lane {
     fn record_slow_poll(&self, start: Instant, poll: Duration, precaution: Precaution) {
         let (server, address) = (&self.connection.server, &self.connection.address);
         let busy = busy_time(self.thread_clock, start, poll);
-        if busy >= SLOW && server.addresses.has_others(self.connection.peer.ip()) {
+        if busy >= SLOW && server.addresses.has_others(address) {
             address.slow_polls.record(self.clock - server.started_at, busy, precaution);
             server.addresses.keep_slow(address);
         }

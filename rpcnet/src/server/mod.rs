@@ -1,6 +1,5 @@
 //! The server, which serves one or more services on a UDP port.
 
-mod accept_turns;
 mod addresses;
 mod blocked_addresses;
 mod builder;
@@ -44,6 +43,7 @@ mod simulated;
 mod streaming;
 mod streaming_handler;
 mod thread_clock;
+mod turns;
 mod unread;
 #[cfg(feature = "reflection")]
 mod usage;

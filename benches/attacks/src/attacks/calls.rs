@@ -163,6 +163,16 @@ pub(super) async fn separate_streams(hostile: Hostile) {
     .await;
 }
 
+pub(super) async fn busy_lanes(hostile: Hostile) {
+    // The server needs more time for these calls than the attacker, because each one starts a task.
+    let request = |id| Request::new("never", &arguments(None)).with_id(id).frame();
+    let cancelled = |id: u32| [request(id), frame(kind::CANCEL, &id.to_le_bytes())].concat();
+    swarm(hostile, 50, Windows::OPEN, async |peer, hostile| {
+        try_join_all((0..4).map(|_| repeat(&peer, hostile.clone(), cancelled))).await.map(|_| ())
+    })
+    .await;
+}
+
 pub(super) async fn stopped_answers(hostile: Hostile) {
     let arguments = arguments(Some(("bytes", &number(4_000_000))));
     swarm(hostile, 1, Windows::OPEN, async |peer, hostile| {

@@ -72,6 +72,7 @@ attacks! {
     "metadata" Reject calls::metadata, "requests with 1,296 metadata entries";
     "panics" Stop calls::panics, "calls whose handler panics";
     "cancels" Endure calls::cancels, "calls that are cancelled immediately";
+    "busy-lanes" Endure calls::busy_lanes, "50 connections with four streams full of calls that are cancelled";
     "separate-streams" Endure calls::separate_streams, "16 busy streams, and 3,600 calls on streams of their own";
     "stopped-answers" Endure calls::stopped_answers, "large responses, which the client cancels as soon as they begin";
     "many-connections" Stop connections::many, "12,000 connections from one address";

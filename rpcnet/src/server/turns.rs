@@ -1,11 +1,15 @@
-//! Lets the connections of an address take turns to accept many streams.
+//! Lets the tasks of an address take turns on an IO thread.
 //!
-//! One packet can open hundreds of streams, and each stream gets a task. Limits for each connection are not sufficient,
-//! because a client can reconnect. Without turns, other clients would wait behind thousands of stream tasks.
+//! The runtime divides its time among tasks, so a client with many tasks would get most of it. One packet can open
+//! hundreds of streams, each of which gets a task, and a client can keep hundreds of lanes busy. Limits for each
+//! connection are not sufficient, because a client can have many connections.
 
 use std::{
     collections::HashMap,
+    future::poll_fn,
+    mem,
     sync::Arc,
+    task::Poll,
     thread::{self, ThreadId},
 };
 
@@ -13,17 +17,44 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::{sync::Mutex as FairMutex, task::yield_now};
 
-/// The connections of an address that wait for their turn. Each IO thread has its own queue, so that a busy or blocked
-/// thread does not delay the connections of other threads.
+/// The tasks of an address that wait for their turn. Each IO thread has its own queue, so that a busy or blocked thread
+/// does not delay the tasks of other threads.
 #[derive(Debug, Default)]
 pub(super) struct TurnQueues(Mutex<HashMap<ThreadId, Arc<FairMutex<()>>>>);
+
+/// Completes at the start of a task's next turn. It must be polled whenever the task is woken, because the other tasks
+/// of the address wait for it.
+pub(super) type NextTurn = BoxFuture<'static, ()>;
+
+impl TurnQueues {
+    /// Waits for the earlier tasks of the address on this thread, and then for `pause`.
+    fn next_turn(&self, pause: impl Future<Output = ()> + Send + 'static) -> NextTurn {
+        let queue = Arc::clone(self.0.lock().entry(thread::current().id()).or_default());
+        Box::pin(async move {
+            let _first = queue.lock().await;
+            pause.await;
+        })
+    }
+
+    /// Waits until a lane may serve its next batch. Between two turns of an address, all other ready tasks run.
+    pub(super) fn next_batch(&self) -> NextTurn {
+        // `yield_now` would also check for packets, which takes a system call for each batch.
+        let mut has_yielded = false;
+        self.next_turn(poll_fn(move |cx| {
+            if mem::replace(&mut has_yielded, true) {
+                return Poll::Ready(());
+            }
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }))
+    }
+}
 
 /// Counts the streams that a connection has accepted in its current turn.
 #[derive(Default)]
 pub(super) struct AcceptTurns {
     accepted: u32,
-    /// Completes at the start of the next turn.
-    next_turn: Option<BoxFuture<'static, ()>>,
+    next_turn: Option<NextTurn>,
 }
 
 impl AcceptTurns {
@@ -31,11 +62,7 @@ impl AcceptTurns {
     pub(super) fn record(&mut self, queues: &TurnQueues, has_other_clients: impl FnOnce() -> bool) {
         self.accepted = (self.accepted + 1) % STREAMS_PER_TURN;
         if self.accepted == 0 && has_other_clients() {
-            let queue = Arc::clone(queues.0.lock().entry(thread::current().id()).or_default());
-            self.next_turn = Some(Box::pin(async move {
-                let _first = queue.lock().await;
-                yield_now().await;
-            }));
+            self.next_turn = Some(queues.next_turn(yield_now()));
         }
     }
 
@@ -97,6 +124,27 @@ mod tests {
             }
         });
         other_task.await.expect("no panic");
+    }
+
+    #[tokio::test]
+    async fn an_address_with_many_lanes_gets_no_more_batches_than_others() {
+        const BATCHES: u32 = 1000;
+        let total = Arc::new(AtomicU32::new(0));
+        let serve = |queues: Arc<TurnQueues>| {
+            let total = Arc::clone(&total);
+            tokio::spawn(async move {
+                let mut served = 0;
+                while total.fetch_add(1, Ordering::Relaxed) < BATCHES {
+                    served += 1;
+                    queues.next_batch().await;
+                }
+                served
+            })
+        };
+        let crowded = Arc::new(TurnQueues::default());
+        let _lanes: Vec<_> = (0..50).map(|_| serve(Arc::clone(&crowded))).collect();
+        let served = serve(Arc::default()).await.expect("no panic");
+        assert!(served > BATCHES * 4 / 10, "{served}");
     }
 
     #[tokio::test(start_paused = true)]
