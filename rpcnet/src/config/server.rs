@@ -343,8 +343,8 @@ impl ServerConfigBuilder {
     /// little of it needs more, the server disconnects the client that uses the most, provided that it uses several
     /// times as much.
     ///
-    /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit. They
-    /// wait without a time limit if clients can make room by reading their streams, and otherwise for up to the
+    /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit.
+    /// They wait without a time limit if clients can make room by reading their streams, and otherwise for up to the
     /// [stall timeout](Self::with_stall_timeout).
     pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
         self.limits.buffer_bytes_max = Some(bytes);
@@ -370,8 +370,8 @@ impl ServerConfigBuilder {
     /// streaming calls unread, up to 8 MiB, because QUIC reports late that a client has read data. Other traffic on the
     /// connection counts as progress.
     ///
-    /// The timeout also limits how long a response stream waits for memory that other calls hold (see
-    /// [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
+    /// The timeout also limits how long a response stream waits for memory, unless clients can make room by reading
+    /// their streams (see [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
     pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
         self.limits.stall_timeout = timeout;
         self

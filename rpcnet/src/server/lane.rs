@@ -92,7 +92,7 @@ pub(crate) struct Lane {
     clock: Instant,
     /// The thread's CPU time, which is read once for several handlers.
     thread_clock: Option<ThreadClock>,
-    /// Set while this lane waits for the other busy lanes of its address.
+    /// Set while this lane waits for its next turn.
     next_turn: Option<NextTurn>,
 }
 
@@ -177,13 +177,14 @@ impl Lane {
             let served = self.serve_frames(batch_end);
             self.connection.message_bytes.add_batch(&mut self.message_bytes);
             let more = served?;
-            let has_expired = self.clock > batch_end;
-            if more || has_expired || self.out.len() >= BATCH_BYTES_MAX {
-                ready!(self.poll_flush(cx))?;
-            }
-            if has_expired {
+            if self.clock > batch_end {
+                // The turn ends even if the flush is incomplete. The next poll continues it.
+                let _ = self.poll_flush(cx)?;
                 self.end_turn(cx);
                 return Poll::Pending;
+            }
+            if more || self.out.len() >= BATCH_BYTES_MAX {
+                ready!(self.poll_flush(cx))?;
             }
             if more {
                 continue;
@@ -219,8 +220,8 @@ impl Lane {
         }
     }
 
-    /// Lets other tasks run before the next batch. If clients with other addresses are connected, the busy lanes of this
-    /// address take turns, so that their number does not increase their share of the thread.
+    /// Lets other tasks run before the next batch. If clients with other addresses are connected, the busy lanes of
+    /// this address take turns, so that their number does not increase their share of the thread.
     fn end_turn(&mut self, cx: &mut task::Context<'_>) {
         if self.connection.server.addresses.has_others(&self.connection.address) {
             let mut next_turn = self.connection.address.turns.next_batch();

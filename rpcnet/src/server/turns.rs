@@ -27,27 +27,34 @@ pub(super) struct TurnQueues(Mutex<HashMap<ThreadId, Arc<FairMutex<()>>>>);
 pub(super) type NextTurn = BoxFuture<'static, ()>;
 
 impl TurnQueues {
-    /// Waits for the earlier tasks of the address on this thread, and then for `pause`.
-    fn next_turn(&self, pause: impl Future<Output = ()> + Send + 'static) -> NextTurn {
-        let queue = Arc::clone(self.0.lock().entry(thread::current().id()).or_default());
-        Box::pin(async move {
-            let _first = queue.lock().await;
-            pause.await;
-        })
+    fn of_this_thread(&self) -> Arc<FairMutex<()>> {
+        Arc::clone(self.0.lock().entry(thread::current().id()).or_default())
     }
 
     /// Waits until a lane may serve its next batch. Between two turns of an address, all other ready tasks run.
     pub(super) fn next_batch(&self) -> NextTurn {
-        // `yield_now` would also check for packets, which takes a system call for each batch.
-        let mut has_yielded = false;
-        self.next_turn(poll_fn(move |cx| {
-            if mem::replace(&mut has_yielded, true) {
-                return Poll::Ready(());
+        let queue = self.of_this_thread();
+        Box::pin(async move {
+            match queue.try_lock() {
+                Ok(_first) => run_ready_tasks().await,
+                // The ready tasks run before this one is woken, so it need not yield again.
+                Err(_) => drop(queue.lock().await),
             }
-            cx.waker().wake_by_ref();
-            Poll::Pending
-        }))
+        })
     }
+}
+
+/// Lets the ready tasks of this thread run. [`yield_now`] would also check for packets, which takes a system call.
+async fn run_ready_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// Counts the streams that a connection has accepted in its current turn.
@@ -62,7 +69,11 @@ impl AcceptTurns {
     pub(super) fn record(&mut self, queues: &TurnQueues, has_other_clients: impl FnOnce() -> bool) {
         self.accepted = (self.accepted + 1) % STREAMS_PER_TURN;
         if self.accepted == 0 && has_other_clients() {
-            self.next_turn = Some(queues.next_turn(yield_now()));
+            let queue = queues.of_this_thread();
+            self.next_turn = Some(Box::pin(async move {
+                let _first = queue.lock().await;
+                yield_now().await;
+            }));
         }
     }
 
@@ -127,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_with_many_lanes_gets_no_more_batches_than_others() {
+    async fn an_address_with_many_lanes_gets_as_many_batches_as_others() {
         const BATCHES: u32 = 1000;
         let total = Arc::new(AtomicU32::new(0));
         let serve = |queues: Arc<TurnQueues>| {
@@ -144,7 +155,7 @@ mod tests {
         let crowded = Arc::new(TurnQueues::default());
         let _lanes: Vec<_> = (0..50).map(|_| serve(Arc::clone(&crowded))).collect();
         let served = serve(Arc::default()).await.expect("no panic");
-        assert!(served > BATCHES * 4 / 10, "{served}");
+        assert!((BATCHES * 45 / 100..BATCHES * 55 / 100).contains(&served), "{served}");
     }
 
     #[tokio::test(start_paused = true)]
