@@ -100,18 +100,30 @@ async fn load_reports_exclude_the_clients_own_calls() {
 
 #[tokio::test]
 async fn batched_responses_share_a_load_report() {
+    // A batch ends after a fixed time, so a busy machine may send most responses one by one.
+    for _ in 0..20 {
+        if (1..=50).contains(&load_reports_for_100_responses().await) {
+            return;
+        }
+    }
+    panic!("each attempt had more than 50 reports for 100 responses");
+}
+
+async fn load_reports_for_100_responses() -> usize {
     let stage = stage().await;
     let (_client, mut lane) = stage.lane(&1_u32.to_le_bytes()).await;
     let requests: Vec<_> = (0..100).flat_map(|id| request("echo", id, b"hi")).collect();
     let answers: Vec<_> = (0..100).flat_map(|id| response(id, b"hi")).collect();
     let mut told = ask(&mut lane, &requests, answers.len() + load(0).len()).await;
-    // The server sends a load report with each batch of responses. The number of batches depends on how often the
-    // machine interrupts the server.
-    while !told.ends_with(&load(0)) {
+    // The server sends a load report with each batch of responses.
+    let report = load(0);
+    loop {
+        let reports = told.windows(report.len()).filter(|bytes| *bytes == report).count();
+        if told.ends_with(&report) && told.len() == answers.len() + reports * report.len() {
+            return reports;
+        }
         told.extend(lane.read().await);
     }
-    let loads = (told.len() - answers.len()) / load(0).len();
-    assert!((1..=50).contains(&loads), "{loads} reports for 100 responses");
 }
 
 #[tokio::test]
