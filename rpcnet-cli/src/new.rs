@@ -114,7 +114,7 @@ impl fmt::Display for Created {
     }
 }
 
-const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
+const REPOSITORY: &str = "https://github.com/jsam/rpcnet";
 
 /// The files of a new project, with their templates. Some templates are stored under different names, so that Cargo and
 /// Git do not use them in this repository.
