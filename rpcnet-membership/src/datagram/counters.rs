@@ -6,13 +6,16 @@ use serde::{Deserialize, Serialize};
 ///
 /// A dropped datagram has no effect and gets no reply, except that datagrams counted in `without_ticket` may get a
 /// challenge.
+// The aliases are the names in snapshots of the release 5fea051.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct DatagramCounters {
     /// Encrypted datagrams that were sent.
+    #[serde(alias = "sealed")]
     pub sent: u64,
     /// Received datagrams that were accepted.
+    #[serde(alias = "opened")]
     pub accepted: u64,
     /// Challenges sent to peers that had no valid ticket.
     pub challenges_sent: u64,
@@ -30,10 +33,13 @@ pub struct DatagramCounters {
     /// Dropped: already received, older than the replay window, or sent by this node itself.
     pub replayed: u64,
     /// Dropped: authentic, but without a valid ticket.
+    #[serde(alias = "unproven")]
     pub without_ticket: u64,
     /// Dropped: a challenge that does not match any recent datagram of this node.
+    #[serde(alias = "unasked")]
     pub unsolicited: u64,
     /// Dropped: the table of senders is full.
+    #[serde(alias = "crowded")]
     pub overflowed: u64,
 }
 
