@@ -44,6 +44,7 @@ mod bulk;
 mod client;
 mod cluster;
 mod config;
+mod deprecated;
 mod discovery;
 mod driver;
 mod error;
@@ -66,6 +67,8 @@ pub use client::{
 };
 pub use cluster::ClusterMembership;
 pub use config::{ClusterConfig, ClusterConfigBuilder, ConfigError, FailureDetectorConfig, Profile, Seed};
+#[doc(hidden)]
+pub use deprecated::*;
 pub use discovery::{DnsWorkers, StaticWorkers, WorkerSink, WorkerSource};
 pub use error::{JoinError, LeftError, ResyncError, StartError};
 pub use events::{ClusterEvent, Events};

@@ -44,8 +44,29 @@ use crate::names::Names;
 /// `read` returns the content of a schema lock file, or `None` to skip the comparison with it.
 #[must_use]
 pub fn expand(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> Option<String>) -> TokenStream {
+    expand_with(attribute, item, read, |_| TokenStream::new())
+}
+
+/// Expands like [`expand`], and adds the deprecated methods of the client.
+#[doc(hidden)]
+#[must_use]
+pub fn expand_with_aliases(
+    attribute: TokenStream,
+    item: TokenStream,
+    read: impl Fn(&str) -> Option<String>,
+) -> TokenStream {
+    expand_with(attribute, item, read, expand::deprecated::aliases)
+}
+
+/// Expands like [`expand`], and adds the items that `extra` generates for a valid service.
+fn expand_with(
+    attribute: TokenStream,
+    item: TokenStream,
+    read: impl Fn(&str) -> Option<String>,
+    extra: fn(&Service) -> TokenStream,
+) -> TokenStream {
     match run(attribute, item.clone(), read, true) {
-        Ok(expansion) => expansion.into_token_stream(),
+        Ok(service) => TokenStream::from_iter([expand::service(&service).into_token_stream(), extra(&service)]),
         Err(Refusal { error, service: Some(service) }) => fallback::skeleton(&service, &error),
         Err(Refusal { service: None, .. }) if mock::is_other_part(&item) => item,
         Err(Refusal { error, service: None }) => refused(&error, item),
@@ -96,7 +117,7 @@ pub fn expand_service(
     item: TokenStream,
     read: impl Fn(&str) -> Option<String>,
 ) -> syn::Result<Expansion> {
-    run(attribute, item, read, false).map_err(|refusal| refusal.error)
+    run(attribute, item, read, false).map(|service| expand::service(&service)).map_err(|refusal| refusal.error)
 }
 
 /// The generated items of a service. They refer to each other, so they must be in the same module or import each other.
@@ -124,14 +145,14 @@ struct Refusal {
     service: Option<Box<Service>>,
 }
 
-/// Expands `#[rpcnet::service(attribute)] item`. If `tracks_lock` is set, the generated code depends on the lock file,
-/// so that cargo rebuilds the crate when the file changes.
+/// Parses and checks `#[rpcnet::service(attribute)] item`. If `tracks_lock` is set, the generated code depends on the
+/// lock file, so that cargo rebuilds the crate when the file changes.
 fn run(
     attribute: TokenStream,
     item: TokenStream,
     read: impl Fn(&str) -> Option<String>,
     tracks_lock: bool,
-) -> Result<Expansion, Refusal> {
+) -> Result<Service, Refusal> {
     let mut errors = Errors::default();
     let mut service = parse::service(attribute, item, &mut errors).map_err(|error| Refusal { error, service: None })?;
     check::run(&service, &mut errors);
@@ -140,7 +161,7 @@ fn run(
         service.is_locked = tracks_lock;
     }
     match errors.propagate() {
-        Ok(()) => Ok(expand::service(&service)),
+        Ok(()) => Ok(service),
         Err(error) => Err(Refusal { error, service: Some(Box::new(service)) }),
     }
 }

@@ -26,6 +26,7 @@
 #[path = "command.rs"]
 pub mod __command;
 mod builder;
+mod deprecated;
 mod diagnostic;
 mod error;
 mod files;
@@ -38,6 +39,8 @@ mod report;
 mod rules;
 
 pub use builder::Builder;
+#[doc(hidden)]
+pub use deprecated::*;
 pub use error::Error;
 pub use parts::Parts;
 pub use report::{FileState, Report};

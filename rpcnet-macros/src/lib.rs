@@ -14,7 +14,7 @@ pub fn service(attribute: TokenStream, item: TokenStream) -> TokenStream {
     // rust-analyzer sets this variable when it expands macros.
     match env::var_os("RUST_ANALYZER_INTERNALS_DO_NOT_USE") {
         Some(_) => rpcnet_codegen::expand_in_editor(attribute, item).into(),
-        None => rpcnet_codegen::expand(attribute, item, read_lock).into(),
+        None => rpcnet_codegen::expand_with_aliases(attribute, item, read_lock).into(),
     }
 }
 

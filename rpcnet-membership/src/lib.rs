@@ -121,6 +121,7 @@ mod accusing;
 mod claims;
 mod commands;
 pub mod datagram;
+mod deprecated;
 mod event;
 mod gossip;
 mod health;
@@ -158,6 +159,8 @@ mod wire;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+#[doc(hidden)]
+pub use deprecated::*;
 pub use event::Event;
 pub use joining::{MAX_SEEDS, PendingMerge};
 pub use node::{MemberState, NodeId, NodeIdError, NodeIdHash};

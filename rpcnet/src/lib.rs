@@ -50,6 +50,7 @@ mod channel;
 mod client;
 mod codec;
 mod config;
+mod deprecated;
 mod error;
 pub mod health;
 mod in_process;
@@ -92,6 +93,8 @@ pub use config::{
     CipherSuite, ClientConfig, ClientConfigBuilder, ConfigError, CongestionController, Identity, IpAndPort, Pem,
     ServerConfig, ServerConfigBuilder,
 };
+#[doc(hidden)]
+pub use deprecated::*;
 pub use error::{ErrorKind, Executed, RpcError};
 pub use in_process::InProcess;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.

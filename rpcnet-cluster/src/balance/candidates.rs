@@ -28,7 +28,7 @@ pub struct Candidates {
     /// The time at which all workers have completed their slow start.
     all_warm_at: Time,
     pool: Arc<PoolState>,
-    pool_health: PoolHealth,
+    pub(crate) pool_health: PoolHealth,
     pub(crate) cursor: Cursor,
     pub(crate) weights: Weights,
     pub(crate) zones: Option<Zones>,

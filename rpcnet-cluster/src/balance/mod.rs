@@ -71,4 +71,8 @@ pub use subset::Subset;
 pub use tried_workers::TriedWorkers;
 pub use worker::Worker;
 pub use worker_info::WorkerInfo;
+pub(crate) use worker_stats::Health;
 pub use worker_tracker::WorkerTracker;
+
+#[doc(hidden)]
+pub use crate::deprecated::balance_types::*;

@@ -164,6 +164,11 @@ impl<S> fmt::Debug for ClusterClientBuilder<S> {
         f.debug_struct("ClusterClientBuilder")
             .field("balancer", &self.balancer)
             .field("attempts_max", &self.settings.attempts_max)
+            .field("candidates", &self.settings.candidates)
+            .field("connect_timeout", &self.settings.connect_timeout)
+            .field("resilience", &self.settings.resilience)
+            .field("hedging", &self.settings.hedging)
+            .field("hedge_share", &self.settings.hedge_share)
             .finish_non_exhaustive()
     }
 }

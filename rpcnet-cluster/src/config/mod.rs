@@ -120,7 +120,7 @@ pub struct ClusterConfigBuilder {
     identity_key: Option<Result<IdentityKey, ConfigError>>,
     seeds: Vec<Result<Seed, ConfigError>>,
     tags: Vec<(String, String)>,
-    timing: Timing,
+    pub(crate) timing: Timing,
     client: Option<rpcnet::ClientConfig>,
     events_max: usize,
     places: Places,

@@ -5,6 +5,7 @@
 
 mod advice;
 mod client;
+pub(crate) mod deprecated;
 mod description;
 pub(crate) mod fallback;
 mod handler;

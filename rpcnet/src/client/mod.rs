@@ -201,6 +201,16 @@ impl Client {
         }
     }
 
+    /// Returns the reason why the client has no connection at the moment, or `None` if it has one.
+    pub(crate) fn disconnect_reason(&self) -> Option<RpcError> {
+        match self.shared.managed.state() {
+            State::Connected(connection) => connection.close_reason(),
+            State::Connecting(reason) | State::BackingOff(reason) | State::Idle(reason) | State::Closed(reason) => {
+                Some(reason)
+            }
+        }
+    }
+
     /// Returns whether the client is connected.
     pub fn is_connected(&self) -> bool {
         self.shared.managed.current().is_some_and(|connection| connection.close_reason().is_none())

@@ -157,7 +157,7 @@ pub struct ClientConfigBuilder {
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
     probe_interval: Option<Duration>,
-    lanes: Option<usize>,
+    pub(crate) lanes: Option<usize>,
     connection: ConnectionDraft,
     pub(super) places: Places,
 }

@@ -176,6 +176,8 @@ pub struct ServerConfigBuilder {
     /// Whether the server only binds to loopback addresses, and generates an identity if none is set.
     development: bool,
     limits: ServerLimits,
+    /// Whether the limit of handshakes is for each IO thread, as a deprecated setter defines it.
+    pub(crate) limits_handshakes_per_io_thread: bool,
     handshake_timeout: Duration,
     io_threads: usize,
     handover_socket: Option<PathBuf>,
@@ -192,6 +194,7 @@ impl ServerConfigBuilder {
             bind_addr: IpAndPort::loopback(),
             development: false,
             limits: ServerLimits::default(),
+            limits_handshakes_per_io_thread: false,
             handshake_timeout: Duration::from_secs(10),
             io_threads: 1,
             handover_socket: None,
@@ -318,6 +321,7 @@ impl ServerConfigBuilder {
     /// With a limit of 1 or 2, nothing is reserved. [IO threads](Self::with_io_threads) share the limit equally.
     pub fn with_max_concurrent_handshakes(mut self, handshakes: usize) -> Self {
         self.limits.handshakes_in_flight_max = handshakes;
+        self.limits_handshakes_per_io_thread = false;
         self
     }
 
@@ -480,6 +484,9 @@ impl ServerConfigBuilder {
         self.limits.check()?;
         in_range("with_handshake_timeout", self.handshake_timeout, limits::TIMEOUT)?;
         in_range("with_io_threads", self.io_threads, limits::IO_THREADS)?;
+        if self.limits_handshakes_per_io_thread {
+            self.limits.handshakes_in_flight_max = self.limits.handshakes_in_flight_max.saturating_mul(self.io_threads);
+        }
         self.check_client_auth()?;
         let verifies_clients = !self.client_ca_certificates.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CONNECTION_AGE_DEFAULT));
