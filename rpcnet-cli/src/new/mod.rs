@@ -1,5 +1,8 @@
 //! `rpcnet new`, which creates a project from the files in `templates`.
 
+mod source;
+mod url;
+
 use std::{
     error::Error,
     fmt, fs, io,
@@ -8,21 +11,23 @@ use std::{
 
 use serde::Serialize;
 
+use self::source::Source;
 use crate::package_name;
 
 /// Create a project with a service, a server and a client
 ///
-/// Until rpcnet is released, the project depends on its Git repository, or on a local clone with `--path`.
+/// The project depends on the source of rpcnet that this command was installed from: a folder, a commit of a Git
+/// repository, or unpacked packages.
 #[derive(Debug, clap::Args)]
 pub(crate) struct New {
     /// Name of the project and its new folder, or a path that ends with this name
     name: PathBuf,
 
-    /// Local clone of rpcnet to depend on
+    /// Folder to depend on instead: a clone of rpcnet, or its unpacked packages
     #[arg(long, value_name = "DIR")]
     path: Option<PathBuf>,
 
-    /// Commit of rpcnet's repository to depend on [default: the latest one]
+    /// Commit to depend on instead, in the Git repository that this command was installed from
     #[arg(long, value_name = "COMMIT", conflicts_with = "path")]
     rev: Option<String>,
 }
@@ -39,13 +44,17 @@ impl New {
         let folder = self.name.as_path();
         let name = folder.file_name().unwrap_or(folder.as_os_str()).to_string_lossy();
         package_name::check(&name).map_err(|reason| format!("`{name}` cannot be the name of a project: {reason}"))?;
-        let dependency = self.dependency()?;
+        let source = self.source()?;
+        let (dependency, patches) = (source.dependency()?, source.patches()?);
         create_folder(folder).map_err(|error| format!("cannot create `{}`: {error}", folder.display()))?;
 
         for (path, template) in TEMPLATES {
             let mut text = fill(template, &name, &dependency);
-            if path == "Cargo.toml" && is_in_workspace(folder)? {
-                text.push_str(SEPARATE_WORKSPACE);
+            if path == "Cargo.toml" {
+                text.push_str(&patches);
+                if is_in_workspace(folder)? {
+                    text.push_str(SEPARATE_WORKSPACE);
+                }
             }
             let file = folder.join(path);
             write(&file, &text).map_err(|error| format!("cannot write `{}`: {error}", file.display()))?;
@@ -54,21 +63,19 @@ impl New {
         Ok(Created { folder: self.name, files })
     }
 
-    /// Returns the dependency on rpcnet as an inline table for `Cargo.toml`.
-    fn dependency(&self) -> Result<String, Box<dyn Error>> {
-        // A JSON string is also a valid TOML string.
-        if let Some(clone) = &self.path {
-            let package = clone.join("rpcnet");
-            if !package.join("src/lib.rs").is_file() {
-                return Err(format!("`{}` is not a clone of {REPOSITORY}", clone.display()).into());
-            }
-            return Ok(format!("{{ path = {} }}", serde_json::to_string(&fs::canonicalize(package)?)?));
+    /// Returns the source of rpcnet that the options select.
+    fn source(&self) -> Result<Source, String> {
+        match (&self.path, &self.rev) {
+            (Some(folder), _) => Source::in_folder(folder).ok_or_else(|| {
+                format!(
+                    "`{}` is not a clone of rpcnet; pass the folder that contains `rpcnet/src/lib.rs`, or the one with \
+                     all unpacked packages",
+                    folder.display()
+                )
+            }),
+            (None, Some(rev)) => Source::installed()?.at_rev(rev.clone()),
+            (None, None) => Source::installed(),
         }
-        let rev = match &self.rev {
-            Some(rev) => format!(", rev = {}", serde_json::to_string(rev)?),
-            None => String::new(),
-        };
-        Ok(format!("{{ git = \"{REPOSITORY}\"{rev} }}"))
     }
 }
 
@@ -114,17 +121,15 @@ impl fmt::Display for Created {
     }
 }
 
-const REPOSITORY: &str = "https://github.com/jsam/rpcnet";
-
 /// The files of a new project, with their templates. Some templates are stored under different names, so that Cargo and
 /// Git do not use them in this repository.
 const TEMPLATES: [(&str, &str); 6] = [
-    ("Cargo.toml", include_str!("../templates/manifest.toml")),
-    (".gitignore", include_str!("../templates/gitignore")),
-    ("README.md", include_str!("../templates/README.md")),
-    ("src/lib.rs", include_str!("../templates/src/lib.rs")),
-    ("src/bin/server.rs", include_str!("../templates/src/bin/server.rs")),
-    ("src/bin/client.rs", include_str!("../templates/src/bin/client.rs")),
+    ("Cargo.toml", include_str!("../../templates/manifest.toml")),
+    (".gitignore", include_str!("../../templates/gitignore")),
+    ("README.md", include_str!("../../templates/README.md")),
+    ("src/lib.rs", include_str!("../../templates/src/lib.rs")),
+    ("src/bin/server.rs", include_str!("../../templates/src/bin/server.rs")),
+    ("src/bin/client.rs", include_str!("../../templates/src/bin/client.rs")),
 ];
 
 /// The part of `Cargo.toml` that makes the project a workspace of its own. Without this table, Cargo refuses to build a
