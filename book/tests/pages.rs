@@ -161,12 +161,6 @@ fn markdown_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
 /// Returns the file and the anchor that a link of `page` refers to, or `None` for links to other sites.
 fn target<'a>(page: &Path, link: &'a str) -> Option<(PathBuf, &'a str)> {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
-    // The book links to files outside of the book by their address on the repository's site.
-    let site = concat!(env!("CARGO_PKG_REPOSITORY"), "/");
-    if let Some(path) = path.strip_prefix(site) {
-        let path = path.strip_prefix("blob/main/").or_else(|| path.strip_prefix("tree/main/")).unwrap_or("");
-        return Some((root().join(path), anchor));
-    }
     if path.contains("://") || path.starts_with("mailto:") {
         return None;
     }
