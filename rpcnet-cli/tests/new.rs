@@ -61,7 +61,7 @@ fn a_project_inside_a_workspace_gets_its_own_workspace() -> TestResult {
 #[test]
 fn a_command_from_a_git_url_pins_the_commit_and_omits_credentials() -> TestResult {
     let command = Installed::from("git+https://ada:secret@example.com/rpcnet.git?branch=main#0123abcd")?;
-    for (options, rev) in [(&[][..], "0123abcd"), (&["--rev", "1234abc"], "1234abc")] {
+    for (options, rev) in [(&[][..], "0123abcd"), (&["--rev", "1234abc"][..], "1234abc")] {
         let manifest = command.manifest(options)?;
         let dependency = format!(r#"rpcnet = {{ git = "https://example.com/rpcnet.git", rev = "{rev}" }}"#);
         assert!(manifest.contains(&dependency) && !manifest.contains("secret"), "{manifest}");
