@@ -1,0 +1,68 @@
+//! The cases of the role `client`. Each one opens its own connections.
+
+mod calls;
+mod lifetime;
+mod messages;
+#[cfg(not(feature = "basic"))]
+mod optional;
+
+use std::{fmt::Debug, net::SocketAddr, time::Duration};
+
+use rpcnet::{ClientConfigBuilder, prelude::*};
+
+#[cfg(feature = "basic")]
+use crate::shim::ConfigNames;
+use crate::{
+    Outcome,
+    runner::{Case, ensure, equal},
+    service::{ConformanceClient, Failure},
+};
+
+pub(crate) fn all() -> Vec<Case<SocketAddr>> {
+    [
+        calls::CASES,
+        messages::CASES,
+        lifetime::CASES,
+        #[cfg(not(feature = "basic"))]
+        optional::CASES,
+    ]
+    .concat()
+}
+
+/// Returns the settings of all clients. With the default probe interval, a client would disconnect from a server that
+/// a busy machine pauses for half a second.
+pub(crate) fn client_config() -> ClientConfigBuilder {
+    ClientConfig::development().with_in_flight_probe_interval(Duration::from_secs(5))
+}
+
+async fn connection(server: SocketAddr) -> Outcome<Client> {
+    Ok(Client::connect(server, client_config().build()?).await?)
+}
+
+pub(crate) async fn connect(server: SocketAddr) -> Outcome<ConformanceClient<Client>> {
+    Ok(ConformanceClient::new(connection(server).await?))
+}
+
+/// Returns the next item of a stream, or `None` if the stream has ended without an error.
+pub(crate) async fn next<T, E>(items: &mut (impl Stream<Item = Result<T, E>> + Unpin)) -> Result<Option<T>, E> {
+    items.next().await.transpose()
+}
+
+/// Fails unless the call has failed with the application error `expected`.
+fn fails_with<T>(result: Result<T, CallError<Failure>>, expected: Failure) -> Outcome {
+    match result {
+        Err(CallError::Application(failure)) => equal(failure, expected),
+        other => Err(format!("expected {expected:?}, got {:?}", other.map(drop)).into()),
+    }
+}
+
+/// Returns the error of a call, which must be of the given kind.
+fn error_of_kind<T, E: Debug>(result: Result<T, CallError<E>>, kind: ErrorKind) -> Outcome<RpcError> {
+    match result {
+        Err(CallError::Rpc(error)) => {
+            ensure(error.kind() == kind, format!("expected {kind:?}, got {:?}: {error}", error.kind()))?;
+            Ok(error)
+        }
+        other => Err(format!("expected {kind:?}, got {:?}", other.map(drop)).into()),
+    }
+}

@@ -1,0 +1,64 @@
+//! Tests whether two versions or implementations of rpcnet work together. The README describes the service and the
+//! cases.
+
+mod cases;
+mod handler;
+#[cfg(not(feature = "basic"))]
+mod pair;
+mod runner;
+mod samples;
+mod server;
+mod service;
+mod shim;
+
+use std::{
+    env,
+    error::Error,
+    io::{self, Write},
+    process::ExitCode,
+};
+
+type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+
+const USAGE: &str = "usage:
+  conformance server [ADDRESS]          serve on a loopback address, by default on a free port
+  conformance client ADDRESS [CASE...]  run cases against a server
+  conformance client --list
+  conformance pair PROGRAM [CASE...]    run the cluster and hand-over cases with another build of this program
+  conformance pair --list";
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    match run(&arguments.iter().map(String::as_str).collect::<Vec<_>>()).await {
+        Ok(code) => code,
+        Err(error) => {
+            // Fails if stderr is closed. The exit code still reports the error.
+            let _ = writeln!(io::stderr(), "{error}");
+            ExitCode::from(2)
+        }
+    }
+}
+
+async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
+    match *arguments {
+        ["server"] => server::run("127.0.0.1:0").await?,
+        ["server", address] => server::run(address).await?,
+        ["client", "--list"] => runner::list(&cases::all())?,
+        ["client", address, ref names @ ..] => {
+            let address = address.parse().map_err(|_| format!("`{address}` is not an IP address with a port"))?;
+            return runner::run(&cases::all(), names, address).await;
+        }
+        #[cfg(not(feature = "basic"))]
+        ["pair", "--list"] => runner::list(pair::CASES)?,
+        #[cfg(not(feature = "basic"))]
+        ["pair", program, ref names @ ..] => return runner::run(pair::CASES, names, program.into()).await,
+        // The cases of `pair` start processes with these two roles.
+        #[cfg(not(feature = "basic"))]
+        ["node", seed] => pair::run_node(seed).await?,
+        #[cfg(not(feature = "basic"))]
+        ["handover-server", socket] => pair::run_handover_server(socket).await?,
+        _ => return Err(USAGE.into()),
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,17 @@
+//! The cases of the role `pair`, which start processes of another build of this program.
+
+mod cluster;
+mod handover;
+mod process;
+
+use std::path::PathBuf;
+
+pub(crate) use cluster::run_node;
+use cluster::{cluster_calls, cluster_join, cluster_leave, cluster_probes, cluster_resync, cluster_tags};
+use handover::handover;
+pub(crate) use handover::run_handover_server;
+
+use crate::runner::{Case, cases};
+
+pub(crate) const CASES: &[Case<PathBuf>] =
+    cases![cluster_join, cluster_probes, cluster_tags, cluster_resync, cluster_calls, cluster_leave, handover];

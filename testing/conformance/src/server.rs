@@ -1,0 +1,37 @@
+//! Starts servers of the service.
+
+use std::{
+    future::pending,
+    io::{Write, stdout},
+};
+
+use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
+
+use crate::{Outcome, handler::Handler, service::ConformanceServer};
+
+/// Runs the role `server` until the process is ended.
+pub(crate) async fn run(address: &str) -> Outcome {
+    let server = start(config().with_bind_addr(address), Handler::default()).await?;
+    announce(&server)?;
+    pending().await
+}
+
+/// Returns the settings of all servers: a self-signed certificate, and by default a free port on 127.0.0.1.
+pub(crate) fn config() -> ServerConfigBuilder {
+    let config = ServerConfig::development().with_io_threads(1);
+    #[cfg(not(feature = "basic"))]
+    let config = config.with_mutual_compression(true);
+    config
+}
+
+pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
+    let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
+    #[cfg(not(feature = "basic"))]
+    let server = server.reflection();
+    Ok(server.start().await?)
+}
+
+/// Prints the address, which tells the parent process that the server is ready.
+pub(crate) fn announce(server: &Server) -> Outcome {
+    Ok(writeln!(stdout(), "{}", server.local_addr())?)
+}

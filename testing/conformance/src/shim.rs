@@ -1,0 +1,52 @@
+//! Gives the API of commit 5fea051 today's names, so that the basic cases compile against it.
+
+#[cfg(not(feature = "basic"))]
+pub(crate) use current::*;
+#[cfg(feature = "basic")]
+pub(crate) use first_release::*;
+
+#[cfg(not(feature = "basic"))]
+mod current {
+    pub(crate) use rpcnet::{CapturedMetadata, ShutdownOutcome};
+}
+
+#[cfg(feature = "basic")]
+mod first_release {
+    use std::time::Duration;
+
+    use bytes::Bytes;
+    pub(crate) use rpcnet::{AnswerMetadata as CapturedMetadata, Shutdown as ShutdownOutcome};
+    use rpcnet::{Client, ClientConfigBuilder, Context, RpcError};
+
+    use crate::service::ConformanceClient;
+
+    impl ConformanceClient<Client> {
+        pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+            self.with_deadline(timeout)
+        }
+
+        pub(crate) fn with_response_metadata(&self, metadata: &CapturedMetadata) -> Self {
+            self.with_answer_metadata(metadata)
+        }
+    }
+
+    pub(crate) trait ConfigNames {
+        fn with_in_flight_probe_interval(self, interval: Duration) -> Self;
+    }
+
+    impl ConfigNames for ClientConfigBuilder {
+        fn with_in_flight_probe_interval(self, interval: Duration) -> Self {
+            self.with_probe_interval(interval)
+        }
+    }
+
+    pub(crate) trait ContextNames {
+        fn insert_response_metadata(&self, name: String, value: Bytes) -> Result<(), RpcError>;
+    }
+
+    impl ContextNames for Context {
+        fn insert_response_metadata(&self, name: String, value: Bytes) -> Result<(), RpcError> {
+            self.answer_with(name, value)
+        }
+    }
+}
