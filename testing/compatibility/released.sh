@@ -1,0 +1,45 @@
+# Shared by the scripts `api` and `protocol`, which build a released commit and the tree in scratch workspaces.
+# shellcheck shell=bash
+
+cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
+tree=$PWD
+
+# All checks use one build directory and the same settings, so that they share the compiled dependencies.
+mkdir -p "${CARGO_TARGET_DIR:-target}/compatibility"
+CARGO_TARGET_DIR=$(cd "${CARGO_TARGET_DIR:-target}/compatibility" && pwd)
+export CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 AWS_LC_SYS_NO_JITTER_ENTROPY=1
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+step() { printf '\n-- %s (%ss)\n' "$*" "$SECONDS"; }
+
+# Prints the full hash of the commit $1.
+find_commit() {
+  git rev-parse --quiet --verify "$1^{commit}" || {
+    echo "error: this repository has no commit $1; if it is a shallow clone, run \`git fetch --unshallow\`" >&2
+    return 1
+  }
+}
+
+# Creates the workspace $scratch/$1 with the one member `member`, whose files the caller writes. $1 is `tree` or the
+# hash of a commit. Dependencies with `workspace = true` are the crates of $1, and the tree's versions of all others.
+# Sets `workspace`, and `source` to the directory of these crates.
+#
+# Cargo tells packages apart by name, version and path within the workspace, and notices changes only by modification
+# times, which are old in an archive. A commit is therefore extracted into a directory with its hash as the name.
+create_workspace() {
+  workspace=$scratch/$1 source=$tree
+  mkdir -p "$workspace/member"
+  if [ "$1" != tree ]; then
+    source=$workspace/$1
+    mkdir "$source"
+    git archive "$1" | tar -x -C "$source"
+  fi
+  cp Cargo.lock "$workspace"
+  {
+    printf '[workspace]\nresolver = "3"\nmembers = ["member"]\nexclude = ["%s"]\n\n' "$1"
+    sed -E -e '/^\[workspace.package\]/,$!d' -e "s|path = \"([^\"]+)\", version = \"[^\"]+\"|path = \"$source/\1\"|" \
+      Cargo.toml
+  } >"$workspace/Cargo.toml"
+}
