@@ -9,7 +9,7 @@ mod permits;
 mod raw_streaming;
 mod reconnect;
 
-use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{fmt, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -106,7 +106,18 @@ impl Client {
     ///
     /// Dropping the future cancels the attempt.
     pub async fn connect(target: impl Into<Target>, config: ClientConfig) -> Result<Self, RpcError> {
-        let target = target.into();
+        Self::open_boxed(target.into(), config).await
+    }
+
+    /// Boxes the future, so that it is compiled once in this crate, and not in each crate that connects.
+    fn open_boxed(
+        target: Target,
+        config: ClientConfig,
+    ) -> Pin<Box<dyn Future<Output = Result<Self, RpcError>> + Send + Sync>> {
+        Box::pin(Self::open(target, config))
+    }
+
+    async fn open(target: Target, config: ClientConfig) -> Result<Self, RpcError> {
         let (connection, handshake) = connect_first(&target, &config).await?;
         let managed = Arc::new(ManagedConnection::new(Arc::clone(&connection), config.settings().wait_for_ready));
         let task = ReconnectTask::new(Arc::clone(&managed), target, config.clone(), handshake);

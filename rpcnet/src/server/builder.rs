@@ -3,6 +3,7 @@
 use std::{
     fmt,
     future::Future,
+    pin::Pin,
     sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
 };
 
@@ -44,6 +45,33 @@ impl ServerBuilder {
     pub(super) fn new(config: ServerConfig) -> Self {
         let (router, started) = (Router::default(), Arc::default());
         Self { config, interceptors: Arc::new(()), router, node: Arc::default(), started, error: None }
+    }
+
+    /// Boxes the future, so that it is compiled once in this crate, and not in each crate that starts a server.
+    fn start_boxed(self) -> Pin<Box<dyn Future<Output = Result<Server, RpcError>> + Send + Sync>> {
+        Box::pin(self.start_services())
+    }
+
+    async fn start_services(self) -> Result<Server, RpcError> {
+        if let Some(error) = self.error {
+            return Err(error);
+        }
+        let application = tokio::runtime::Handle::current();
+        let local_addr = self.config.settings().bind_addr;
+        let shared = Arc::new(ServerShared::new(self.config, self.router, self.node, application));
+        // This cannot fail, because a builder starts only one server.
+        let _ = self.started.set(Arc::downgrade(&shared));
+        // The server is created before the first thread, so that dropping it stops the threads that have started.
+        let mut server = Server { shared, local_addr, stopped: Arc::new(Semaphore::new(0)) };
+        match endpoint::start(&server.shared, &server.stopped).await {
+            Ok(local_addr) => server.local_addr = local_addr,
+            Err(error) => {
+                server.shutdown_now().await;
+                return Err(error);
+            }
+        }
+        server.shared.application.spawn(certificates::check(Arc::clone(&server.shared)));
+        Ok(server)
     }
 }
 
@@ -274,29 +302,8 @@ impl<I: Interceptor> ServerBuilder<I> {
         let this = self.with_schema_comparison();
         #[cfg(not(feature = "reflection"))]
         let this = self;
-        this.start_services().await
-    }
-
-    async fn start_services(self) -> Result<Server, RpcError> {
-        if let Some(error) = self.error {
-            return Err(error);
-        }
-        let application = tokio::runtime::Handle::current();
-        let local_addr = self.config.settings().bind_addr;
-        let shared = Arc::new(ServerShared::new(self.config, self.router, self.node, application));
-        // This cannot fail, because a builder starts only one server.
-        let _ = self.started.set(Arc::downgrade(&shared));
-        // The server is created before the first thread, so that dropping it stops the threads that have started.
-        let mut server = Server { shared, local_addr, stopped: Arc::new(Semaphore::new(0)) };
-        match endpoint::start(&server.shared, &server.stopped).await {
-            Ok(local_addr) => server.local_addr = local_addr,
-            Err(error) => {
-                server.shutdown_now().await;
-                return Err(error);
-            }
-        }
-        server.shared.application.spawn(certificates::check(Arc::clone(&server.shared)));
-        Ok(server)
+        let Self { config, router, node, started, error, .. } = this;
+        ServerBuilder { config, interceptors: Arc::new(()), router, node, started, error }.start_boxed().await
     }
 
     /// Adds the method with which clients of other versions compare their schemas. Interceptors do not see its calls,
