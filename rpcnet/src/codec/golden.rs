@@ -13,8 +13,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(name: &str, value:
     encode(&value, &mut encoded).expect("a value that can be encoded");
     assert_eq!(encoded, bytes, "{value:?}");
     assert_eq!(decode::<T>(bytes).expect("its own encoding"), value);
-    // The published crate does not contain the document.
-    let Ok(document) = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/WIRE.md")) else { return };
+    let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/WIRE.md")).expect("it exists");
     let bytes: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     let example = format!("{name:<16} {}", bytes.join(" "));
     assert!(document.lines().any(|line| line == example), "docs/WIRE.md does not contain this line:\n{example}");

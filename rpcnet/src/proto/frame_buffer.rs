@@ -294,14 +294,14 @@ mod tests {
                         buffer.void(positions[id as usize]);
                         buffer.compact(|id, position| positions[id as usize] = position);
                     }
-                    Step::TakeBatch => sent.extend(buffer.take_batch()),
+                    Step::TakeBatch => sent.extend_from_slice(&buffer.take_batch()),
                 }
                 let begins_here = |id: &u32| positions[*id as usize] >= buffer.taken();
                 let ids = expected.iter().filter(|(kind, id, _)| *kind != FrameKind::Request.byte() || begins_here(id));
                 let living: usize = ids.map(|(_, _, bytes)| bytes).sum();
                 prop_assert!(buffer.len() <= 2 * living + LARGE_BYTES, "{} of {living}", buffer.len());
             }
-            sent.extend(buffer.take());
+            sent.extend_from_slice(&buffer.take());
             let left: Vec<_> = frames(&sent).into_iter().filter(|(kind, ..)| *kind != FrameKind::Void.byte()).collect();
             prop_assert_eq!(left, expected);
         }

@@ -36,7 +36,17 @@ fn open(addr: &str) -> Arc<Socket> {
 /// Returns whether this machine has these addresses. Some machines have no IPv6, and some have only one loopback
 /// address.
 fn has(addrs: &[&str]) -> bool {
-    addrs.iter().all(|addr| UdpSocket::bind(addr).is_ok())
+    let exist = addrs.iter().all(|addr| UdpSocket::bind(addr).is_ok());
+    if !exist {
+        report_skipped(&format!("the addresses {addrs:?}"));
+    }
+    exist
+}
+
+fn report_skipped(missing: &str) {
+    use std::io::Write;
+    // The test harness hides the output of `eprintln!`.
+    writeln!(std::io::stderr(), "skipped a check: this machine lacks {missing}").expect("printed");
 }
 
 /// Returns the next batch.
@@ -70,7 +80,7 @@ async fn receives_batched_packets_separately_with_ecn() {
     for addr in ["127.0.0.1:0", "[::1]:0"].into_iter().filter(|addr| has(&[addr])) {
         let (sender, socket) = (open(addr), open(addr));
         if sender.segments_max() == 1 {
-            return;
+            return report_skipped("segmentation offload");
         }
         let (from, to) = (sender.local_addr(), socket.local_addr());
         let mut receiver = Receiver::new(socket);
