@@ -8,5 +8,5 @@
 //! | `name_conflicts/` | programs that define an item with the name of a generated one |
 //! | `editor/` | incomplete programs, compiled with the macro's output for rust-analyzer |
 //!
-//! `TRYBUILD=overwrite cargo test -p ui-tests` updates the expected errors. `docs/COMPILE-ERRORS.md` is generated from
-//! `fail/` and `fixed/`.
+//! `TRYBUILD=overwrite cargo test -p ui-tests ui::` updates the expected errors. `docs/COMPILE-ERRORS.md` is generated
+//! from `fail/` and `fixed/`.

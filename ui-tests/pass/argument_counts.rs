@@ -35,5 +35,3 @@ async fn call(client: CountsClient) -> Result<(), Box<dyn std::error::Error>> {
     client.one(Generic { value: Generic { value: 1 } }).await.map_err(|_| "one")?;
     Ok(())
 }
-
-fn main() {}

@@ -35,6 +35,7 @@ pub trait Idle {
     async fn nothing(&self) -> Result<(), String>;
 }
 
+#[test]
 fn main() {
     let _server = MachineServer::new(Handler);
     assert_eq!(MachineMethods::SERVICE.methods().len(), 2);

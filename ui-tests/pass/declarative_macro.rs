@@ -15,6 +15,7 @@ macro_rules! store_of {
 store_of!(Numbers, Vec<u64>, "store.Numbers", "250ms");
 store_of!(Names, String, "store.Names", "1s");
 
+#[test]
 fn main() {
     assert_eq!(NamesMethods::get.full_name(), "store.Names.get");
 }

@@ -38,6 +38,7 @@ mod old {
 #[expect(deprecated)]
 fn barter(_: old::BarterClient) {}
 
+#[test]
 fn main() {
     let _server = PaymentServer::new(Handler);
     let _ = pay_old;

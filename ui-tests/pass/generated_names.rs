@@ -11,8 +11,12 @@ pub mod deep {
         #[rpcnet::service]
         pub trait Service {
             async fn call(&self, call: C, handle: H, caller: S) -> Result<C, S>;
-            async fn unary(&self, method: self::C, handler: super::within::H) -> Result<crate::deep::within::C, ()>;
-            async fn caller(&self, chunks: rpcnet::Streaming<S>, ) -> Result<u8, ()>;
+            async fn unary(
+                &self,
+                method: self::C,
+                handler: super::within::H,
+            ) -> Result<crate::pass::generated_names::deep::within::C, ()>;
+            async fn caller(&self, chunks: rpcnet::Streaming<S>) -> Result<u8, ()>;
             async fn serve(&self) -> Result<(), ()>;
             async fn handler(&self, config: u8, channel: u8, target: u8) -> Result<u8, ()>;
             async fn server_streaming(&self, client: u8) -> Result<(), ()>;
@@ -53,6 +57,7 @@ impl Service for Served {
     }
 }
 
+#[test]
 fn main() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = ServiceClient::new(rpcnet::InProcess::new(ServiceServer::new(Served)));

@@ -1,6 +1,7 @@
 //! A service can be defined in the body of a function.
 #![deny(warnings)]
 
+#[test]
 fn main() {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Local;

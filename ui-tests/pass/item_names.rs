@@ -19,6 +19,7 @@ impl ServesStock for Empty {
     }
 }
 
+#[test]
 fn main() {
     let _client = Shopper::new(rpcnet::InProcess::new(Shop::new(Empty)));
     assert_eq!(Table::SERVICE.name(), "shop.Stock");

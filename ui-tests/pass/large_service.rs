@@ -105,6 +105,7 @@ pub trait Large {
     async fn method_99(&self, number: u32, text: String) -> Result<u32, String>;
 }
 
+#[test]
 fn main() {
     assert_eq!(LargeMethods::SERVICE.methods().len(), 100);
 }

@@ -29,6 +29,7 @@ impl Plane for Euclid {
     }
 }
 
+#[test]
 fn main() {
     let _server = PlaneServer::new(Euclid);
 }

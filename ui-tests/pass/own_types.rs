@@ -26,5 +26,3 @@ pub trait Greeting {
     async fn list(&self) -> Answer<impl Stream<Item = Answer<Context>>>;
     async fn join(&self, requests: Streaming<Context>) -> Result<impl Stream<Item = Result<u8, Status>>, Status>;
 }
-
-fn main() {}

@@ -19,6 +19,7 @@ impl r#Match for Handler {
     }
 }
 
+#[test]
 fn main() {
     let _server = MatchServer::new(Handler);
     assert_eq!(MatchMethods::r#type.full_name(), "Match.type");

@@ -1,8 +1,7 @@
 //! The option `crate` specifies the path of rpcnet.
 #![deny(warnings)]
 
-pub extern crate rpcnet as renamed;
-
+// The root of the test program declares `extern crate rpcnet as renamed`.
 mod vendored {
     pub use renamed as network;
 }
@@ -12,9 +11,7 @@ pub trait Greeting {
     async fn greet(&self, name: String) -> Result<String, String>;
 }
 
-#[vendored::network::service(crate = "crate::vendored::network", name = "Other")]
+#[vendored::network::service(crate = "crate::pass::renamed_dependency::vendored::network", name = "Other")]
 pub trait OtherGreeting {
     async fn greet(&self, name: String) -> Result<String, String>;
 }
-
-fn main() {}

@@ -31,6 +31,7 @@ async fn the_client_returns_the_aliased_types(client: StockClient) {
     let total: Result<u32, rpcnet::CallError<String>> = client.total().await;
 }
 
+#[test]
 fn main() {
     let _server = StockServer::new(Empty);
 }

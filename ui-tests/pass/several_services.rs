@@ -31,6 +31,7 @@ impl Writer for Store {
     }
 }
 
+#[test]
 fn main() {
     let store = std::sync::Arc::new(Store);
     let _reader = ReaderServer::from_arc(store.clone());

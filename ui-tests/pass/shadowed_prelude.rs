@@ -38,6 +38,7 @@ mod own_names {
     }
 }
 
+#[test]
 fn main() {
     own_names::serve();
 }

@@ -59,6 +59,7 @@ async fn call(client: ChatClient<InProcess>) -> Result<(), CallError<ChatError>>
     Ok(())
 }
 
+#[test]
 fn main() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = ChatClient::new(InProcess::new(ChatServer::new(Rooms(vec!["a".into(), "b".into()]))));

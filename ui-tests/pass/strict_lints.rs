@@ -14,12 +14,22 @@ pub mod greeting {
         /// Adds.
         #[expect(clippy::too_many_arguments, reason = "a sum has many terms")]
         async fn add(
-            &self, a: u8, b: u8, c: u8, d: u8, e: u8, f: u8, g: u8, h: u8, i: u8, j: u8, k: u8, l: u8,
+            &self,
+            a: u8,
+            b: u8,
+            c: u8,
+            d: u8,
+            e: u8,
+            f: u8,
+            g: u8,
+            h: u8,
+            i: u8,
+            j: u8,
+            k: u8,
+            l: u8,
         ) -> Result<u8, String>;
         /// Has a name that violates the style lints.
         #[allow(non_snake_case)]
         async fn readURL(&self, fromURL: String) -> Result<String, String>;
     }
 }
-
-fn main() {}

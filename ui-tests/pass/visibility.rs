@@ -21,7 +21,7 @@ mod services {
     }
 
     #[rpcnet::service]
-    pub(in crate::services) trait Within {
+    pub(in crate::pass::visibility::services) trait Within {
         async fn ask(&self) -> Result<(), String>;
     }
 
@@ -53,6 +53,7 @@ impl InternalHandler for Handler {
 #[allow(dead_code)]
 fn use_them(_: InternalClient, _: AboveClient) {}
 
+#[test]
 fn main() {
     services::inner::serve();
     let _server = services::InternalServer::new(Handler);

@@ -34,15 +34,23 @@ fn each_case_has_a_corrected_version() -> io::Result<()> {
     right.sort();
     let stems = |paths: &[PathBuf]| paths.iter().map(|path| stem(path)).collect::<Vec<_>>();
     assert_eq!(stems(&wrong), stems(&right));
-    let compiled = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixed.rs"))?;
+    let compiled = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/integration/fixed.rs"))?;
     for case in stems(&right) {
-        assert!(compiled.contains(&format!("\nmod {case};\n")), "tests/fixed.rs does not compile {case}");
+        assert!(compiled.contains(&format!("\nmod {case};\n")), "fixed.rs does not compile {case}");
+    }
+    Ok(())
+}
+
+#[test]
+fn each_valid_program_is_compiled() -> io::Result<()> {
+    for case in files("pass")?.iter().map(|path| stem(path)).filter(|case| case != "strict_lints") {
+        assert!(include_str!("pass.rs").contains(&format!("\npub mod {case};\n")), "pass.rs does not compile {case}");
     }
     Ok(())
 }
 
 /// Checks that no token causes two errors. To see the number of errors of each case, run
-/// `cargo test -p ui-tests --test rules -- --nocapture`.
+/// `cargo test -p ui-tests --test integration rules:: -- --nocapture`.
 #[test]
 #[expect(clippy::print_stderr, reason = "prints the number of errors")]
 fn each_token_has_at_most_one_error() -> io::Result<()> {

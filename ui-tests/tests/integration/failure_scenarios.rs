@@ -13,11 +13,12 @@ fn sources(root: &Path, path: &str) -> String {
     let module = path.rsplit("::").next().unwrap_or(path);
     let folders = [
         "rpcnet/tests",
-        "rpcnet/tests/failures",
-        "rpcnet/tests/interceptors",
-        "rpcnet-cluster/tests/calls",
-        "cluster-simulation/tests",
-        "simulation-tests/tests",
+        "rpcnet/tests/integration",
+        "rpcnet/tests/integration/failures",
+        "rpcnet/tests/integration/interceptors",
+        "rpcnet-cluster/tests/integration/calls",
+        "cluster-simulation/tests/integration",
+        "simulation-tests/tests/integration",
     ];
     let files = folders.iter().map(|folder| root.join(folder).join(module).with_extension("rs"));
     files.filter_map(|file| fs::read_to_string(file).ok()).collect()

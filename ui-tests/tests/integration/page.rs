@@ -1,6 +1,6 @@
 //! Generates `docs/COMPILE-ERRORS.md` from the programs in `fail/` and `fixed/`, and checks that it is current.
 //!
-//! `BLESS=1 cargo test -p ui-tests --test page` updates it.
+//! `BLESS=1 cargo test -p ui-tests --test integration page::` updates it.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ This page lists the compile errors of `#[rpcnet::service]`, each with an example
 trait, each at the token that must be changed. To look up an error, search this page for a part of its message.
 
 This page is generated from the programs in `ui-tests/fail` and `ui-tests/fixed`. Do not edit it, but run
-`BLESS=1 cargo test -p ui-tests --test page`.
+`BLESS=1 cargo test -p ui-tests --test integration page::`.
 ";
 
 /// The chapters: the prefix of their cases, the title, and the introduction.
@@ -50,7 +50,7 @@ fn page() -> io::Result<String> {
         of_chapter().for_each(|case| case.write_entry(&mut page));
         of_chapter().for_each(|case| case.write(&mut page));
     }
-    page.push_str(include_str!("../limits.md"));
+    page.push_str(include_str!("../../limits.md"));
     Ok(page)
 }
 

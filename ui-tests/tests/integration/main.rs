@@ -1,0 +1,13 @@
+//! Tests of the macro's errors, and of the documents and the layout of the repository.
+
+// For `pass/renamed_dependency.rs`.
+pub extern crate rpcnet as renamed;
+
+mod architecture;
+mod failure_scenarios;
+mod fixed;
+mod lock;
+mod page;
+pub mod pass;
+mod rules;
+mod ui;
