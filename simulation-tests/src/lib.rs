@@ -2,7 +2,7 @@
 //!
 //! A seed determines a [`Plan`], which consists of a network, faults, and calls. [`run`] simulates it in virtual time,
 //! and returns the guarantees that were violated. A [`Ledger`] records what happened to the calls on both sides.
-//! `tests/seeds.rs` runs many seeds.
+//! `tests/integration/seeds.rs` runs many seeds.
 #![allow(missing_docs, reason = "this crate is only used by its own tests")]
 
 mod caller;

@@ -1,11 +1,13 @@
 //! A service that reports the events of its handlers, and functions for starting it.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
+pub mod frozen;
 pub mod proxy;
 pub mod wire;
 
 use std::{
     future::pending,
+    io::Write,
     net::{IpAddr, SocketAddr},
     sync::{
         Arc, Mutex,
@@ -136,8 +138,14 @@ pub fn own_addr() -> SocketAddr {
 }
 
 /// Returns whether this machine has the address. Some machines have no IPv6, and some have only one loopback address.
+/// Prints a missing address, because the caller skips the checks that need it.
 pub fn has_addr(ip: IpAddr) -> bool {
-    std::net::UdpSocket::bind((ip, 0)).is_ok()
+    let exists = std::net::UdpSocket::bind((ip, 0)).is_ok();
+    if !exists {
+        // The test harness hides the output of `eprintln!`.
+        writeln!(std::io::stderr(), "skipped a check: this machine has no address {ip}").expect("printed");
+    }
+    exists
 }
 
 pub fn development() -> ServerConfigBuilder {

@@ -199,31 +199,32 @@ async fn two_versions_on_one_connection_are_compared_separately() -> Result<(), 
 /// A type that reflection cannot describe. Reflection deserializes types from sample values, and this one panics for an
 /// empty string.
 #[derive(serde::Serialize)]
-struct Fragile;
+struct Fragile(String);
 
 impl<'de> serde::Deserialize<'de> for Fragile {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         assert_eq!(&text[..1], "x");
-        Ok(Self)
+        Ok(Self(text))
     }
 }
 
 #[rpcnet::service]
 trait Breakable {
-    async fn send(&self, value: Fragile) -> Result<(), String>;
+    async fn send(&self, value: Fragile) -> Result<String, String>;
 }
 
 impl Breakable for () {
-    async fn send(&self, _: Fragile) -> Result<(), String> {
-        Ok(())
+    async fn send(&self, value: Fragile) -> Result<String, String> {
+        Ok(value.0)
     }
 }
 
 #[tokio::test]
 async fn a_service_that_cannot_be_described_still_works() -> Result<(), Box<dyn Error>> {
     let server = Server::builder(config()).service(BreakableServer::new(())).start().await?;
-    connect(&server).await?;
+    let client = BreakableClient::new(connect(&server).await?);
+    assert_eq!(client.send(Fragile("xyz".into())).await?, "xyz");
     Ok(())
 }
 

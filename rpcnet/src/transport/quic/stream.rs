@@ -8,7 +8,7 @@
 //! - It resets or stops a half whose reset is complete.
 //!
 //! So these types avoid `flush` after `finish`, and poll once more when they are dropped.
-//! `rpcnet/tests/many_streams.rs` tests this.
+//! `tests/integration/many_streams.rs` tests this.
 //!
 //! One leak remains. It can occur if a receiving half is dropped when the end of the stream has arrived, but earlier
 //! data is missing. If the missing data then arrives, and the `STOP_SENDING` frame is lost, the half is released only
@@ -69,7 +69,7 @@ impl ReceiveStream {
     /// Returns `Ready` when the stream has failed. Does not consume data.
     pub(crate) fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<StreamFailure> {
         // s2n-quic has no method for this. A read into a single empty buffer consumes no data and registers the waker.
-        // A read into no buffers does not register it (s2n-quic 1.91, tested by `rpcnet/tests/streams.rs`).
+        // A read into no buffers does not register it (s2n-quic 1.91, tested by `tests/integration/streams.rs`).
         let read = Pin::new(&mut self.stream).poll_read_vectored(cx, &mut [io::IoSliceMut::new(&mut [])]);
         match read {
             Poll::Ready(Err(error)) => match error.downcast::<StreamFailure>() {

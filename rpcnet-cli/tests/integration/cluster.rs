@@ -1,0 +1,94 @@
+//! Runs `rpcnet cluster` with a cluster of two nodes.
+
+use std::{
+    io::{BufRead, BufReader, Lines},
+    process::{Child, ChildStdout, Command, Stdio},
+};
+
+use rpcnet::{Server, ServerConfig};
+use rpcnet_cluster::{ClusterConfig, ClusterServer, ServerBuilderExt};
+
+use crate::common::{self, TestResult, check};
+
+/// The option for commands that must succeed. On a busy machine, joining can take longer than the default of 5 s.
+const PATIENT: &str = "--timeout=60s";
+
+async fn start(name: &str, seed: Option<&ClusterServer>) -> Result<ClusterServer, Box<dyn std::error::Error>> {
+    let config = ClusterConfig::builder().with_node_id(name).with_tag("role", "worker").with_gossip_port(0).build()?;
+    let server = Server::builder(ServerConfig::development().build()?).enable_cluster(config).start().await?;
+    if let Some(seed) = seed {
+        server.cluster().join([seed.local_addr()]).await?;
+    }
+    Ok(server)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shows_members_and_events() -> TestResult {
+    let one = start("one", None).await?;
+    let two = start("two", Some(&one)).await?;
+    let addr = one.local_addr().to_string();
+    let row = format!("two   alive     {:21}  role=worker", two.local_addr().to_string());
+    check(&["cluster", "members", &addr, "--format", "text", PATIENT], 0, &row)?;
+    check(&["cluster", "members", &addr, PATIENT], 0, r#"{"id":"one","#)?;
+
+    check(&["cluster", "wait", &addr, "--filter", "role=worker", "--at-least", "2", PATIENT], 0, r#""id":"two""#)?;
+    let missing = ["cluster", "wait", &addr, "--node", "three"];
+    check(&missing, 1, "Error: only these nodes are ready: one, two")?;
+
+    let (mut events, mut watch) = (follow("events", &addr)?, follow("watch", &addr)?);
+    events.wait_for(r#"{"event":"joined","node":"two""#)?;
+    watch.wait_for(r#""id":"two""#)?;
+    two.cluster().leave().await?;
+    events.wait_for(r#"{"event":"left","node":"two""#)?;
+    watch.wait_for(r#""state":"left""#)?;
+    Ok(())
+}
+
+/// A running `rpcnet cluster events` or `rpcnet cluster watch`, which is killed when this value is dropped.
+struct Follower(Child, Lines<BufReader<ChildStdout>>);
+
+fn follow(command: &str, addr: &str) -> Result<Follower, Box<dyn std::error::Error>> {
+    let mut child = Command::new(env!("CARGO_BIN_EXE_rpcnet"))
+        .args(["cluster", command, addr, PATIENT])
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let lines = BufReader::new(child.stdout.take().ok_or("no output")?).lines();
+    Ok(Follower(child, lines))
+}
+
+impl Follower {
+    /// Reads lines until one contains `expected`.
+    fn wait_for(&mut self, expected: &str) -> TestResult {
+        for line in &mut self.1 {
+            if line?.contains(expected) {
+                return Ok(());
+            }
+        }
+        Err(format!("the command ended without {expected}").into())
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        // This fails only if the command has already ended.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn explains_that_no_member_responds() -> TestResult {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0")?;
+    let target = format!("gossip://{}", silent.local_addr()?);
+    check(&["cluster", "members", &target, "--timeout", "200ms"], 1, "Error: no member of a cluster responds at gossip")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn works_with_the_environment_of_a_running_node() -> TestResult {
+    let one = start("one", None).await?;
+    let addr = one.local_addr().to_string();
+    let (code, text) =
+        common::run_with_env(&["cluster", "members", &addr, PATIENT], &[("RPCNET_CLUSTER_NODE_ID", "one")])?;
+    assert!(code == Some(0) && text.contains(r#""id":"one""#), "{text}");
+    Ok(())
+}

@@ -1,0 +1,11 @@
+//! Tests that run the command.
+
+mod bench;
+mod call;
+mod cluster;
+mod common;
+mod describe;
+mod generate;
+mod new;
+mod probe;
+mod schema;

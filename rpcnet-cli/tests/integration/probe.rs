@@ -1,0 +1,110 @@
+//! Runs `rpcnet probe` against servers.
+
+use std::{error::Error, path::Path};
+
+use rpcnet::{Client, ClientConfig, Server, ServerConfig, ServerConfigBuilder};
+use tempfile::TempDir;
+
+use crate::common::{self, TestResult};
+
+async fn start(config: ServerConfigBuilder) -> Result<Server, Box<dyn Error>> {
+    Ok(Server::builder(config.build()?).health("1.2.3").start().await?)
+}
+
+/// Runs a probe, and checks its exit code and a part of its output.
+fn check(args: &[&str], code: i32, expected: &str) -> TestResult {
+    common::check(&[&["probe"], args].concat(), code, expected)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_whether_a_server_is_alive_and_ready() -> TestResult {
+    let server = start(ServerConfig::development()).await?;
+    let addr = server.local_addr().to_string();
+    check(&[&addr], 0, r#"{"status":"alive","version":"1.2.3","uptime_seconds":"#)?;
+    check(&[&addr, "--format", "text"], 0, "alive: version 1.2.3, up for ")?;
+    check(&[&addr, "--ready"], 0, r#"{"status":"ready","calls_in_flight":"#)?;
+
+    server.add_readiness_check("database", || Err("not connected".into()));
+    let reasons = r#"{"status":"not_ready","reasons":[{"component":"database","reason":"not connected"}]}"#;
+    check(&[&addr, "--ready"], 1, reasons)?;
+    check(&[&addr, "--ready", "--format", "text"], 1, "not ready\n  database: not connected\n")?;
+    check(&[&addr], 0, "alive")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_server_is_alive() -> TestResult {
+    let server = start(ServerConfig::development().with_max_connections(1)).await?;
+    let _client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
+    check(&[&server.local_addr().to_string()], 0, r#"{"status":"full"}"#)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fails_if_no_server_responds_in_time() -> TestResult {
+    // This socket receives packets, but never replies.
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0")?;
+    check(&[&silent.local_addr()?.to_string(), "--timeout", "200ms"], 1, "Error: ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explains_a_missing_health_service() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).start().await?;
+    check(&[&server.local_addr().to_string()], 1, "add it with `ServerBuilder::health`")
+}
+
+/// Writes a new certificate and its key to `folder`. Returns the paths.
+fn identity(folder: &TempDir, name: &str) -> Result<[String; 2], Box<dyn Error>> {
+    let identity = rcgen::generate_simple_self_signed([name.to_owned()])?;
+    let write = |file: String, text: String| {
+        let path = folder.path().join(file);
+        std::fs::write(&path, text)?;
+        Ok::<_, std::io::Error>(path.to_string_lossy().into_owned())
+    };
+    Ok([
+        write(format!("{name}.pem"), identity.cert.pem())?,
+        write(format!("{name}-key.pem"), identity.signing_key.serialize_pem())?,
+    ])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn authenticates_server_and_client() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let [ca, server_key] = identity(&folder, "greeter.example")?;
+    let [cert, key] = identity(&folder, "probe.example")?;
+    let config = ServerConfig::builder().with_cert_and_key(Path::new(&ca), Path::new(&server_key));
+    let server = start(config.with_client_ca_cert(Path::new(&cert))).await?;
+    let addr = server.local_addr().to_string();
+
+    let trusted = ["--ca", &ca, "--server-name", "greeter.example"];
+    let identified = [&trusted[..], &["--cert", &cert, "--key", &key]].concat();
+    check(&[&[&*addr], &*identified].concat(), 0, "alive")?;
+    check(&[&[&*addr], &trusted[..]].concat(), 1, "Error: ")?;
+    check(&[&addr, "--ca", &cert, "--cert", &cert, "--key", &key], 1, "Error: ")?;
+    check(&[&addr, "--cert", &cert], 2, "--key <FILE>")?;
+
+    // In a container, these environment variables configure both the program and the probe.
+    let variables = [
+        ("RPCNET_CLIENT_CA_CERT", &*ca),
+        ("RPCNET_CLIENT_SERVER_NAME", "greeter.example"),
+        ("RPCNET_CLIENT_CERT", &*cert),
+        ("RPCNET_CLIENT_KEY", &*key),
+    ];
+    let (code, text) = common::run_with_env(&["probe", &addr], &variables)?;
+    assert_eq!(code, Some(0), "{text}");
+    Ok(())
+}
+
+#[test]
+fn requires_trusted_certificates_for_other_machines() -> TestResult {
+    check(&["192.0.2.1:7443"], 1, "--ca")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sends_the_token_that_the_server_requires() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?)
+        .interceptor(rpcnet::interceptors::RequireBearerToken::one_of(["secret"]));
+    let server = server.health("1.2.3").start().await?;
+    let addr = server.local_addr().to_string();
+    let (code, text) = common::run_with_env(&["probe", &addr, "--ready"], &[("RPCNET_TOKEN", "secret")])?;
+    assert_eq!(code, Some(0), "{text}");
+    Ok(())
+}

@@ -1,0 +1,82 @@
+//! Tests of the bulk exchange: joining through an RPC address, fetching state, and rejecting unauthenticated requests.
+
+use rpcnet::{Client, ClientConfig, ErrorKind};
+use rpcnet_cluster::{ClusterMembership, ServerBuilderExt as _};
+
+use crate::common::{all_alive, config, id, key, keyless, serve, start, until, within};
+
+#[tokio::test]
+async fn node_joins_through_an_rpc_address() {
+    let (seed, server, _bulk) = serve(config("seed")).await;
+    assert_ne!(seed.gossip_addr().port(), server.local_addr().port() + 1, "the guess would be wrong");
+    let node = start(config("node")).await;
+    within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
+    all_alive(&node, 2).await;
+    all_alive(&seed, 2).await;
+}
+
+#[tokio::test]
+async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
+    let (seed, server, _bulk) = serve(config("seed")).await;
+    let mut nodes = Vec::new();
+    for index in 0..12 {
+        let config = config(&format!("node-{index:02}")).with_tag("filling", "x".repeat(300));
+        let node = start(config).await;
+        within("the node to join", node.join([seed.to_seed()])).await.expect("the seed runs");
+        nodes.push(node);
+    }
+    all_alive(&seed, 13).await;
+    let late = start(config("late")).await;
+    within("the node to join", late.join([server.local_addr()])).await.expect("the seed runs");
+    // The response that admitted the late node to the cluster contained the whole state.
+    assert_eq!(late.node_count(), 14);
+    assert!(late.nodes().iter().filter(|node| node.tags.get("filling").is_some()).count() == 12);
+    within("another look", late.resync()).await.ok();
+}
+
+#[tokio::test]
+async fn large_tags_are_exchanged_over_quic() {
+    let (seed, _server, _bulk) = serve(config("seed")).await;
+    let (node, _node_server, _node_bulk) = serve(config("node").with_seeds([seed.to_seed().to_string()])).await;
+    all_alive(&seed, 2).await;
+    node.set_tag("large", &"x".repeat(5000)).expect("it is below the limit");
+    let seen =
+        seed.wait_until(|view| view.known_node(&id("node")).is_some_and(|node| node.tags.get("large").is_some()));
+    within("the tag", seen).await.expect("the node runs");
+}
+
+#[tokio::test]
+async fn requests_without_the_cluster_key_are_rejected_and_counted() {
+    let (seed, server, bulk) = serve(config("seed")).await;
+    let client = Client::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
+    let client = client.expect("TLS lets everybody in");
+    for message in [&b""[..], b"hello", &[0x19; 100], &[0x11; 100]] {
+        let error = client.call("rpcnet.cluster.bulk", message).await.expect_err("a stranger");
+        assert_eq!((error.kind(), &error.body()[..]), (ErrorKind::Application, &b"refused"[..]));
+    }
+    assert_eq!(bulk.rejected_count(), 4);
+    let foreign = start(keyless("foreign").with_key(key(2)).with_seeds([server.local_addr().to_string()])).await;
+    until("its hello is refused", || bulk.rejected_count() > 4).await;
+    assert!(seed.view().known_node(&id("foreign")).is_none());
+    assert_eq!(foreign.node_count(), 1);
+}
+
+#[tokio::test]
+async fn service_without_a_node_rejects_requests() {
+    let bulk = rpcnet_cluster::MembershipSyncService::new().expect("random bytes");
+    let config = rpcnet::ServerConfig::development().build().expect("valid");
+    let server = rpcnet::Server::builder(config).with_membership_sync(&bulk).start().await.expect("a free port");
+    let client = Client::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
+    let error = client.expect("the server runs").call("rpcnet.cluster.bulk", "x").await.expect_err("no node");
+    assert_eq!(error.body(), "the server's cluster node has not started yet");
+}
+
+#[tokio::test]
+async fn resync_fetches_the_state_from_a_member_with_an_rpc_server() {
+    let (seed, server, _bulk) = serve(config("seed")).await;
+    let node: ClusterMembership = start(config("node")).await;
+    within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
+    all_alive(&seed, 2).await;
+    within("a resync", node.resync()).await.expect("the seed serves");
+    assert!(seed.resync().await.is_err(), "the other one serves no calls");
+}

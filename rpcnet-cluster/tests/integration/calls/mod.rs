@@ -1,0 +1,22 @@
+//! Tests of calls over a cluster, on real sockets of this machine.
+
+mod close;
+mod concurrency_limits;
+mod connections;
+mod failover;
+mod hedging;
+mod hostile_member;
+mod interceptors;
+mod limited_workers;
+mod load_reports;
+mod overload;
+#[allow(dead_code, unreachable_pub, reason = "rpcnet's own tests use all of it")]
+#[path = "../../../../rpcnet/tests/common/proxy.rs"]
+mod proxy;
+mod rolling_restart;
+mod sources;
+mod stream_start;
+mod streams;
+mod unresponsive_workers;
+mod versions;
+mod workers;

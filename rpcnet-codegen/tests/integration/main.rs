@@ -1,0 +1,5 @@
+//! Tests of the generated code and of the errors for invalid traits.
+
+mod golden;
+mod mistakes;
+mod size;

@@ -1,0 +1,108 @@
+//! Clients whose address changes, or whose packets reach another server.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use rpcnet::{Client, ClientConfig, Executed, Identity, Server, ServerConfig};
+use s2n_quic::provider::packet_interceptor::PacketInterceptor;
+use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
+
+use crate::common::{RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, wire};
+
+async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
+    let config = config.build().expect("valid");
+    Server::builder(config).register("echo", |message| async { Ok(message) }).start().await.expect("a free port")
+}
+
+#[tokio::test]
+async fn no_call_fails_while_the_clients_address_changes() {
+    let server = echo_server(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = raw_client_over(
+        &proxy,
+        ClientConfig::development().with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL)),
+    )
+    .await;
+    for change in 0..12 {
+        for _ in 0..20 {
+            assert_eq!(client.call("echo", "x").await.unwrap_or_else(|e| panic!("after {change} changes: {e}")), "x");
+        }
+        // The client needs this time to read the server's request to reconnect.
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        proxy.rebind();
+    }
+}
+
+#[tokio::test]
+async fn stateless_reset_closes_unknown_connection() {
+    let identity = Identity::self_signed(["127.0.0.1"]).expect("a name");
+    let config = || ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let [killed, restarted] = [echo_server(config()).await, echo_server(config()).await];
+    let proxy = Proxy::to(killed.local_addr());
+    // Only the server's stateless reset can end the connection in time.
+    let config = ClientConfig::trusting(&identity)
+        .with_idle_timeout(Duration::from_secs(3600))
+        .with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL))
+        .with_timeout(Duration::from_secs(600));
+    let client = Client::connect(proxy.addr(), config.build().expect("valid")).await.expect("the server is there");
+    assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
+    proxy.reroute(restarted.local_addr());
+    proxy.rebind();
+    let lost = tokio::time::timeout(Duration::from_secs(60), client.call("echo", "x")).await.expect("it ends soon");
+    assert_eq!(lost.expect_err("its connection is gone").executed(), Executed::Maybe);
+    assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
+}
+
+/// Replaces the frames of each packet with a PATH_CHALLENGE frame, once the flag is set.
+struct OnlyPathChallenges(Arc<AtomicBool>);
+
+impl PacketInterceptor for OnlyPathChallenges {
+    fn intercept_tx_payload(&mut self, _: &Subject, _: &Packet, payload: &mut scatter::Buffer<'_>) {
+        if !self.0.load(Ordering::Relaxed) {
+            return;
+        }
+        let payload = payload.flatten();
+        payload.set_position(0);
+        // The type and 8 bytes of data (RFC 9000, section 19.17).
+        payload.write_slice(&[0x1a; 9]);
+        // Without padding, the server could not respond in full to an address that it has not validated.
+        let padding = payload.remaining_capacity().saturating_sub(100);
+        payload.write_repeated(padding, 0);
+    }
+}
+
+#[tokio::test]
+async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
+    // A lost probe for a larger MTU would block the first path as well.
+    let server = echo_server(config.with_max_mtu(1500)).await;
+    let proxy = Proxy::to(server.local_addr());
+    let is_attacking = Arc::new(AtomicBool::new(false));
+    let client = wire::quic_client_with(OnlyPathChallenges(Arc::clone(&is_attacking)), &identity);
+    let mut attackers = Vec::new();
+    for _ in 0..80 {
+        attackers.push(wire::RawClient::greet(client.clone(), proxy.addr(), &[]).await);
+    }
+    let honest = raw_client(&server).await;
+    // The last packets of the handshakes must arrive from the first address.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    is_attacking.store(true, Ordering::Relaxed);
+    proxy.rebind();
+    // The clients never acknowledge the server's responses, so these soon fill the congestion windows of the second
+    // paths.
+    for attacker in &mut attackers {
+        attacker.connection.ping().expect("it is open");
+    }
+    let (monitor, start) = (server.monitor(), Instant::now());
+    // 64 attackers may stay connected.
+    while monitor.load().connections > 65 {
+        assert!(start.elapsed() < Duration::from_secs(25), "only the idle timeout of 30 seconds would disconnect them");
+        assert_eq!(honest.call("echo", "x").await.expect("a response"), "x");
+    }
+}

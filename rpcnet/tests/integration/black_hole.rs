@@ -1,0 +1,160 @@
+//! A network path that drops all packets is detected soon while calls are waiting, and a working path is never
+//! considered dead.
+
+use std::time::{Duration, Instant};
+
+use rpcnet::{ClientConfig, ClientConfigBuilder, ErrorKind, Executed, prelude::*};
+use tokio::time::timeout;
+
+use crate::common::{self, Event, ProbeClient, development, proxy::Proxy, raw_client_over, rpc, serve};
+
+/// The time limit for detecting a dead path. It is much longer than detection takes on loopback (three probe timeouts
+/// plus 300 ms), and much shorter than the idle timeout of 30 s.
+const SOON: Duration = Duration::from_secs(10);
+
+/// A duration that is longer than it takes to detect a dead path.
+const A_WHILE: Duration = Duration::from_secs(2);
+
+/// Like `A_WHILE`, but for a path with a round-trip time of 200 ms.
+const A_LONG_WHILE: Duration = Duration::from_secs(5);
+
+/// A client that tolerates longer pauses of the server while calls are in flight. Frequent keep-alives make idle
+/// connections send packets, too.
+fn relaxed_client() -> ClientConfigBuilder {
+    client()
+        .with_keep_alive_interval(Duration::from_millis(20))
+        .with_in_flight_probe_interval(Some(Duration::from_millis(250)))
+}
+
+fn client() -> ClientConfigBuilder {
+    ClientConfig::development().with_reconnect_backoff(Duration::from_millis(5), Duration::from_millis(50))
+}
+
+#[tokio::test]
+async fn call_in_flight_fails_soon_when_the_path_dies() {
+    let (server, mut observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    let call = tokio::spawn(client.wait());
+    observer.expect(Event::Started).await;
+    proxy.cut();
+    let start = Instant::now();
+    let error = rpc(call.await.expect("no panic"));
+    let noticed = start.elapsed();
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+    assert!(error.to_string().contains("acknowledged no packet"), "{error}");
+    assert!(noticed < SOON, "{noticed:?}");
+    assert_eq!(client.echo("again".into()).await.expect("over a new connection"), "again");
+}
+
+#[tokio::test]
+async fn call_sent_on_a_dead_path_fails_soon() {
+    let (server, _observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    client.echo("alive".into()).await.expect("a response");
+    proxy.cut();
+    let error = rpc(timeout(SOON, client.echo("dead".into())).await.expect("noticed soon"));
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+}
+
+#[tokio::test]
+async fn stream_fails_soon_when_the_path_dies() {
+    let (server, mut observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    let mut numbers = client.count(2).await.expect("a stream");
+    observer.expect(Event::Started).await;
+    assert_eq!(numbers.next().await.expect("an item").expect("a number"), 1);
+    proxy.cut();
+    let error = rpc(timeout(SOON, numbers.next()).await.expect("noticed soon").expect("an error item"));
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Yes));
+    assert!(error.to_string().contains("acknowledged no packet"), "{error}");
+}
+
+#[tokio::test]
+async fn large_call_on_a_dead_path_fails_soon() {
+    let (server, _observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    proxy.cut();
+    let error = rpc(timeout(SOON, client.echo(vec![7; 200_000].into())).await.expect("noticed soon"));
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+    assert!(error.to_string().contains("acknowledged no packet"), "{error}");
+}
+
+#[tokio::test]
+async fn idempotent_call_moves_to_a_working_path() {
+    let (old, mut old_observer, _) = serve(development()).await;
+    let (new, mut new_observer, _) = serve(development()).await;
+    let proxy = Proxy::to(old.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    let call = tokio::spawn(client.wait_idempotent());
+    old_observer.expect(Event::Started).await;
+    proxy.reroute(new.local_addr());
+    proxy.cut();
+    new_observer.expect(Event::Started).await;
+    new_observer.release(1);
+    call.await.expect("no panic").expect("from the new server");
+}
+
+#[tokio::test]
+async fn idle_connection_survives_a_silent_period() {
+    let (server, _observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = raw_client_over(&proxy, relaxed_client()).await;
+    // The handshake's timeout applies until the first response, so the test waits for one.
+    ProbeClient::new(client.clone()).echo("ready".into()).await.expect("a response");
+    let mut connection = client.watch_connection();
+    proxy.swallow(true);
+    assert!(timeout(A_WHILE, connection.changed()).await.is_err(), "the client closed the connection");
+    let before = proxy.delivered_packets();
+    proxy.swallow(false);
+    common::until("the path has woken", || proxy.delivered_packets() > before + 5).await;
+    ProbeClient::new(client.clone()).echo("still here".into()).await.expect("over the same connection");
+    assert!(futures::poll!(Box::pin(connection.changed())).is_pending(), "the client closed the connection");
+}
+
+#[tokio::test]
+async fn slow_response_does_not_close_the_connection() {
+    let (server, mut observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = raw_client_over(&proxy, relaxed_client()).await;
+    let mut connection = client.watch_connection();
+    let call = tokio::spawn(ProbeClient::new(client).wait_without_cancel());
+    observer.expect(Event::Started).await;
+    assert!(timeout(A_WHILE, connection.changed()).await.is_err(), "the client closed the connection");
+    observer.release(1);
+    call.await.expect("no panic").expect("a response");
+}
+
+#[tokio::test]
+async fn call_succeeds_after_a_silent_period() {
+    let (server, _observer, _) = serve(development()).await;
+    let proxy = Proxy::lossy(server.local_addr(), 0.0, Duration::from_millis(100));
+    let client = raw_client_over(&proxy, relaxed_client()).await;
+    // The handshake's timeout applies until the first response, so the test waits for one.
+    ProbeClient::new(client.clone()).echo("ready".into()).await.expect("a response");
+    let mut connection = client.watch_connection();
+    proxy.swallow(true);
+    assert!(timeout(A_LONG_WHILE, connection.changed()).await.is_err(), "the client closed the connection");
+    proxy.swallow(false);
+    ProbeClient::new(client.clone()).echo("awake".into()).await.expect("over the same connection");
+    assert!(futures::poll!(Box::pin(connection.changed())).is_pending(), "the client closed the connection");
+}
+
+#[tokio::test]
+async fn reconnects_soon_after_a_silent_outage() {
+    let (server, _observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    proxy.swallow(true);
+    rpc(timeout(SOON, client.echo("dead".into())).await.expect("noticed soon"));
+    // QUIC retransmits the first packet of a handshake after 1, 3 and 7 s. The outage ends after the second time, so a
+    // client that waited for the third one would reconnect too late.
+    tokio::time::sleep(Duration::from_millis(3200)).await;
+    proxy.swallow(false);
+    let start = Instant::now();
+    client.echo("again".into()).await.expect("over a new connection");
+    assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+}

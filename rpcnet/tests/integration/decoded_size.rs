@@ -1,0 +1,119 @@
+//! Requests that take far more memory once they are decoded: the decoded size counts towards the memory limit of their
+//! client.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering},
+};
+
+use futures::future::join_all;
+use rpcnet::{CallError, ErrorKind, Executed, prelude::*, stream};
+use tokio::sync::Semaphore;
+
+use crate::common::{development, raw_client, until};
+
+#[rpcnet::service]
+trait Lists {
+    /// Holds the lists until the test releases the handler.
+    async fn hold(&self, lists: Vec<Vec<u8>>) -> Result<(), String>;
+    /// Holds the last item until the test releases the handler.
+    async fn hold_item(&self, items: Streaming<Vec<Vec<u8>>>) -> Result<(), String>;
+    async fn count(&self, lists: Vec<Vec<u8>>) -> Result<u64, String>;
+}
+
+#[derive(Clone)]
+struct MyLists {
+    /// The size of the lists that handlers hold.
+    held_bytes: Arc<AtomicUsize>,
+    release: Arc<Semaphore>,
+}
+
+impl Lists for MyLists {
+    async fn hold(&self, lists: Vec<Vec<u8>>) -> Result<(), String> {
+        let bytes = size_of_val(&*lists);
+        self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
+        let _permit = self.release.acquire().await.expect("never closed");
+        self.held_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        Ok(())
+    }
+
+    async fn hold_item(&self, mut items: Streaming<Vec<Vec<u8>>>) -> Result<(), String> {
+        match items.next().await {
+            Some(Ok(item)) => self.hold(item).await,
+            Some(Err(error)) if error.kind() == ErrorKind::Overloaded => Err("overloaded".to_owned()),
+            other => panic!("expected an item or a refusal, got {other:?}"),
+        }
+    }
+
+    async fn count(&self, lists: Vec<Vec<u8>>) -> Result<u64, String> {
+        Ok(lists.len() as u64)
+    }
+}
+
+const LIMIT_BYTES: usize = 16 << 20;
+const CALLS: usize = 16;
+
+/// Returns empty lists, which take 200 kB in a message and 4.8 MB in memory.
+fn lists() -> Vec<Vec<u8>> {
+    vec![Vec::new(); 200_000]
+}
+
+/// Makes calls that together need many times the memory limit. The server must refuse the calls that exceed the limit,
+/// with errors for which `is_refused` returns `true`. Meanwhile, a call of another client must succeed.
+async fn check<T, E>(
+    call: impl AsyncFn(rpcnet::Client) -> Result<T, CallError<E>>,
+    is_refused: impl Fn(CallError<E>) -> bool,
+) {
+    let config = development().with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT_BYTES);
+    let service = MyLists { held_bytes: Arc::default(), release: Arc::new(Semaphore::new(0)) };
+    let server = Server::builder(config.build().expect("a valid configuration"));
+    let server = server.service(ListsServer::new(service.clone())).start().await.expect("a free port");
+    let (greedy, refused) = (raw_client(&server).await, AtomicUsize::new(0));
+    let calls = join_all((0..CALLS).map(async |_| {
+        if let Err(error) = call(greedy.clone()).await {
+            assert!(is_refused(error));
+            refused.fetch_add(1, Ordering::Relaxed);
+        }
+    }));
+    let observe = async {
+        let held = || service.held_bytes.load(Ordering::Relaxed);
+        let decided = || held() / size_of_val(&*lists()) + refused.load(Ordering::Relaxed);
+        until("each call is held or refused", || decided() == CALLS).await;
+        assert!(held() > 0 && held() < LIMIT_BYTES, "handlers hold {} bytes", held());
+        assert!(
+            (held()..LIMIT_BYTES).contains(&server.monitor().load().memory_for_messages),
+            "{} bytes count",
+            server.monitor().load().memory_for_messages
+        );
+        let other = ListsClient::new(raw_client(&server).await);
+        assert_eq!(other.count(vec![Vec::new(); 10_000]).await.expect("it uses little"), 10_000);
+        service.release.add_permits(CALLS);
+    };
+    tokio::join!(calls, observe);
+    until("nothing counts", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+fn is_overloaded<E>(error: &CallError<E>) -> bool {
+    error.rpc_error().is_some_and(|error| (error.kind(), error.executed()) == (ErrorKind::Overloaded, Executed::No))
+}
+
+#[tokio::test]
+async fn decoded_arguments_count_towards_the_memory_of_their_client() {
+    check(async |client| ListsClient::new(client).hold(lists()).await, |error| is_overloaded(&error)).await;
+}
+
+#[tokio::test]
+async fn decoded_stream_items_count_towards_the_memory_of_their_client() {
+    let call = async |client| ListsClient::new(client).hold_item(stream::iter([lists()])).await;
+    let is_refused =
+        |error: CallError<String>| is_overloaded(&error) || error.into_application().as_deref() == Some("overloaded");
+    check(call, is_refused).await;
+}
+
+#[cfg(feature = "json")]
+#[tokio::test]
+async fn decoded_json_counts_towards_the_memory_of_its_client() {
+    let arguments = format!("{{\"lists\": [{}[]]}}", "[],".repeat(199_999));
+    let call = async |client| rpcnet::JsonClient::new(client).unary("Lists.hold", arguments.clone()).await;
+    check(call, |error| is_overloaded(&error)).await;
+}

@@ -1,0 +1,619 @@
+//! Clients that request too much at once, or read slowly, only delay themselves.
+
+use std::{
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use futures::{
+    Stream,
+    future::{join, join_all, select_all},
+};
+use rpcnet::{Client, ErrorKind, Executed, Server, ServerConfigBuilder, prelude::*, stream};
+use tokio::{
+    runtime::Builder,
+    sync::{Barrier, Mutex, watch},
+    task::JoinSet,
+    time::timeout,
+};
+
+use crate::common::{
+    self, development,
+    frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
+    raw_client,
+};
+
+const LARGE: usize = 250_000;
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A server with memory for 32 large responses.
+async fn server() -> Server {
+    server_with(development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20)).await
+}
+
+async fn server_with(config: ServerConfigBuilder) -> Server {
+    Server::builder(config.build().expect("valid"))
+        .register("wait", |_| pending::<Result<Bytes, RpcError>>())
+        .register("fetch", |_| async { Ok(vec![1_u8; LARGE]) })
+        .register("fetch later", |_| async {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            Ok(vec![1_u8; LARGE])
+        })
+        .register("small", |_| async { Ok(vec![1_u8; 2000]) })
+        .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
+        .register_streaming("store", |requests| async move {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            count_bytes(requests).await
+        })
+        .start()
+        .await
+        .expect("a free port")
+}
+
+/// Reads all requests, and responds with their total size.
+async fn count_bytes(mut requests: Streaming<Bytes>) -> Result<impl Stream<Item = Result<Bytes, RpcError>>, RpcError> {
+    let mut bytes = 0;
+    while let Some(request) = requests.next().await {
+        bytes += request?.len();
+    }
+    Ok(stream::iter([Ok(Bytes::from(bytes.to_string()))]))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_large_responses_wait_for_memory() {
+    let server = server().await;
+    let client = raw_client(&server).await;
+    for _ in 0..2 {
+        for response in join_all((0..100).map(|_| client.call("fetch", ""))).await {
+            assert_eq!(response.expect("no call fails").len(), LARGE);
+        }
+    }
+    common::until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_wait_for_memory_once_the_server_expects_large_responses() {
+    let server = server().await;
+    let client = raw_client(&server).await;
+    assert_eq!(client.call("fetch later", "").await.expect("a response").len(), LARGE);
+    for response in join_all((0..100).map(|_| client.call("fetch later", ""))).await {
+        assert_eq!(response.expect("no call fails").len(), LARGE);
+    }
+}
+
+#[test]
+fn queued_requests_leave_memory_for_their_responses() {
+    for connections in [1, 32] {
+        serve_queued_requests(connections);
+    }
+}
+
+/// Sends requests on `connections` connections before a handler can run, and checks that at least about a quarter of
+/// the requests succeed.
+fn serve_queued_requests(connections: usize) {
+    const CALLS: usize = 130;
+    // Handlers run only while the test blocks on this runtime.
+    let application = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let server = application.block_on(server());
+    let clients: Vec<_> = (0..connections).map(|_| callers.block_on(raw_client(&server))).collect();
+    for client in &clients {
+        // From now on, the server expects large responses.
+        application.block_on(client.call("fetch", "")).expect("a response");
+    }
+    let call = |client: Client| async move { client.call("fetch", vec![0; 60_000]).await };
+    let refused = || server.monitor().refusals().find(|(reason, _)| *reason == "out_of_memory").map_or(0, |(_, n)| n);
+    let mut calls = Vec::new();
+    for count in 1..=CALLS {
+        calls.push(callers.spawn(call(clients[count % connections].clone())));
+        let has_arrived = || server.calls_in_flight() + refused() as usize == count;
+        callers.block_on(common::until("the request arrives", has_arrived));
+    }
+    let mut served = 0;
+    for response in application.block_on(join_all(calls)) {
+        match response.expect("no panic") {
+            Ok(response) => served += usize::from(response.len() == LARGE),
+            Err(error) => assert_eq!(error.kind(), ErrorKind::Overloaded, "{error}"),
+        }
+    }
+    assert!(served > 30, "there is memory for a quarter of the calls, and {served} were served");
+}
+
+#[test]
+fn unsent_response_of_inline_handler_counts_towards_the_memory_limit() {
+    const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+    let application = FrozenRuntime::new();
+    let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let has_run = Arc::new(AtomicBool::new(false));
+    let runs = Arc::clone(&has_run);
+    let fetch = move |request: Bytes| {
+        let runs = Arc::clone(&runs);
+        async move {
+            runs.store(true, Ordering::SeqCst);
+            Ok(vec![1_u8; request.len() * LARGE])
+        }
+    };
+    let config = development().with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let builder = Server::builder(config).register("fetch", fetch);
+    let server = application.block_on(builder.start()).expect("a free port");
+    let client = callers.block_on(raw_client(&server));
+    let fetch = |request: &'static str| {
+        let client = client.clone();
+        callers.spawn(async move { client.call("fetch", request).await })
+    };
+    // After some fast calls with small responses, the server runs the handler inline.
+    for _ in 0..CALLS_UNTIL_INLINE {
+        application.block_on(fetch("")).expect("no panic").expect("a response");
+    }
+    has_run.store(false, Ordering::SeqCst);
+    let call = fetch("1");
+    // The application's runtime does not run here, so only the IO thread can call the handler.
+    callers.block_on(common::until("the handler has run inline", || has_run.load(Ordering::SeqCst)));
+    callers.block_on(common::until("the call is in flight", || server.calls_in_flight() == 1));
+    let counts = || server.monitor().load().memory_for_messages >= LARGE;
+    callers.block_on(common::until("the response counts", counts));
+    // The server has not sent the response yet, so the client does not count as stalled.
+    std::thread::sleep(2 * STALL_TIMEOUT);
+    assert_eq!(application.block_on(call).expect("no panic").expect("a response").len(), LARGE);
+}
+
+#[tokio::test]
+async fn discarded_responses_are_counted_as_refusals() {
+    const CALLS: usize = 50;
+    let together = Arc::new(Barrier::new(CALLS));
+    let fetch = move |_| {
+        let together = Arc::clone(&together);
+        async move {
+            together.wait().await;
+            Ok(vec![1_u8; 90_000])
+        }
+    };
+    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(200_000);
+    let server = Server::builder(config.build().expect("valid")).register("fetch", fetch);
+    let server = server.start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let responses = join_all((0..CALLS).map(|_| client.call("fetch", ""))).await;
+    let errors: Vec<_> = responses.into_iter().filter_map(Result::err).collect();
+    assert!(!errors.is_empty(), "there is memory for two responses");
+    for error in &errors {
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::Yes), "{error}");
+    }
+    let counted = server.monitor().refusals().find(|(reason, _)| *reason == "response_discarded");
+    assert_eq!(counted, Some(("response_discarded", errors.len() as u64)));
+}
+
+#[tokio::test]
+async fn large_items_wait_for_memory() {
+    const CALLS: usize = 20;
+    let together = Arc::new(Barrier::new(CALLS));
+    let fetch = move |_| {
+        let together = Arc::clone(&together);
+        async move {
+            together.wait().await;
+            Ok(stream::iter([Ok(vec![1_u8; 90_000].into())]))
+        }
+    };
+    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(1 << 20);
+    let server = Server::builder(config.build().expect("valid")).register_streaming("fetch", fetch);
+    let server = server.start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let fetch = async || client.call_streaming("fetch", stream::empty()).await?.next().await.expect("a result");
+    let items = join_all((0..CALLS).map(|_| fetch())).await;
+    for item in items {
+        assert_eq!(item.expect("no stream fails").len(), 90_000);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_responses_to_one_client_do_not_delay_the_calls_of_another() {
+    const CALLS: usize = 100;
+    let together = Arc::new(Barrier::new(CALLS));
+    let produce = move |request: Bytes| {
+        let together = Arc::clone(&together);
+        async move {
+            if request == "large" {
+                return Ok(vec![1_u8; LARGE]);
+            }
+            together.wait().await;
+            Ok(vec![])
+        }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let server = Server::builder(config.build().expect("valid")).register("produce", produce).start().await;
+    let server = server.expect("a free port");
+    let (greedy, other) = (raw_client(&server).await, raw_client(&server).await);
+    assert_eq!(greedy.call("produce", "large").await.expect("a response").len(), LARGE);
+    let calls = join_all((0..CALLS).map(|_| other.call("produce", "small")));
+    let answers = timeout(common::TEST_TIMEOUT, calls).await.expect("all of them run at once");
+    assert!(answers.iter().all(Result::is_ok));
+}
+
+/// Returns a client that buffers very little of a stream that it does not read.
+async fn slow_client(server: &Server) -> Client {
+    let config = common::relaxed_client().with_stream_window_size(16 << 10).with_connection_window_size(1 << 20);
+    Client::connect(server.local_addr(), config.build().expect("valid")).await.expect("the server is there")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unread_streams_leave_memory_for_other_clients() {
+    let server = server().await;
+    let mut unread = Vec::new();
+    for _ in 0..9 {
+        let client = slow_client(&server).await;
+        for _ in 0..5 {
+            // Calls beyond the client's share are refused.
+            unread.extend(client.call_streaming("endless", stream::empty()).await);
+        }
+    }
+    common::until("they hold most of the room", || server.monitor().load().memory_for_messages > 4 << 20).await;
+    let client = raw_client(&server).await;
+    for _ in 0..50 {
+        assert_eq!(client.call("small", "").await.expect("a response").len(), 2000);
+        assert_eq!(client.call("fetch", "").await.expect("a response").len(), LARGE);
+    }
+    assert!(server.monitor().load().memory_for_messages <= 8 << 20);
+    drop(unread);
+    common::until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+#[tokio::test]
+async fn client_with_many_calls_leaves_capacity_for_others() {
+    let config = development().with_max_concurrent_calls(1000).build().expect("valid");
+    let waits = |_| std::future::pending::<Result<Vec<u8>, RpcError>>();
+    let server = Server::builder(config).register("wait", waits).register("echo", |m| async { Ok(m) }).start().await;
+    let server = server.expect("a free port");
+    let greedy = raw_client(&server).await;
+    let mut calls: futures::stream::FuturesUnordered<_> = (0..1000).map(|_| greedy.call("wait", "")).collect();
+    let refused = calls.next().await.expect("a call").expect_err("half of the calls are refused");
+    assert_eq!((refused.kind(), refused.executed()), (ErrorKind::Overloaded, Executed::No));
+    common::until("the others run", || server.calls_in_flight() >= 500).await;
+    let other = raw_client(&server).await;
+    let waiting = (0..200).map(|_| other.call("wait", ""));
+    let outcome = timeout(Duration::from_millis(300), join_all(waiting)).await;
+    assert!(outcome.is_err(), "no call is refused");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_of_many_clients_wait_for_memory_instead_of_failing() {
+    // Each stream can fill more than 1 MiB.
+    let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
+    let mut downloads = Vec::new();
+    for _ in 0..12 {
+        let client = slow_client(&server).await;
+        downloads.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
+    }
+    // This is more than the server buffers for a stream.
+    join_all(downloads.into_iter().map(|mut items| async move {
+        for _ in 0..150 {
+            items.next().await.expect("endless").expect("no stream fails");
+        }
+    }))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_with_unread_streams_can_start_others() {
+    let server = server().await;
+    let client = slow_client(&server).await;
+    let mut unread = Vec::new();
+    for _ in 0..4 {
+        unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
+    }
+    common::until("they hold memory", || server.monitor().load().memory_for_messages > 1 << 20).await;
+    // The handlers write until they have to wait.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    for _ in 0..6 {
+        unread.push(client.call_streaming("endless", stream::empty()).await.expect("no call is refused"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_that_reads_a_stream_slowly_stays_connected() {
+    let server = server_with(development().with_stall_timeout(Duration::from_secs(1))).await;
+    let client = raw_client(&server).await;
+    let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+    // The client reads 200 KB per second, but QUIC reports this only after each 375 KB.
+    for _ in 0..80 {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        items.next().await.expect("endless").expect("the client reads all the time");
+    }
+}
+
+/// Uploads 3 MB from each client at the same time. Meanwhile, each client fills its flow-control window of 1 MiB.
+/// Calls `on_last_chunk` whenever a client sends its last chunk.
+async fn upload(clients: &[Client], on_last_chunk: impl Fn() + Clone + Send + 'static) -> Vec<Result<Bytes, RpcError>> {
+    const CHUNKS: usize = 30;
+    let chunk = Bytes::from(vec![1_u8; 100_000]);
+    let chunk_at = move |number| {
+        if number == CHUNKS {
+            on_last_chunk();
+        }
+        chunk.clone()
+    };
+    let chunks = || stream::iter((1..=CHUNKS).map(chunk_at.clone()));
+    join_all(clients.iter().map(|client| client.call_client_streaming("store", chunks()))).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn uploads_to_slow_handlers_count_only_once() {
+    let server = server_with(development().with_max_memory_for_messages(8 << 20)).await;
+    let clients = join_all((0..5).map(|_| raw_client(&server))).await;
+    for stored in upload(&clients, || ()).await {
+        assert_eq!(stored.expect("no client is disconnected"), "3000000");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
+    const CLIENTS: usize = 12;
+    let config = development().with_max_memory_for_messages(8 << 20);
+    // The handlers start to read when a client has sent all chunks, which it can do only if the server discards them.
+    let (has_sent_all, may_read) = watch::channel(false);
+    let may_read = Arc::new(Mutex::new(may_read));
+    let store = move |requests: Streaming<Bytes>| {
+        let may_read = Arc::clone(&may_read);
+        async move {
+            let mut may_read = may_read.lock().await;
+            may_read.wait_for(|may_read| *may_read).await.expect("the test is running");
+            count_bytes(requests).await
+        }
+    };
+    let server = Server::builder(config.build().expect("valid")).register_streaming("store", store);
+    let server = server.start().await.expect("a free port");
+    let clients = join_all((0..CLIENTS).map(|_| raw_client(&server))).await;
+    let on_last_chunk = move || has_sent_all.send_modify(|has_sent| *has_sent = true);
+    // Half of the clients start later, and only one handler reads at a time. If all clients sent at once, a busy server
+    // would lose packets, and it can free the data behind a gap only by closing the connection.
+    let (early, late) = clients.split_at(CLIENTS / 2);
+    let upload_late = async {
+        common::until("the windows are full", || server.monitor().load().memory_for_messages > 6_000_000).await;
+        upload(late, on_last_chunk.clone()).await
+    };
+    let uploads = timeout(Duration::from_secs(60), join(upload(early, on_last_chunk.clone()), upload_late));
+    let (early, late) = uploads.await.expect("all uploads end");
+    let errors: Vec<_> = early.into_iter().chain(late).filter_map(Result::err).collect();
+    assert!((1..CLIENTS).contains(&errors.len()), "there is memory for some of the uploads: {errors:?}");
+    for error in errors {
+        assert_ne!(error.kind(), ErrorKind::Connection, "{error}");
+    }
+}
+
+async fn client_at(host: &str, server: &Server) -> Client {
+    let config = common::relaxed_client().with_bind_addr(format!("{host}:0")).build().expect("valid");
+    Client::connect(server.local_addr(), config).await.expect("the server is there")
+}
+
+/// Makes calls from `127.0.0.2` whose requests stay in the server's memory until the returned tasks are dropped.
+async fn fill_memory(server: &Server, requests: usize) -> JoinSet<Result<Bytes, RpcError>> {
+    let mut calls = JoinSet::new();
+    for number in 1..=requests {
+        let client = client_at("127.0.0.2", server).await;
+        calls.spawn(async move { client.call("wait", vec![7; LARGE]).await });
+        let has_arrived = || server.monitor().load().memory_for_messages >= number * LARGE;
+        common::until("the request arrives", has_arrived).await;
+    }
+    calls
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
+    let server = server().await;
+    let _calls = fill_memory(&server, 30).await;
+    let stored = upload(&[client_at("127.0.0.3", &server).await], || ()).await.remove(0);
+    assert_eq!(stored.expect("the server makes room"), "3000000");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
+    let server = server().await;
+    let _calls = fill_memory(&server, 28).await;
+    let client = client_at("127.0.0.3", &server).await;
+    let started = Instant::now();
+    let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+    for _ in 0..1000 {
+        items.next().await.expect("endless").expect("no stream fails");
+    }
+    assert!(started.elapsed() < Duration::from_secs(4), "{:?}", started.elapsed());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_at_its_own_limit_does_not_disconnect_others() {
+    const CLIENTS: usize = 20;
+    let config = development().with_max_message_size(1 << 20).with_max_memory_per_connection(2 << 20);
+    let server = server_with(config.with_max_memory_for_messages(40 << 20)).await;
+    let mut calls = JoinSet::new();
+    for _ in 0..CLIENTS {
+        let client = client_at("127.0.0.2", &server).await;
+        calls.spawn(async move { client.call("wait", vec![7; 1_000_000]).await });
+    }
+    common::until("the requests arrive", || server.calls_in_flight() == CLIENTS).await;
+    let client = client_at("127.0.0.3", &server).await;
+    let chunks = || stream::iter(vec![Bytes::from(vec![1_u8; 900_000]); 3]).chain(stream::pending());
+    let uploads = join_all((0..3).map(|_| client.call_client_streaming("store", chunks())));
+    // The client exceeds its limit, so its uploads may fail.
+    let _ = timeout(Duration::from_millis(1500), uploads).await;
+    assert!(calls.try_join_next().is_none(), "no call of the others has failed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_items_are_not_produced_while_earlier_ones_are_unread() {
+    const CALLS: usize = 50;
+    let produced = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&produced);
+    let fetch = move |_| {
+        let produced = Arc::clone(&counter);
+        async move {
+            let large = stream::once(async move {
+                produced.fetch_add(1, Ordering::Relaxed);
+                Ok(Bytes::from(vec![1_u8; LARGE]))
+            });
+            Ok(stream::iter([Ok(Bytes::from(vec![1_u8; 20_000]))]).chain(large))
+        }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(16 << 20);
+    let server = Server::builder(config.build().expect("valid"))
+        .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
+        .register_streaming("fetch", fetch);
+    let server = server.start().await.expect("a free port");
+    let client = slow_client(&server).await;
+    let mut unread = Vec::new();
+    for _ in 0..6 {
+        unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
+    }
+    // Streams may use a quarter of the connection's memory before they wait for the client.
+    common::until("the streams to wait", || server.monitor().load().memory_for_messages > 4 << 20).await;
+    for _ in 0..CALLS {
+        unread.push(client.call_streaming("fetch", stream::empty()).await.expect("a stream"));
+    }
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let produced = produced.load(Ordering::Relaxed);
+    assert!(produced < CALLS / 2, "{produced}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_few_large_items_wait_for_memory() {
+    const CALLS: usize = 200;
+    let together = Arc::new(Barrier::new(CALLS));
+    let fetch = move |_| {
+        let together = Arc::clone(&together);
+        async move {
+            together.wait().await;
+            Ok(stream::iter([Ok(vec![1_u8; LARGE].into())]))
+        }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let server = Server::builder(config.build().expect("valid")).register_streaming("fetch", fetch);
+    let server = server.start().await.expect("a free port");
+    let client = slow_client(&server).await;
+    let is_discarded =
+        || server.monitor().refusals().any(|refused| refused.0 == "response_discarded" && refused.1 > 100);
+    tokio::select! {
+        _ = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))) => {}
+        () = common::until("most items are discarded", is_discarded) => {}
+    }
+    assert!(is_discarded());
+}
+
+#[tokio::test]
+async fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
+    const CALLS: usize = 6;
+    let together = Arc::new(Barrier::new(CALLS));
+    let fetch = move |_| {
+        let together = Arc::clone(&together);
+        let item = stream::once(async move { together.wait().await });
+        async { Ok(item.map(|_| Ok(vec![1_u8; LARGE].into()))) }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(1 << 20);
+    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let server = Server::builder(config).register_streaming("fetch", fetch).start().await.expect("a free port");
+    let client = slow_client(&server).await;
+    let streams = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))).await;
+    // A client that only leaves streams unread is disconnected after four times the timeout.
+    tokio::time::sleep(STALL_TIMEOUT * 3 / 2).await;
+    for item in join_all(streams.into_iter().map(async |items| items?.next().await.expect("a result"))).await {
+        assert_eq!(item.expect("no stream fails").len(), LARGE);
+    }
+}
+
+#[tokio::test]
+async fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    respond_while_unread_requests_fill_the_memory(80_000).await;
+}
+
+#[tokio::test]
+async fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    respond_while_unread_requests_fill_the_memory(8_000).await;
+}
+
+/// Lets streams respond with an item of `item_bytes`, which fits only after one of them has ended.
+async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
+    const CALLS: usize = 10;
+    const REQUEST_BYTES: usize = 90_000;
+    // Each stream counts as 8 KiB.
+    const USED_BYTES: usize = CALLS * (REQUEST_BYTES + (8 << 10));
+    let (started, filled) = (Arc::new(Barrier::new(CALLS)), Arc::new(Barrier::new(CALLS + 1)));
+    let respond = {
+        let filled = Arc::clone(&filled);
+        move |unread: Streaming<Bytes>| {
+            let filled = Arc::clone(&filled);
+            let item = stream::once(async move { filled.wait().await }).map(move |_| {
+                let _kept = &unread;
+                Ok(vec![1_u8; item_bytes].into())
+            });
+            async { Ok(item) }
+        }
+    };
+    let config = development().with_max_message_size(100_000).with_max_memory_per_connection(USED_BYTES + 4096);
+    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+    let server = Server::builder(config).register_streaming("respond", respond).start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let call = async || {
+        let started = Arc::clone(&started);
+        let (send, request) = futures::channel::mpsc::unbounded();
+        let mut items = client.call_streaming("respond", request).await?;
+        started.wait().await;
+        send.unbounded_send(Bytes::from(vec![1_u8; REQUEST_BYTES])).expect("the call is open");
+        items.next().await.expect("a result")
+    };
+    let fill = async {
+        common::until("the memory is full", || server.monitor().load().memory_for_messages >= USED_BYTES).await;
+        let filled_at = Instant::now();
+        filled.wait().await;
+        filled_at
+    };
+    let calls = timeout(Duration::from_secs(30), join_all((0..CALLS).map(|_| call())));
+    let (items, filled_at) = join(calls, fill).await;
+    assert!(filled_at.elapsed() >= STALL_TIMEOUT, "the items wait first");
+    let errors: Vec<_> = items.expect("all calls end").into_iter().filter_map(Result::err).collect();
+    assert!(!errors.is_empty(), "no item fits while all streams are open");
+    for error in errors {
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::Overloaded, Executed::Yes), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn unread_stream_does_not_disconnect_a_busy_client() {
+    let config = development().with_stall_timeout(Duration::from_millis(400)).build().expect("valid");
+    let server = Server::builder(config)
+        .register("who", |_| async { Ok(format!("{:?}", Context::current().and_then(|context| context.peer_addr()))) })
+        .register_streaming("endless", |_| async {
+            // The client has read only the start of the response when the items arrive.
+            let first = stream::once(async {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                Ok(Bytes::new())
+            });
+            Ok(first.chain(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))))
+        })
+        .start()
+        .await
+        .expect("a free port");
+    let client = raw_client(&server).await;
+    let connection = client.call("who", "").await.expect("a response");
+    let _unread = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+    for _ in 0..60 {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endless_uploads_that_exceed_the_memory_are_cancelled() {
+    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(4 << 20);
+    let ignore = |requests: Streaming<Bytes>| async move {
+        let _unread = requests;
+        Ok(stream::iter([pending::<Result<Bytes, RpcError>>().await]))
+    };
+    let server = Server::builder(config.build().expect("valid")).register_streaming("ignore", ignore);
+    let server = server.start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let chunks = stream::repeat(Bytes::from(vec![1_u8; 100_000]));
+    let uploads = (0..6).map(|_| Box::pin(client.call_client_streaming("ignore", chunks.clone())));
+    let (first, ..) = timeout(common::TEST_TIMEOUT, select_all(uploads)).await.expect("in time");
+    let error = first.expect_err("the handler never responds");
+    assert!(!matches!(error.kind(), ErrorKind::Connection | ErrorKind::DeadlineExceeded), "{error}");
+}

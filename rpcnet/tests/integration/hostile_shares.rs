@@ -1,0 +1,421 @@
+//! Clients that exhaust a limit with many small requests, responses or connections: the server still serves other
+//! clients.
+
+use std::{
+    future::pending,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use futures::{FutureExt, future::join_all};
+use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
+use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
+use tokio::time::timeout;
+
+use crate::common::{
+    self, until,
+    wire::{LANE, LARGE_CALL, RawClient, frame, message, quic_client_with_limits, request},
+};
+
+const CLOSED_FOR_UNREAD: u64 = 4;
+/// Methods that return 60,000 bytes. Each byte is 1 if the handler ran inline (on an IO thread), and 0 otherwise.
+const LARGE: [&str; 12] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
+const LONG: Duration = Duration::from_secs(3600);
+
+async fn server(limits: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> (Server, Identity) {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config =
+        ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone()).with_io_threads(1);
+    let application = thread::current().id();
+    let mut server = Server::builder(limits(config).build().expect("a valid configuration"))
+        .register("wait", |_| pending::<Result<Bytes, RpcError>>())
+        .register("echo", |m| async { Ok(m) });
+    // All of these methods do the same. On a busy machine, the server may consider a handler slow, and not run it
+    // inline. Then the test continues with the next method.
+    for name in LARGE {
+        let was_inline = move || u8::from(thread::current().id() != application);
+        server = server.register(name, move |_| async move { Ok(vec![was_inline(); 60_000]) });
+    }
+    (server.start().await.expect("a free port"), identity)
+}
+
+/// Returns QUIC limits for a client whose stream window is smaller than a response.
+fn narrow() -> Limits {
+    Limits::new()
+        .with_bidirectional_local_data_window(16 << 10)
+        .and_then(|limits| limits.with_data_window(1 << 20))
+        .expect("valid limits")
+}
+
+/// Returns the error with which the server closes one of the connections.
+async fn first_closed(clients: &mut [RawClient]) -> ConnectionError {
+    let accepts = clients.iter_mut().map(|client| Box::pin(client.connection.accept()));
+    let closed = futures::future::select_all(accepts);
+    let (closed, ..) = closed.await;
+    closed.expect_err("it is closed")
+}
+
+fn assert_unread(closed: &ConnectionError) {
+    let is_unread = |code: u64| code == CLOSED_FOR_UNREAD;
+    assert!(matches!(closed, ConnectionError::Application { error, .. } if is_unread((*error).into())), "{closed}");
+}
+
+#[tokio::test]
+async fn closed_connections_count_towards_the_limit_until_quic_forgets_them() {
+    let (server, identity) = server(|config| config.with_max_connections(100)).await;
+    // QUIC remembers a closed connection for three times this delay.
+    let limits = Limits::new().with_max_ack_delay(Duration::from_millis(16_000)).expect("a valid delay");
+    let client = quic_client_with_limits(&identity, limits);
+    let mut refused = 0;
+    for _ in 0..120 {
+        let Ok(mut connection) = client.connect(Connect::new(server.local_addr()).with_server_name("localhost")).await
+        else {
+            refused += 1;
+            continue;
+        };
+        let mut unknown = connection.open_bidirectional_stream().await.expect("a stream");
+        unknown.send(Bytes::from_static(&[0x77])).await.expect("sent");
+        connection.accept().await.expect_err("closed by the server");
+    }
+    assert!(refused > 20, "{refused}");
+    let mut honest = RawClient::connect_from("127.0.0.2", server.local_addr(), &identity).await;
+    let mut lane = honest.open(LANE, &request("echo", 0, b"here")).await;
+    assert!(lane.read().await.ends_with(b"here"));
+}
+
+#[tokio::test]
+async fn lanes_after_the_fourth_count_towards_the_memory_for_messages() {
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let mut lanes = Vec::new();
+    for _ in 0..16 {
+        lanes.push(client.open(LANE, &[]).await);
+    }
+    until("they count", || server.monitor().load().memory_for_messages >= 12 * 8 * 1024).await;
+    client.connection.close(0_u32.into());
+    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+#[tokio::test]
+async fn memory_of_lanes_that_are_closed_during_a_shutdown_is_released() {
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let _waiting = client.open(LANE, &request("wait", 0, &[])).await;
+    until("the call to arrive", || server.calls_in_flight() == 1).await;
+    server.start_draining();
+    let mut lanes = Vec::new();
+    for _ in 0..8 {
+        lanes.push(client.open(LANE, &[]).await);
+    }
+    until("they count", || server.monitor().load().memory_for_messages >= 5 * 8 * 1024).await;
+    lanes.iter_mut().for_each(|lane| lane.finish());
+    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+    assert_eq!(server.calls_in_flight(), 1);
+}
+
+#[tokio::test]
+async fn unread_responses_on_lanes_respect_the_memory_limit() {
+    const LIMIT: usize = 1 << 20;
+    let limits = |config: ServerConfigBuilder| {
+        config.with_max_message_size(100_000).with_max_memory_for_messages(LIMIT).with_stall_timeout(LONG)
+    };
+    let (server, identity) = server(limits).await;
+    let honest = common::raw_client(&server).await;
+    for method in LARGE {
+        // Until the handler is known to be fast, it runs as a task, which waits for memory first.
+        let mut calls = 0..50;
+        while calls.next().is_some() && honest.call(method, "").await.expect("a response")[0] == 0 {}
+        let (mut clients, mut lanes) = (Vec::new(), Vec::new());
+        for _ in 0..16 {
+            let client = quic_client_with_limits(&identity, narrow());
+            let mut client = RawClient::greet(client, server.local_addr(), &[]).await;
+            for _ in 0..4 {
+                lanes.push(client.open(LANE, &request(method, 0, &[])).await);
+            }
+            clients.push(client);
+        }
+        let closed = timeout(Duration::from_secs(3), first_closed(&mut clients)).await;
+        until("the other responses fit", || server.monitor().load().memory_for_messages <= 2 * LIMIT).await;
+        if let Ok(closed) = closed {
+            return assert_unread(&closed);
+        }
+        drop((clients, lanes));
+        until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+    }
+    panic!("no client was disconnected");
+}
+
+#[tokio::test]
+async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
+    const LIMIT: usize = 8 << 20;
+    const CLIENTS: usize = 100;
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let config = config.with_io_threads(1).with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT);
+    let (service, _observer) = common::probe();
+    let server = Server::builder(config.build().expect("a valid configuration")).service(service);
+    let server = server.start().await.expect("a free port");
+    let limits = Limits::new().with_unidirectional_data_window(16 << 10).expect("a valid window");
+    let client = quic_client_with_limits(&identity, limits);
+    let (mut clients, mut lanes) = (Vec::new(), Vec::new());
+    for _ in 0..CLIENTS {
+        clients.push(RawClient::greet(client.clone(), server.local_addr(), &[]).await);
+    }
+    for (number, client) in clients.iter_mut().enumerate() {
+        // To make room for a small response, the server disconnects a client with a large one.
+        let length: u32 = if number % 4 == 3 { 200_000 } else { 1_000_000 };
+        let arguments = [&b"\x81\xa6length\xce"[..], &length.to_be_bytes()].concat();
+        // The first handler continues when its client is disconnected.
+        let requests = [request("Probe.wait_without_cancel", 0, &[0x80]), request("Probe.produce", 1, &arguments)];
+        lanes.push(client.open(LANE, &requests.concat()).await);
+    }
+    until("a client is disconnected", || server.monitor().load().connections < CLIENTS).await;
+    let (started, mut peak) = (Instant::now(), 0);
+    while started.elapsed() < Duration::from_secs(1) {
+        peak = peak.max(server.monitor().load().memory_for_messages);
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    assert!(peak < 2 * LIMIT, "{peak}");
+}
+
+#[tokio::test]
+async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
+    const LIMIT: usize = 1 << 20;
+    let limits =
+        |config: ServerConfigBuilder| config.with_max_message_size(LIMIT).with_max_memory_for_messages(2 * LIMIT);
+    let (server, _) = server(limits).await;
+    let config = |host: &str| {
+        common::relaxed_client().with_bind_addr(format!("{host}:0")).build().expect("a valid configuration")
+    };
+    let _other = Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("the server is there");
+    let mut refused = 0;
+    while let Ok(client) = Client::connect(server.local_addr(), config("127.0.0.2")).await {
+        // A client may use half of the server's memory, which is enough for only one of these requests.
+        let wait = || client.call("wait", vec![7; LIMIT * 3 / 4]);
+        let ended = tokio::select! {
+            first = wait() => first,
+            second = wait() => second,
+        };
+        let error = ended.expect_err("there is memory for one of them");
+        assert_eq!(error.kind(), ErrorKind::Overloaded);
+        client.close().await;
+        refused += 1;
+        until("the server notices the end", || server.monitor().connections().len() == 1).await;
+        // The server blocks an address after several connections that used up their memory. If they end within 100 ms
+        // of each other, they count as one.
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    assert_eq!(refused, 4, "the fourth connection blocks the address");
+    Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("other addresses are not blocked");
+}
+
+#[tokio::test]
+async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
+    let (server, identity) = server(|config| config.with_stall_timeout(Duration::from_secs(1))).await;
+    let client = quic_client_with_limits(&identity, narrow());
+    let mut client = RawClient::greet(client, server.local_addr(), &[]).await;
+    let requests: Vec<u8> = (0..10).flat_map(|call| request(LARGE[0], call, &[])).collect();
+    let mut lane = client.open(LANE, &requests).await;
+    lane.finish();
+    // The responses on another lane count as progress, so the client does not count as stalled.
+    let mut other = client.connection.open_bidirectional_stream().await.expect("a stream");
+    other.send(Bytes::from_static(&[LANE])).await.expect("sent");
+    let makes_calls = async {
+        for call in 10.. {
+            if other.send(request("echo", call, &[5; 1200]).into()).await.is_err() || other.receive().await.is_err() {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(common::TEST_TIMEOUT, makes_calls).await.expect("it is disconnected");
+    assert_unread(&client.connection.accept().await.expect_err("it is closed"));
+    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+#[tokio::test]
+async fn unary_calls_on_separate_streams_count_towards_the_limit() {
+    const CALLS: u32 = 20;
+    let (server, identity) = server(|config| config.with_max_unary_calls_per_connection(2)).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let mut streams = Vec::new();
+    for call in 0..CALLS {
+        // A stream of its own is meant for large requests, but small ones are permitted.
+        streams.push(client.open(LARGE_CALL, &[request("wait", call, &[]), message(&[])].concat()).await);
+    }
+    let mut refused = 0;
+    for stream in &mut streams {
+        refused += u32::from(timeout(Duration::from_millis(300), stream.read()).await.is_ok());
+    }
+    assert_eq!((refused, server.calls_in_flight()), (CALLS - 2, 2));
+}
+
+#[tokio::test]
+async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
+    const SLOW: Duration = Duration::from_millis(30);
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let config = config.with_io_threads(1).build().expect("a valid configuration");
+    let slow_calls = Arc::new(AtomicU32::new(0));
+    let slow_on_io_thread = Arc::clone(&slow_calls);
+    let server = Server::builder(config)
+        .register("compute", move |message: Bytes| {
+            if !message.is_empty() {
+                let is_on_io_thread = thread::current().name().is_some_and(|name| name.starts_with("rpcnet-io"));
+                slow_on_io_thread.fetch_add(u32::from(is_on_io_thread), Ordering::Relaxed);
+                let start = Instant::now();
+                while start.elapsed() < SLOW {}
+            }
+            async { Ok("") }
+        })
+        .start()
+        .await
+        .expect("a free port");
+    // The server only protects clients with other addresses.
+    let _other = RawClient::connect_from("127.0.0.2", server.local_addr(), &identity).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let mut lane = client.open(LANE, &[]).await;
+    // The server would run each slow call on the IO thread again, because more than 512 fast ones precede it.
+    let tiny = (1..=600).flat_map(|call| request("compute", call, &[]));
+    let requests: Vec<u8> = request("compute", 0, b"slow").into_iter().chain(tiny).collect();
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_secs(1) {
+        lane.send(&requests).await;
+        // Each response is ten bytes long.
+        let mut received = 0;
+        while received < 601 * 10 {
+            received += lane.read().await.len();
+        }
+    }
+    let (elapsed, slow_calls) = (started.elapsed(), slow_calls.load(Ordering::Relaxed));
+    assert!(slow_calls * SLOW < elapsed / 4, "{slow_calls} slow calls on the IO thread in {elapsed:?}");
+}
+
+/// Makes calls that never end, on several connections, until the server refuses nearly every new one.
+async fn fill_with_calls(host: &str, addr: SocketAddr, identity: &Identity) -> Vec<RawClient> {
+    const CALLS: u32 = 1000;
+    let requests: Vec<u8> = (0..CALLS).flat_map(|call| request("wait", call, &[])).collect();
+    let requests = [requests, request("unknown", CALLS, &[])].concat();
+    let mut clients = Vec::new();
+    loop {
+        let mut client = RawClient::connect_from(host, addr, identity).await;
+        let mut lane = client.open(LANE, &requests).await;
+        let mut refused = Vec::new();
+        // Each refusal is ten bytes long, and the last one is for the unknown method.
+        while refused.len() < 10 || refused[refused.len() - 6..] != [0xe8, 3, 0, 0, 0x10, 0] {
+            refused.extend(lane.read().await);
+        }
+        clients.push(client);
+        if refused.len() / 10 > CALLS as usize - 10 {
+            return clients;
+        }
+    }
+}
+
+#[tokio::test]
+async fn calls_of_few_addresses_leave_capacity_for_others() {
+    let (server, identity) = server(|config| config.with_max_concurrent_calls(1000)).await;
+    let addr = server.local_addr();
+    let mut greedy = Vec::new();
+    for host in ["127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"] {
+        greedy.extend(fill_with_calls(host, addr, &identity).await);
+    }
+    let honest = common::raw_client(&server).await;
+    for _ in 0..100 {
+        assert_eq!(honest.call("echo", "here").await.expect("no call is refused"), "here");
+    }
+}
+
+#[tokio::test]
+async fn greedy_clients_are_disconnected_one_at_a_time() {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let config = config.with_io_threads(1).with_max_concurrent_calls(2000).build().expect("a valid configuration");
+    let (service, _observer) = common::probe();
+    let server = Server::builder(config).service(service).start().await.expect("a free port");
+    let (mut greedy, mut expected) = (Vec::new(), 0);
+    // Each client makes as many calls as its fair share permits.
+    for (host, calls) in (2..).zip([1000, 500, 250, 125, 64, 61]) {
+        let mut client = RawClient::connect_from(&format!("127.0.0.{host}"), server.local_addr(), &identity).await;
+        // These handlers continue when their client is disconnected.
+        let requests = (0..calls).flat_map(|call| request("Probe.wait_without_cancel", call, &[0x80]));
+        let lane = client.open(LANE, &requests.collect::<Vec<_>>()).await;
+        greedy.push((client, lane));
+        expected += calls as usize;
+        until("all calls to arrive", || server.calls_in_flight() == expected).await;
+    }
+    let honest = common::connect(&server).await;
+    let started = Instant::now();
+    while started.elapsed() < Duration::from_millis(100) {
+        honest.time_left().await.expect("no call is refused");
+    }
+    let closed = greedy.iter_mut().filter_map(|(client, _)| client.connection.accept().now_or_never()).count();
+    // After a second, the next client may be disconnected.
+    assert!(closed == 1 || started.elapsed() > Duration::from_secs(1), "{closed} clients were disconnected");
+}
+
+#[tokio::test]
+async fn pings_are_answered_slowly_after_a_burst() {
+    const PINGS: usize = 105;
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let started = Instant::now();
+    client.control.send(frame(0x02, &[5; 8]).repeat(PINGS).into()).await.expect("sent");
+    let (expected, mut pongs) = (frame(0x03, &[5; 8]).repeat(PINGS), Vec::new());
+    while pongs.len() < expected.len() {
+        pongs.extend(client.control.receive().await.expect("no failure").expect("a pong"));
+    }
+    assert_eq!(pongs, expected);
+    assert!(started.elapsed() >= Duration::from_millis(400), "{:?}", started.elapsed());
+}
+
+#[tokio::test]
+async fn address_that_causes_many_panics_is_refused_only_that_method() {
+    common::silence_panics();
+    let (server, _observer, client) = common::serve(common::development()).await;
+    let config = common::relaxed_client().with_bind_addr("127.0.0.2:0").build().expect("valid");
+    let hostile = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
+    // The first method panics at its first poll, and the second one in a task of its own.
+    assert!(panics_until_refused(|| hostile.panic()).await > 1000);
+    assert!(panics_until_refused(|| hostile.panic_after_waiting()).await > 1000);
+    hostile.echo("other method".into()).await.expect("a response");
+    assert_eq!(common::rpc(client.panic().await).kind(), ErrorKind::Internal, "other addresses are not refused");
+}
+
+/// Repeats a call that panics until the server refuses it. Returns the number of panics.
+async fn panics_until_refused<F>(call: impl Fn() -> F) -> usize
+where
+    F: Future<Output = Result<(), CallError<common::ProbeError>>>,
+{
+    let mut panics = 0;
+    while panics < 20_000 {
+        let errors = join_all((0..100).map(|_| call())).await.into_iter().map(common::rpc);
+        let (refused, failed): (Vec<_>, Vec<_>) = errors.partition(|error| error.kind() == ErrorKind::Overloaded);
+        panics += failed.len();
+        if let Some(refusal) = refused.first() {
+            assert_eq!(refusal.executed(), Executed::No);
+            return panics;
+        }
+    }
+    panic!("no call was refused");
+}
+
+#[tokio::test]
+async fn streams_are_accepted_slowly_after_a_burst_of_resets() {
+    let (server, identity) = server(|config| config).await;
+    let mut client = RawClient::connect(server.local_addr(), &identity).await;
+    let started = Instant::now();
+    // Up to 1,156 streams may be open, and 1,000 may be abandoned at once. The rest takes a millisecond each.
+    for _ in 0..5000 {
+        let mut stream = client.open(LARGE_CALL, &[]).await;
+        stream.reset();
+        stream.stop_reading();
+    }
+    assert!(started.elapsed() >= Duration::from_millis(1500), "{:?}", started.elapsed());
+}

@@ -1,0 +1,64 @@
+//! Tests with real sockets on loopback, one module for each behaviour.
+//!
+//! The tests that read the log of the whole process are programs of their own, beside this folder.
+
+#[path = "../common/mod.rs"]
+mod common;
+#[path = "../../src/config/testing.rs"]
+#[allow(dead_code, reason = "shared with unit tests")]
+mod testing;
+
+mod addresses;
+mod black_hole;
+mod blocked_thread;
+mod busy_runtime;
+mod call_permits;
+mod calls;
+mod cancel;
+mod certificates;
+mod client_runtime_shutdown;
+#[cfg(feature = "compression")]
+mod compression;
+#[cfg(feature = "config")]
+mod config;
+mod deadline;
+mod decoded_size;
+mod documented_calls;
+mod failures;
+mod fair_shares;
+#[cfg(any(target_os = "linux", target_os = "android"))]
+mod handover;
+mod handshakes;
+mod hooks;
+mod hostile;
+mod hostile_shares;
+mod hostile_streams;
+mod interceptors;
+#[cfg(feature = "json")]
+mod json;
+#[cfg(feature = "json")]
+mod json_patterns;
+mod limits;
+mod load;
+mod many_streams;
+mod message_bytes;
+mod metadata;
+#[cfg(target_os = "linux")]
+mod port_unreachable;
+mod raw;
+mod raw_streams;
+mod reconnect;
+mod rotation;
+#[cfg(feature = "reflection")]
+mod schema_lock;
+mod server_runtime_shutdown;
+mod shutdown;
+mod slow_consumer;
+mod sockets;
+mod start;
+mod stop;
+mod stream_gaps;
+mod streams;
+mod targets;
+#[cfg(feature = "reflection")]
+mod usage;

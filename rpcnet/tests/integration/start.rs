@@ -1,0 +1,41 @@
+//! Servers that fail to start release all resources.
+
+use std::{net::SocketAddr, pin::pin, sync::Arc};
+
+use futures::poll;
+use rpcnet::{ErrorKind, Server};
+
+use crate::common::{development, until};
+
+#[tokio::test]
+async fn dropped_start_future_stops_the_server() {
+    let held = Arc::new(());
+    for threads in [1, 2] {
+        let config = development().with_io_threads(threads).build().expect("valid");
+        let kept = Arc::clone(&held);
+        let builder = Server::builder(config).register("keep", move |_| {
+            let kept = Arc::clone(&kept);
+            async move { Ok(format!("{kept:?}")) }
+        });
+        {
+            // At this point, a thread has been started, but `start` has not received its result.
+            let _ = poll!(pin!(builder.start()));
+        }
+        until("the handler is let go", || Arc::strong_count(&held) == 1).await;
+    }
+}
+
+#[tokio::test]
+async fn second_server_on_a_port_fails_for_any_number_of_io_threads() {
+    for (first, second) in [(1, 1), (1, 2), (2, 1), (2, 2)] {
+        let start = |addr: SocketAddr, threads| {
+            let config = development().with_bind_addr(addr).with_io_threads(threads).build().expect("valid");
+            Server::builder(config).start()
+        };
+        let server = start(([127, 0, 0, 1], 0).into(), first).await.expect("a free port");
+        let error = start(server.local_addr(), second).await.expect_err("the port is taken");
+        assert_eq!(error.kind(), ErrorKind::Io);
+        assert!(error.to_string().contains("the address is in use"), "{first} and {second} threads: {error}");
+        server.shutdown_now().await;
+    }
+}

@@ -1,0 +1,135 @@
+//! Peers that send stream data with gaps.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use rpcnet::{Client, ClientConfig, Identity, Server, ServerConfigBuilder};
+use s2n_quic::{
+    Connection, client::Connect, connection::Error as ConnectionError, provider::packet_interceptor::PacketInterceptor,
+};
+use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
+
+use crate::common::{self, development, until, wire};
+
+const CLOSED_FOR_UNREAD: u64 = 4;
+
+/// Replaces the frames in the packets of a peer with STREAM frames of one byte each, so that the other side receives a
+/// stream with gaps.
+struct FragmentStreams {
+    packets_left: Arc<AtomicU32>,
+    next: u32,
+    /// The distance between the stream offsets of successive frames.
+    step: u32,
+    end: u32,
+}
+
+impl PacketInterceptor for FragmentStreams {
+    fn intercept_tx_payload(&mut self, _: &Subject, _: &Packet, payload: &mut scatter::Buffer<'_>) {
+        let packets_left = self.packets_left.load(Ordering::Relaxed);
+        if packets_left == 0 {
+            return;
+        }
+        self.packets_left.store(packets_left - 1, Ordering::Relaxed);
+        let payload = payload.flatten();
+        payload.set_position(0);
+        while payload.remaining_capacity() > 100 {
+            self.next = self.step + self.next % (self.end - self.step);
+            // A STREAM frame of stream 0 with an offset and a length (RFC 9000, section 19.8).
+            payload.write_slice(&[0x0e, 0]);
+            payload.write_slice(&(0x8000_0000 | self.next).to_be_bytes());
+            payload.write_slice(&[1, 0]);
+        }
+    }
+}
+
+async fn attacked(config: ServerConfigBuilder, packets: u32, step: u32, end: u32) -> (Server, Connection) {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = config.with_identity(identity.clone()).build().expect("a valid configuration");
+    let server = Server::builder(config).register("echo", |m| async { Ok(m) }).start().await.expect("a free port");
+    let packets_left = Arc::new(AtomicU32::new(0));
+    let client = wire::quic_client_with(
+        FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step, end },
+        &identity,
+    );
+    let connect = Connect::new(server.local_addr()).with_server_name("localhost");
+    let mut connection = client.connect(connect).await.expect("a handshake");
+    packets_left.store(packets, Ordering::Relaxed);
+    connection.ping().expect("it is open");
+    (server, connection)
+}
+
+async fn closed(mut connection: Connection) -> ConnectionError {
+    let handle = connection.handle();
+    until("it is disconnected", || handle.clone().ping().is_err()).await;
+    connection.accept().await.expect_err("it is closed")
+}
+
+#[tokio::test]
+async fn disconnects_client_that_fragments_its_streams() {
+    let (server, connection) = attacked(development(), u32::MAX, 2, 100_000).await;
+    let closed = closed(connection).await;
+    assert!(matches!(closed, ConnectionError::Transport { initiator, .. } if initiator.is_remote()), "{closed}");
+    let honest = common::raw_client(&server).await;
+    assert_eq!(honest.call("echo", "here").await.expect("a response"), "here");
+}
+
+#[tokio::test]
+async fn data_after_a_gap_counts_towards_the_memory_for_messages_until_the_client_disconnects() {
+    let (server, connection) = attacked(development(), 1, 250_000, 1_000_000).await;
+    until("they are held", || server.monitor().load().memory_for_messages > 700_000).await;
+    connection.close(0_u32.into());
+    until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
+}
+
+#[tokio::test]
+async fn disconnects_client_with_gaps_when_memory_is_short() {
+    let config = development().with_max_message_size(100_000).with_max_memory_for_messages(400_000);
+    let (_server, connection) = attacked(config, 1, 250_000, 1_000_000).await;
+    assert_unread(&closed(connection).await);
+}
+
+#[tokio::test]
+async fn disconnects_client_that_never_closes_a_gap() {
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
+    let server = Server::builder(config.build().expect("valid")).register("echo", |m| async { Ok(m) }).start().await;
+    let server = server.expect("a free port");
+    let packets_left = Arc::new(AtomicU32::new(0));
+    let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 250_000, end: 1_000_000 };
+    let client = wire::quic_client_with(fragments, &identity);
+    let mut client = wire::RawClient::greet(client, server.local_addr(), &[]).await;
+    packets_left.store(1, Ordering::Relaxed);
+    client.connection.ping().expect("it is open");
+    assert_unread(&closed(client.connection).await);
+}
+
+#[tokio::test]
+async fn client_disconnects_from_a_server_that_fragments_its_streams() {
+    let packets_left = Arc::new(AtomicU32::new(0));
+    let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 2, end: 100_000 };
+    let mut server = wire::quic_server_with(fragments);
+    let addr = server.local_addr().expect("bound");
+    let serving = tokio::spawn(async move {
+        let mut connection = server.accept().await.expect("a connection");
+        let mut control = connection.accept_bidirectional_stream().await.expect("a connection").expect("a stream");
+        control.send([&[0x81, 20, 0, 0][..], &wire::hello(1, 1)].concat().into()).await.expect("sent");
+        packets_left.store(u32::MAX, Ordering::Relaxed);
+        closed(connection).await
+    });
+    let config = ClientConfig::development().build().expect("valid");
+    // The client may already disconnect while it waits for the server's hello.
+    let client = Client::connect(addr, config).await;
+    let closed = serving.await.expect("no panic");
+    assert!(matches!(closed, ConnectionError::Transport { initiator, .. } if initiator.is_remote()), "{closed}");
+    drop(client);
+}
+
+fn assert_unread(closed: &ConnectionError) {
+    let is_unread = |code: u64| code == CLOSED_FOR_UNREAD;
+    assert!(matches!(closed, ConnectionError::Application { error, .. } if is_unread((*error).into())), "{closed}");
+}

@@ -1,0 +1,98 @@
+//! Simulates unreliable networks, crashes and restarts for many seeds.
+//!
+//! By default, the tests run a few seeds. To run more, or to repeat one:
+//!
+//! ```sh
+//! SIMULATION_SEEDS=200 cargo test --release -p simulation-tests seeds::
+//! SIMULATION_SEED=17 cargo test -p simulation-tests seeds::
+//! ```
+
+use std::{
+    env,
+    ops::Range,
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+};
+
+use rpcnet::Executed;
+use simulation_tests::{Ended, Plan, Report, rolling_update, run};
+
+#[test]
+fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
+    let seeds = seeds();
+    let enough = seeds.end - seeds.start >= SEEDS;
+    let ends = check(seeds, |seed| run(&Plan::new(seed)));
+    // Checks that the seeds cover all kinds of results.
+    let seen = |end: fn(&Ended) -> bool| ends.iter().any(end);
+    if enough {
+        assert!(seen(|end| matches!(end, Ended::Ok)));
+        assert!(seen(|end| matches!(end, Ended::Application)));
+        assert!(seen(|end| matches!(end, Ended::Dropped)));
+        assert!(seen(|end| matches!(end, Ended::Failed(_, Executed::No, _))));
+        assert!(seen(|end| matches!(end, Ended::Failed(_, Executed::Maybe, _))));
+        assert!(seen(|end| matches!(end, Ended::Failed(_, Executed::Yes, _))));
+    }
+}
+
+#[test]
+fn all_calls_succeed_without_faults() {
+    check(0..2, |seed| run(&Plan::without_faults(seed)));
+}
+
+#[test]
+fn all_calls_succeed_during_graceful_restarts() {
+    check(seeds(), |seed| run(&Plan::with_graceful_restarts(seed)));
+}
+
+#[test]
+fn calls_reach_the_right_worker_during_a_rolling_update() {
+    let ends = check(seeds(), |seed| rolling_update::run(&rolling_update::Plan::new(seed)));
+    assert!(ends.iter().any(|end| matches!(end, Ended::Ok)));
+    assert!(ends.iter().any(|end| matches!(end, Ended::Failed(..))), "calls to terminated nodes");
+}
+
+/// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
+fn check(seeds: Range<u64>, run: fn(u64) -> Report) -> Vec<Ended> {
+    let next = AtomicU64::new(seeds.start);
+    let (failures, all) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                loop {
+                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    if !seeds.contains(&seed) {
+                        break;
+                    }
+                    let Report { violations, ends } = run(seed);
+                    all.lock().expect("no panic in here").extend(ends);
+                    if !violations.is_empty() {
+                        failures.lock().expect("no panic in here").push((seed, violations));
+                    }
+                }
+            });
+        }
+    });
+    let mut failures = failures.into_inner().expect("no panic in here");
+    failures.sort();
+    let report: Vec<_> = failures
+        .iter()
+        .map(|(seed, violations)| format!("SIMULATION_SEED={seed}\n  {}", violations.join("\n  ")))
+        .collect();
+    assert!(report.is_empty(), "{} of the seeds {seeds:?} violated guarantees\n{}", report.len(), report.join("\n"));
+    all.into_inner().expect("no panic in here")
+}
+
+fn seeds() -> Range<u64> {
+    let number = |name| env::var(name).ok().map(|text| text.parse().expect("a number"));
+    match (number("SIMULATION_SEED"), number("SIMULATION_SEEDS")) {
+        (Some(seed), _) => seed..seed + 1,
+        (None, Some(count)) => 0..count,
+        (None, None) => 0..SEEDS,
+    }
+}
+
+/// The default number of seeds. Simulating them takes a few seconds.
+const SEEDS: u64 = 8;
