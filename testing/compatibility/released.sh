@@ -39,7 +39,8 @@ create_workspace() {
   cp Cargo.lock "$workspace"
   {
     printf '[workspace]\nresolver = "3"\nmembers = ["member"]\nexclude = ["%s"]\n\n' "$1"
-    sed -E -e '/^\[workspace.package\]/,$!d' -e "s|path = \"([^\"]+)\", version = \"[^\"]+\"|path = \"$source/\1\"|" \
-      Cargo.toml
+    # Without the tree's profiles: they optimize some dependencies, which takes longer than the checks run.
+    sed -E -e '/^\[workspace.package\]/,$!d' -e '/^\[profile/,$d' \
+      -e "s|path = \"([^\"]+)\", version = \"[^\"]+\"|path = \"$source/\1\"|" Cargo.toml
   } >"$workspace/Cargo.toml"
 }
