@@ -1,0 +1,36 @@
+//! Checks that the files that released commits have written still open, and that no value is lost.
+//!
+//! Each folder has the name of the commit that its files belong to. Never change a file. If a format gets new values,
+//! add files of the next released commit.
+//!
+//! | file | origin |
+//! |---|---|
+//! | `schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
+//! | `snapshot.json` | `ClusterSnapshot::to_json` of a running cluster, with a different number in each counter |
+//! | `cluster.key` | `ClusterKey::generate` and `to_hex` |
+//! | `identity.key` | `openssl rand -hex 32`, as the documentation advises |
+//! | `ca.pem`, `server*.pem` | the folder `certs`, which has the same certificates in both commits |
+//! | `client*.pem` | a self-signed certificate, valid from 2020 to 2100 |
+//! | `*.toml` | every key that the commit accepts |
+//!
+//! All keys are public, and are only for these tests.
+
+#![cfg(test)]
+
+mod keys;
+mod lock;
+mod settings;
+mod shop;
+mod snapshots;
+
+use std::path::{Path, PathBuf};
+
+type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+fn path(file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
+}
+
+fn read(file: &str) -> std::io::Result<String> {
+    std::fs::read_to_string(path(file))
+}

@@ -1,0 +1,56 @@
+//! `schema.lock` has two readers. The generated test and `rpcnet schema` deserialize it, and the macro has a parser of
+//! its own.
+
+use rpcnet::reflection::{ServiceDescription, describe};
+
+use crate::{
+    TestResult, read,
+    shop::{EmptyShop, ShopServer},
+};
+
+const LOCK: &str = "642d6944/schema.lock";
+
+#[test]
+fn the_lock_contains_the_whole_service() -> TestResult {
+    let locked: Vec<ServiceDescription> = serde_json::from_str(&read(LOCK)?)?;
+    assert_eq!(locked, [describe::<ShopServer<EmptyShop>>().without_documentation()]);
+    Ok(())
+}
+
+/// Returns the errors of the macro for the trait `Shop`, in which `old` is replaced by `new`.
+fn errors_after(old: &str, new: &str) -> TestResult<Vec<String>> {
+    let (_, service) = include_str!("shop.rs").split_once("#[rpcnet::service]").ok_or("no service")?;
+    let (service, _) = service.split_once("pub(crate) struct").ok_or("no end of the service")?;
+    assert!(service.contains(old), "the service has no `{old}`");
+    let (attribute, item, lock) = ("lock = \"schema.lock\"".parse()?, service.replace(old, new).parse()?, read(LOCK)?);
+    let errors = rpcnet_codegen::expand_service(attribute, item, |_| Some(lock.clone())).err();
+    Ok(errors.into_iter().flatten().map(|error| error.to_string()).collect())
+}
+
+#[test]
+fn the_macro_accepts_the_unchanged_service() -> TestResult {
+    assert_eq!(errors_after("", "")?, [""; 0]);
+    Ok(())
+}
+
+// The macro ignores parts of the file that it does not understand, so only its errors show that it has read them.
+#[test]
+fn the_macro_reports_changes_of_each_locked_part() -> TestResult {
+    for (old, new, expected) in [
+        ("fn count", "fn total", "call `count`"),
+        ("#[rpc(idempotent)]", "", "was `idempotent`"),
+        ("names: Vec", "titles: Vec", "still send `names`"),
+        ("Vec<String>", "Vec<u8>", "send values of type `String`"),
+        ("Option<String>", "String", "may send `None`"),
+        ("sku: Sku", "sku: u8", "send values of type `u32`"),
+        ("Streaming<u64>", "Streaming<u8>", "send values of type `u64`"),
+        ("amounts: Streaming<u64>", "", "stream of requests was added or removed"),
+        ("Result<u32, String>", "Result<u64, String>", "expect values of type `u32`"),
+        ("Result<u32, String>", "Result<u32, bool>", "expect values of type `String`"),
+        ("impl Stream<Item = Result<Sku, ShopError>>", "Sku", "changed to or from a stream"),
+    ] {
+        let errors = errors_after(old, new)?;
+        assert!(matches!(&*errors, [error] if error.contains(expected)), "`{old}` to `{new}`: {errors:?}");
+    }
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! A TOML file must have the same effect as the builder's methods.
+
+use std::{fmt::Debug, path::PathBuf, time::Duration};
+
+use rpcnet::{CipherSuite, ClientConfig, CongestionController, ServerConfig};
+use rpcnet_cluster::{
+    ClusterClient, ClusterConfig, FailureDetectorConfig, Keyring, LoadBalancingStrategy, Profile, StaticWorkers,
+    balance::Subset,
+};
+
+use crate::{TestResult, path, read};
+
+const MIB: usize = 1024 * 1024;
+
+fn file(name: &str) -> PathBuf {
+    path("642d6944").join(name)
+}
+
+/// Compares two builders, except for their last field, which contains the lines that set the values.
+#[track_caller]
+fn assert_same(loaded: &impl Debug, expected: &impl Debug) {
+    let values = |text: String| text.split(" places: ").next().map(str::to_owned);
+    assert_eq!(values(format!("{loaded:?}")), values(format!("{expected:?}")));
+}
+
+#[test]
+fn every_key_of_a_server_is_loaded() -> TestResult {
+    let expected = ServerConfig::builder()
+        .with_bind_addr("127.0.0.1:7443")
+        .with_cert_and_key(file("../5fea051/server.pem"), file("../5fea051/server-key.pem"))
+        .with_client_ca_cert(file("client.pem"))
+        .with_client_ca_cert(file("../5fea051/ca.pem"))
+        .with_allowed_clients(["spiffe://test/client", "billing.example"])
+        .with_io_threads(2)
+        .with_handover_socket(file("handover.sock"))
+        .with_handshake_timeout(Duration::from_secs(11))
+        .with_stall_timeout(Duration::from_secs(31))
+        .with_max_unary_timeout(Duration::from_hours(2))
+        .with_max_message_size(5 * MIB)
+        .with_max_unary_calls_per_connection(4000)
+        .with_max_concurrent_calls(60_000)
+        .with_max_connections(9000)
+        .with_max_concurrent_handshakes(900)
+        .with_max_memory_for_messages(1024 * MIB)
+        .with_max_memory_per_connection(100_000_000)
+        .with_idle_timeout(Duration::from_secs(40))
+        .with_keep_alive_interval(Duration::from_secs(12))
+        .with_max_mtu(1400)
+        .with_busy_polling(Duration::from_micros(50))
+        .with_congestion_controller(CongestionController::Bbr)
+        .with_connection_window_size(20 << 20)
+        .with_stream_window_size(2_000_000)
+        .with_max_streaming_calls_per_connection(500)
+        .with_cipher_suites([CipherSuite::Aes256Gcm, CipherSuite::ChaCha20Poly1305])
+        .with_max_connection_age(Duration::from_hours(3))
+        .with_certificate_reload_interval(Duration::from_mins(2))
+        .with_mutual_compression(true);
+    let development = ServerConfig::development()
+        .with_client_ca_cert(file("client.pem"))
+        .with_client_auth_optional(true)
+        .with_max_connection_age(None);
+    for (name, expected) in [("rpcnet.toml", expected), ("development.toml", development)] {
+        let loaded = ServerConfig::from_file(file(name))?;
+        assert_same(&loaded, &expected);
+        loaded.build()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_key_of_a_client_is_loaded() -> TestResult {
+    let expected = ClientConfig::builder()
+        .with_ca_cert(file("../5fea051/ca.pem"))
+        .with_cert_and_key(file("client.pem"), file("client-key.pem"))
+        .with_server_name("localhost")
+        .with_bind_addr("127.0.0.1:7000")
+        .with_timeout(Duration::from_secs(90))
+        .with_connect_timeout(Duration::from_secs(4))
+        .with_max_message_size(6 * MIB)
+        .with_reconnect_backoff(Duration::from_millis(30), Duration::from_secs(5))
+        .with_wait_for_ready(true)
+        .with_in_flight_probe_interval(Duration::from_millis(250))
+        .with_unary_stream_count(3)
+        .with_idle_timeout(Duration::from_secs(50))
+        .with_keep_alive_interval(Duration::from_secs(13))
+        .with_max_mtu(1300)
+        .with_busy_polling(Duration::from_micros(60))
+        .with_congestion_controller(CongestionController::Bbr)
+        .with_connection_window_size(30 << 20)
+        .with_stream_window_size(512 << 10)
+        .with_max_streaming_calls_per_connection(600)
+        .with_cipher_suites([CipherSuite::Aes128Gcm])
+        .with_max_connection_age(Duration::from_hours(4))
+        .with_certificate_reload_interval(Duration::from_mins(3))
+        .with_mutual_compression(true);
+    let development = ClientConfig::development().with_keep_alive_interval(None).with_in_flight_probe_interval(None);
+    for (name, expected) in [("rpcnet.toml", expected), ("development.toml", development)] {
+        let loaded = ClientConfig::from_file(file(name))?;
+        assert_same(&loaded, &expected);
+        loaded.build()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_key_of_a_node_is_loaded() -> TestResult {
+    let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
+    keyring.install(read("5fea051/cluster.key")?.parse()?)?;
+    let failure_detector = FailureDetectorConfig::default()
+        .with_heartbeat_interval(Duration::from_secs(2))
+        .with_phi_threshold(9.5)
+        .with_phi_threshold_for_tag("network", "slow", 12.0)
+        .with_history_size(150)
+        .with_min_std_deviation(Duration::from_millis(70));
+    let expected = ClusterConfig::builder()
+        .with_node_id("worker-7")
+        .with_server_addr("127.0.0.1:7443")
+        .with_gossip_port(7500)
+        .with_advertise_server_addr("127.0.0.2:8443")
+        .with_advertise_gossip_addr("127.0.0.2:8500")
+        .with_keyring(keyring)
+        .with_identity_key(read("642d6944/identity.key")?)
+        .with_seeds(["127.0.0.1:7001", "localhost:7002"])
+        .with_tag("role", "worker")
+        .with_tag("zone", "eu")
+        .with_profile(Profile::PauseTolerant)
+        .with_partition_majority_of(5)
+        .with_max_buffered_events(2000)
+        .with_gossip_interval(Duration::from_millis(300))
+        .with_fanout(4)
+        .with_probe_timeout(Duration::from_millis(700))
+        .with_indirect_probes(2)
+        .with_max_suspicion_timeout(Duration::from_secs(20))
+        .with_failure_detector(failure_detector);
+    let development =
+        ClusterConfig::builder().with_key(read("5fea051/cluster.key")?.parse()?).with_profile(Profile::Wan);
+    for (name, expected) in [("rpcnet.toml", expected), ("development.toml", development)] {
+        let loaded = ClusterConfig::from_file(file(name))?;
+        assert_same(&loaded, &expected);
+        loaded.build()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_key_of_a_cluster_client_is_loaded() -> TestResult {
+    let config = ClientConfig::development().build()?;
+    let expected = ClusterClient::builder(StaticWorkers::new([]), config.clone())
+        .with_strategy(LoadBalancingStrategy::LeastRequest)
+        .with_zone("eu")
+        .with_subset(Subset::new("frontend-3", 20))
+        .with_max_attempts(5)
+        .with_retry_budget(0.25, 7)
+        .with_hedging(true)
+        .with_max_hedge_ratio(0.05)
+        .with_load_shedding(false)
+        .with_connect_timeout(Duration::from_secs(3));
+    assert_same(&ClusterClient::from_file(StaticWorkers::new([]), config, file("rpcnet.toml"))?, &expected);
+    Ok(())
+}
