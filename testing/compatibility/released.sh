@@ -1,4 +1,4 @@
-# Shared by the scripts `api` and `protocol`, which build a released commit and the tree in scratch workspaces.
+# Shared by the scripts in this folder, which build released commits and the tree in scratch workspaces.
 # shellcheck shell=bash
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
