@@ -39,6 +39,7 @@ fn check_editor_programs() {
 fn run_in_new_process(test: &str, variables: &[(&str, &str)]) -> io::Result<()> {
     let output = Command::new(env::current_exe()?)
         .env("CARGO_ENCODED_RUSTFLAGS", RUSTFLAGS.join("\x1f"))
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .envs(variables.iter().copied())
         .args(["--exact", "--ignored", test])
         .output()?;
