@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::Outcome;
 
-/// The time after which a case fails. Cases wait for events, so it only ends those that hang.
+/// The time after which a case fails. Cases wait for events, so it only ends cases that hang.
 pub(crate) const CASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A test against a peer, which a `P` identifies.

@@ -61,7 +61,7 @@ pub(super) async fn handover(program: PathBuf) -> Outcome {
     }
 }
 
-/// Makes calls until one fails. They are not idempotent, so the client repeats only those that never ran.
+/// Makes calls until one fails. They are not idempotent, so the client repeats only calls that never ran.
 async fn keep_calling(
     client: &ConformanceClient<Client>,
     caller: usize,
