@@ -1,5 +1,6 @@
 //! `#[cfg(..)]` also removes all items that are generated for a method, so a removed method may refer to missing types.
 #![deny(warnings)]
+#![allow(clippy::non_minimal_cfg, reason = "`all()` is a condition that always holds")]
 
 #[rpcnet::service]
 pub trait Machine {
