@@ -1,7 +1,7 @@
 //! Measures the CPU time and traffic of an idle node on real sockets, in a cluster of any size.
 //!
 //! ```text
-//! cargo run --release -p cluster-simulation --example idle_cost -- --nodes 1000 --seconds 60
+//! cargo run --release -p cluster-simulation -F programs --example idle_cost -- --nodes 1000 --seconds 60
 //! ```
 //!
 //! The measured node has its own process. All other members are minimal ones ([`FakeMember`]) with their own sockets,

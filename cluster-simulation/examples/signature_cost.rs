@@ -1,7 +1,7 @@
 //! Measures the CPU time that a node takes to sign its record, and to check the record of another node.
 //!
 //! ```text
-//! cargo run --release -p cluster-simulation --example signature_cost
+//! cargo run --release -p cluster-simulation -F programs --example signature_cost
 //! ```
 #![expect(clippy::print_stdout, reason = "its results go to the terminal")]
 

@@ -1,7 +1,7 @@
 //! Simulates load balancing with different strategies.
 //!
 //! ```text
-//! cargo run --release -p cluster-simulation --example balance -- --scenario exponential --seeds 5
+//! cargo run --release -p cluster-simulation -F programs --example balance -- --scenario exponential --seeds 5
 //! ```
 
 #![expect(clippy::print_stdout, reason = "its results go to the terminal")]
@@ -53,7 +53,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         bar.set_message(name.clone());
         let progress = |share: f64| bar.set_position((share * 1000.0) as u64);
         let started = Instant::now();
-        let options = RunOptions { seeds: arguments.seeds, first_seed: arguments.first_seed, progress: &progress };
+        let options = RunOptions {
+            seeds: arguments.seeds,
+            first_seed: arguments.first_seed,
+            with_comparisons: true,
+            progress: &progress,
+        };
         let figures = scenario.run(&options);
         bar.finish_and_clear();
         println!("{}", output::table(&name, arguments.seeds, &figures, started.elapsed()));

@@ -1,9 +1,9 @@
 //! Attacks a cluster of eight real nodes from one of them, and prints the effect on calls.
 //!
 //! ```text
-//! cargo run --release -p cluster-simulation --example member_attacks
-//! cargo run --release -p cluster-simulation --example member_attacks -- --seconds 60 restarts names
-//! cargo run --release -p cluster-simulation --example member_attacks -- --without-identity-keys names
+//! cargo run --release -p cluster-simulation -F programs --example member_attacks
+//! cargo run --release -p cluster-simulation -F programs --example member_attacks -- --seconds 60 restarts names
+//! cargo run --release -p cluster-simulation -F programs --example member_attacks -- --without-identity-keys names
 //! ```
 //!
 //! Six workers and the hostile member are separate processes. This process is the eighth node. It calls the workers,

@@ -1,7 +1,7 @@
 //! Simulates clusters, and measures how they react to faults.
 //!
 //! ```text
-//! cargo run --release -p cluster-simulation --example simulate -- --nodes 1000 --scenario crash --seeds 3
+//! cargo run --release -p cluster-simulation -F programs --example simulate -- --nodes 1000 --scenario crash --seeds 3
 //! ```
 
 #![expect(clippy::print_stdout, reason = "its results go to the terminal")]

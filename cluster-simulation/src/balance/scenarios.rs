@@ -25,6 +25,8 @@ pub struct RunOptions<'a> {
     pub seeds: u64,
     /// The seed of the first simulation. Each further simulation uses the next number.
     pub first_seed: u64,
+    /// Whether to also simulate the systems that no limit refers to.
+    pub with_comparisons: bool,
     /// Called with the completed fraction of the run, from 0 to 1.
     pub progress: &'a dyn Fn(f64),
 }
@@ -94,7 +96,7 @@ fn each(options: &RunOptions<'_>, runs: usize, mut run: impl FnMut(u64, &mut dyn
 /// Measures latencies with each strategy, compared with random choice and with an oracle.
 fn latencies(options: &RunOptions<'_>, setup: &Setup) -> Vec<Figure> {
     use LoadBalancingStrategy::{LeastRequest, PeakEwma, Random, RoundRobin};
-    let others = [
+    let mut others = vec![
         DEFAULT,
         System::Unreported(PeakEwma),
         System::Gossiped(PeakEwma),
@@ -104,6 +106,7 @@ fn latencies(options: &RunOptions<'_>, setup: &Setup) -> Vec<Figure> {
         System::TrueWork,
         System::Strategy(RoundRobin),
     ];
+    others.retain(|system| options.with_comparisons || *system == DEFAULT);
     let mut figures = Figures::default();
     each(options, others.len() + 3, |seed, done| {
         let mut run = |system| {
@@ -124,7 +127,7 @@ fn latencies(options: &RunOptions<'_>, setup: &Setup) -> Vec<Figure> {
         show(&System::Oracle.name(), oracle, [None; 3]);
         show(&System::Strategy(Random).name(), lot, [None; 3]);
         show(&System::OwnCounts.name(), own, [None; 3]);
-        for system in others {
+        for &system in &others {
             let bars = [Some(Bar::AtMost(1.8)), Some(Bar::AtMost(0.6)), Some(Bar::AtMost(1.0))];
             show(&system.name(), run(system), if system == DEFAULT { bars } else { [None; 3] });
         }
@@ -147,7 +150,7 @@ fn stuck(options: &RunOptions<'_>) -> Vec<Figure> {
     };
     let later = Setup { faults: vec![(30.0, 3, Fault::Slow(2_000_000))], ..setup.clone() };
     let hedged = |setup: &Setup| Setup { hedged: true, ..setup.clone() };
-    let runs = [
+    let mut runs = vec![
         ("default", setup.clone(), DEFAULT, Some(99.9)),
         ("default, hedged", hedged(&setup), DEFAULT, Some(99.99)),
         ("default, stuck from 30 s on", later.clone(), DEFAULT, Some(99.9)),
@@ -156,6 +159,7 @@ fn stuck(options: &RunOptions<'_>) -> Vec<Figure> {
         ("RoundRobin", setup.clone(), System::Strategy(RoundRobin), None),
         ("best of two by own counts", setup, System::OwnCounts, None),
     ];
+    runs.retain(|(.., bar)| options.with_comparisons || bar.is_some());
     let mut figures = Figures::default();
     each(options, runs.len(), |seed, done| {
         for (name, setup, system, bar) in &runs {

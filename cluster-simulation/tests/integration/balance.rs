@@ -4,7 +4,7 @@ use cluster_simulation::balance::{RunOptions, Scenario};
 
 fn check(name: &str) {
     let scenario = Scenario::ALL.into_iter().find(|scenario| scenario.name == name).expect("a scenario");
-    let figures = scenario.run(&RunOptions { seeds: 1, first_seed: 1, progress: &|_| {} });
+    let figures = scenario.run(&RunOptions { seeds: 1, first_seed: 1, with_comparisons: false, progress: &|_| {} });
     let barred: Vec<_> = figures.iter().filter(|figure| figure.bar.is_some()).collect();
     assert!(!barred.is_empty());
     for figure in barred {
