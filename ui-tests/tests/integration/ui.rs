@@ -2,6 +2,8 @@
 
 use std::{env, fs, io, path::Path, process::Command};
 
+use serde_json::Value;
+
 #[test]
 fn invalid_services_have_the_expected_errors() -> io::Result<()> {
     run_in_new_process("ui::check_invalid_services", &[])
@@ -20,6 +22,11 @@ fn check_invalid_services() -> io::Result<()> {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("tests").join("trybuild").join("ui-tests");
     fs::create_dir_all(&root)?;
     fs::copy("schema.lock", root.join("schema.lock"))?;
+    // rustc looks there for the files of rpcnet that the errors quote, too.
+    for (folder, file) in [("rpcnet/src/call", "outcome.rs"), ("rpcnet/src/service", "mod.rs")] {
+        fs::create_dir_all(root.join(folder))?;
+        fs::copy(Path::new("..").join(folder).join(file), root.join(folder).join(file))?;
+    }
 
     // Without programs that must pass, trybuild runs one `cargo check` for all of them.
     let cases = trybuild::TestCases::new();
@@ -37,8 +44,9 @@ fn check_editor_programs() {
 
 /// Runs an ignored test with these variables. Setting variables of this process would be unsafe.
 fn run_in_new_process(test: &str, variables: &[(&str, &str)]) -> io::Result<()> {
+    let flags = [library_flags()?, RUSTFLAGS.map(String::from).into()].concat();
     let output = Command::new(env::current_exe()?)
-        .env("CARGO_ENCODED_RUSTFLAGS", RUSTFLAGS.join("\x1f"))
+        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"))
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .envs(variables.iter().copied())
         .args(["--exact", "--ignored", test])
@@ -48,6 +56,28 @@ fn run_in_new_process(test: &str, variables: &[(&str, &str)]) -> io::Result<()> 
     Ok(())
 }
 
-/// The flags with which trybuild checks the programs. It leaves out the last one when it prepares the dependencies, so
-/// that Cargo would check them twice.
+/// Returns the flags of rustc that provide the libraries of the programs.
+///
+/// Cargo lists the dependencies of a test of this package. After `cargo test --workspace`, it has nothing to build.
+fn library_flags() -> io::Result<Vec<String>> {
+    let output = Command::new(env!("CARGO"))
+        .args(["build", "--workspace", "--test=strict_lints", "--message-format=json"])
+        .output()?;
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    let mut flags = Vec::new();
+    for message in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
+        let message = message?;
+        let (Some(name), Some(file)) = (message["target"]["name"].as_str(), message["filenames"][0].as_str()) else {
+            continue;
+        };
+        if ["async_trait", "futures", "rpcnet", "serde"].contains(&name) && message["executable"].is_null() {
+            flags.push(format!("--extern={name}={file}"));
+        }
+    }
+    flags.push(format!("-Ldependency={}", Path::new(env!("CARGO_TARGET_TMPDIR")).join("../debug/deps").display()));
+    Ok(flags)
+}
+
+/// The flags with which trybuild checks the programs. The variable above replaces its own list.
 const RUSTFLAGS: [&str; 6] = ["--cfg", "trybuild", "--verbose", "-A", "dead_code", "--diagnostic-width=140"];
