@@ -16,16 +16,18 @@ use bytes::Bytes;
 use futures::{FutureExt, future::join_all};
 use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
 use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
-use tokio::time::timeout;
+use tokio::{runtime::Builder, time::timeout};
 
 use crate::common::{
-    self, until,
+    self,
+    frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
+    until,
     wire::{LANE, LARGE_CALL, RawClient, frame, message, quic_client_with_limits, request},
 };
 
 const CLOSED_FOR_UNREAD: u64 = 4;
-/// Methods that return 60,000 bytes. Each byte is 1 if the handler ran inline (on an IO thread), and 0 otherwise.
-const LARGE: [&str; 12] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"];
+/// A method that returns 60,000 bytes. Each byte is 1 if the handler ran inline (on an IO thread), and 0 otherwise.
+const LARGE: &str = "large";
 const LONG: Duration = Duration::from_secs(3600);
 
 async fn server(limits: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> (Server, Identity) {
@@ -33,15 +35,11 @@ async fn server(limits: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder)
     let config =
         ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone()).with_io_threads(1);
     let application = thread::current().id();
-    let mut server = Server::builder(limits(config).build().expect("a valid configuration"))
+    let was_inline = move || u8::from(thread::current().id() != application);
+    let server = Server::builder(limits(config).build().expect("a valid configuration"))
         .register("wait", |_| pending::<Result<Bytes, RpcError>>())
-        .register("echo", |m| async { Ok(m) });
-    // All of these methods do the same. On a busy machine, the server may consider a handler slow, and not run it
-    // inline. Then the test continues with the next method.
-    for name in LARGE {
-        let was_inline = move || u8::from(thread::current().id() != application);
-        server = server.register(name, move |_| async move { Ok(vec![was_inline(); 60_000]) });
-    }
+        .register("echo", |m| async { Ok(m) })
+        .register(LARGE, move |_| async move { Ok(vec![was_inline(); 60_000]) });
     (server.start().await.expect("a free port"), identity)
 }
 
@@ -119,36 +117,36 @@ async fn memory_of_lanes_that_are_closed_during_a_shutdown_is_released() {
     assert_eq!(server.calls_in_flight(), 1);
 }
 
-#[tokio::test]
-async fn unread_responses_on_lanes_respect_the_memory_limit() {
+#[test]
+fn unread_responses_on_lanes_respect_the_memory_limit() {
     const LIMIT: usize = 1 << 20;
     let limits = |config: ServerConfigBuilder| {
         config.with_max_message_size(100_000).with_max_memory_for_messages(LIMIT).with_stall_timeout(LONG)
     };
-    let (server, identity) = server(limits).await;
-    let honest = common::raw_client(&server).await;
-    for method in LARGE {
+    // On a real clock, a busy machine would make the handler seem slow, and it would not run inline.
+    let application = FrozenRuntime::new();
+    let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let (server, identity) = application.block_on(server(limits));
+    let test = callers.spawn(async move {
+        let honest = common::raw_client(&server).await;
         // Until the handler is known to be fast, it runs as a task, which waits for memory first.
-        let mut calls = 0..50;
-        while calls.next().is_some() && honest.call(method, "").await.expect("a response")[0] == 0 {}
+        for _ in 0..CALLS_UNTIL_INLINE {
+            honest.call(LARGE, "").await.expect("a response");
+        }
+        assert_eq!(honest.call(LARGE, "").await.expect("a response")[0], 1, "the handler runs inline");
         let (mut clients, mut lanes) = (Vec::new(), Vec::new());
         for _ in 0..16 {
             let client = quic_client_with_limits(&identity, narrow());
             let mut client = RawClient::greet(client, server.local_addr(), &[]).await;
             for _ in 0..4 {
-                lanes.push(client.open(LANE, &request(method, 0, &[])).await);
+                lanes.push(client.open(LANE, &request(LARGE, 0, &[])).await);
             }
             clients.push(client);
         }
-        let closed = timeout(Duration::from_secs(3), first_closed(&mut clients)).await;
+        assert_unread(&timeout(common::TEST_TIMEOUT, first_closed(&mut clients)).await.expect("a disconnection"));
         until("the other responses fit", || server.monitor().load().memory_for_messages <= 2 * LIMIT).await;
-        if let Ok(closed) = closed {
-            return assert_unread(&closed);
-        }
-        drop((clients, lanes));
-        until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
-    }
-    panic!("no client was disconnected");
+    });
+    application.block_on(test).expect("no panic");
 }
 
 #[tokio::test]
@@ -220,7 +218,7 @@ async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
     let (server, identity) = server(|config| config.with_stall_timeout(Duration::from_secs(1))).await;
     let client = quic_client_with_limits(&identity, narrow());
     let mut client = RawClient::greet(client, server.local_addr(), &[]).await;
-    let requests: Vec<u8> = (0..10).flat_map(|call| request(LARGE[0], call, &[])).collect();
+    let requests: Vec<u8> = (0..10).flat_map(|call| request(LARGE, call, &[])).collect();
     let mut lane = client.open(LANE, &requests).await;
     lane.finish();
     // The responses on another lane count as progress, so the client does not count as stalled.
