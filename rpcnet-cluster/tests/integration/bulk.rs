@@ -1,7 +1,7 @@
 //! Tests of the bulk exchange: joining through an RPC address, fetching state, and rejecting unauthenticated requests.
 
 use rpcnet::{Client, ClientConfig, ErrorKind};
-use rpcnet_cluster::{ClusterMembership, ServerBuilderExt as _};
+use rpcnet_cluster::{ClusterMembership, Profile, ServerBuilderExt as _};
 
 use crate::common::{all_alive, config, id, key, keyless, serve, start, until, within};
 
@@ -17,6 +17,8 @@ async fn node_joins_through_an_rpc_address() {
 
 #[tokio::test]
 async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
+    // All nodes share one thread. With short timeouts, they would declare each other failed on a busy machine.
+    let config = |id: &str| config(id).with_profile(Profile::Wan);
     let (seed, server, _bulk) = serve(config("seed")).await;
     let mut nodes = Vec::new();
     for index in 0..12 {
