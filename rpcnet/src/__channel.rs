@@ -3,7 +3,7 @@
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::{ConfigError, Pem, RpcError, codec};
+use crate::{ConfigError, Pem, RpcError, codec, proto::Encoding};
 
 #[cfg(feature = "reflection")]
 pub use crate::schema_lock::schema_lock;
@@ -26,6 +26,11 @@ pub fn encode_message(value: &impl Serialize) -> Result<Vec<u8>, RpcError> {
     let mut message = Vec::new();
     codec::encode(value, &mut message)?;
     Ok(message)
+}
+
+/// Appends a value as it is sent in a typed call, with or without rows. For benchmarks.
+pub fn encode_value(value: &impl Serialize, has_rows: bool, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    codec::encode_as(value, if has_rows { Encoding::Rows } else { Encoding::MessagePack }, out)
 }
 
 /// Decodes the response to a raw call.

@@ -139,12 +139,17 @@ fn value<'a>(message: impl Into<codec::Cursor<'a>>) -> Option<Vec<(Option<Bytes>
 pub fn json(data: &[u8]) {
     let decode = |encoding, message| {
         let decode = codec::item_decoder::<Anything>(encoding);
-        decode(message, &codec::ValueMemory::new(&|bytes| bytes < DECODED_BYTES_MAX)).ok()
+        decode(
+            message,
+            &mut codec::ReceivedLists::default(),
+            &codec::ValueMemory::new(&|bytes| bytes < DECODED_BYTES_MAX),
+        )
+        .ok()
     };
     let Some(value) = decode(Encoding::Json, Bytes::copy_from_slice(data)) else {
         return;
     };
-    for encoding in [Encoding::Json, Encoding::MessagePack] {
+    for encoding in [Encoding::Json, Encoding::MessagePack, Encoding::Rows] {
         let reply = Reply::encode(Status::Ok, &value, encoding);
         let message = reply.into_result().expect("a value that was decoded can be encoded");
         assert_eq!(decode(encoding, message).as_ref(), Some(&value), "{encoding:?}");

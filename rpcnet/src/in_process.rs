@@ -159,7 +159,7 @@ impl Sealed for InProcess {}
 impl Channel for InProcess {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
         let mut message = Vec::new();
-        request.encode(&mut message)?;
+        request.encode(call.encoding, &mut message)?;
         let attempt = match &call.interceptors {
             None => None,
             Some(interceptors) => match interceptors.start(Call::unary(call), None, call.deadline).await {
@@ -203,9 +203,10 @@ impl Channel for InProcess {
                 }
             },
         };
+        let encoding = call.encoding;
         let call = StreamingRequest {
             message,
-            encoding: call.encoding,
+            encoding,
             deadline: call.deadline,
             origin: self.origin(),
             metadata: attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone(),
@@ -217,13 +218,17 @@ impl Channel for InProcess {
             handler.requests.push(request);
         }
         let handler = Arc::new(handler);
-        let sink = RequestSink::in_process(Arc::clone(&handler), usize::MAX);
+        let sink = RequestSink::in_process(Arc::clone(&handler), encoding, usize::MAX);
         let receiver = ResponseReceiver::new(ResponseSource::InProcess(handler), usize::MAX).with_attempt(attempt);
         Ok((sink, receiver))
     }
 
     fn default_timeout(&self) -> Duration {
         self.timeout
+    }
+
+    fn response_bytes_max(&self) -> usize {
+        usize::MAX
     }
 }
 

@@ -248,6 +248,10 @@ impl Channel for ClusterChannel {
     fn default_timeout(&self) -> Duration {
         self.shared().config.timeout()
     }
+
+    fn response_bytes_max(&self) -> usize {
+        self.shared().config.message_bytes_max()
+    }
 }
 
 impl fmt::Debug for ClusterChannel {

@@ -26,6 +26,7 @@ pub struct UnaryCall {
     pub(crate) timeline: Timeline,
     pub(crate) deadline: Instant,
     pub(crate) metadata: Metadata,
+    /// The preferred encoding. A server that does not accept rows gets plain MessagePack.
     pub(crate) encoding: Encoding,
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
@@ -42,6 +43,7 @@ pub struct StreamingCall {
     pub(crate) schema: CalledSchema,
     pub(crate) timeline: Timeline,
     pub(crate) metadata: Metadata,
+    /// The preferred encoding. A server that does not accept rows gets plain MessagePack.
     pub(crate) encoding: Encoding,
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
@@ -71,8 +73,8 @@ pub struct StreamingCall {
 /// A request that can be encoded repeatedly.
 #[doc(hidden)]
 pub trait Encode {
-    /// Appends the encoded request to `out`.
-    fn encode(&self, out: &mut Vec<u8>) -> Result<(), RpcError>;
+    /// Appends the encoded request to `out`. A request that is already encoded ignores `encoding`.
+    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
 
     /// Returns the request without copying it, if it is already encoded and so large that it needs its own QUIC stream.
     fn large(&self) -> Option<Bytes> {
@@ -86,7 +88,7 @@ pub trait Encode {
 pub struct Raw(pub Bytes);
 
 impl Encode for Raw {
-    fn encode(&self, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    fn encode(&self, _: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
         out.extend_from_slice(&self.0);
         Ok(())
     }
@@ -115,7 +117,10 @@ impl UnaryCall {
 
     /// Describes a call to `method`.
     pub(crate) fn typed(method: &'static Method, timeout: Duration, metadata: Option<Metadata>) -> Self {
-        Self::new(method.id(), Some(method), timeout, metadata, method.is_idempotent())
+        Self {
+            encoding: Encoding::Rows,
+            ..Self::new(method.id(), Some(method), timeout, metadata, method.is_idempotent())
+        }
     }
 
     fn new(
@@ -213,7 +218,8 @@ impl StreamingCall {
         metadata: Option<Metadata>,
     ) -> Self {
         let timeout = timeout.or(method.default_timeout());
-        Self::new(method.id(), Some(method), timeout, default_timeout, metadata, method.is_idempotent())
+        let call = Self::new(method.id(), Some(method), timeout, default_timeout, metadata, method.is_idempotent());
+        Self { encoding: Encoding::Rows, ..call }
     }
 
     fn new(

@@ -49,7 +49,9 @@ impl Reply {
     /// Encodes a value or an error of the handler.
     pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding) -> Self {
         match encoding {
-            Encoding::MessagePack => Self::encode_with(status, |out| codec::encode(value, out)),
+            Encoding::MessagePack | Encoding::Rows => {
+                Self::encode_with(status, |out| codec::encode_as(value, encoding, out))
+            }
             #[cfg(feature = "json")]
             Encoding::Json => Self::encode_with(status, |out| codec::json::encode(value, out)),
         }

@@ -7,7 +7,7 @@ use super::{
 use crate::schema::{Type, TypeTable};
 use crate::{
     Method, RpcError,
-    codec::{self, Arguments, Cursor, Payload},
+    codec::{self, Arguments, Cursor, Payload, ReceivedLists, SentLists},
     proto::{Encoding, Status},
 };
 
@@ -109,7 +109,7 @@ pub trait OwnStream {
 impl<T> OwnStream for Streaming<T> {}
 
 /// Appends an encoded item of a handler's stream to a batch. An error is returned as the reply that ends the call.
-pub(crate) type EncodeItem<R> = fn(R, &mut Vec<u8>) -> Result<(), Reply>;
+pub(crate) type EncodeItem<R> = fn(R, &mut SentLists, &mut Vec<u8>) -> Result<(), Reply>;
 
 /// A `Result` whose types can be sent over the network.
 pub trait WireOutcome: MethodResult {
@@ -117,7 +117,7 @@ pub trait WireOutcome: MethodResult {
     fn into_reply(self, encoding: Encoding) -> Reply;
 
     /// Decodes a response into the result of the call.
-    fn from_response(response: Response) -> Result<CallResult<Self>, RpcError>;
+    fn from_response(response: Response, message_bytes_max: usize) -> Result<CallResult<Self>, RpcError>;
 
     /// Returns the function that encodes the items of a handler's stream.
     fn item_encoder(encoding: Encoding) -> EncodeItem<Self>;
@@ -125,8 +125,12 @@ pub trait WireOutcome: MethodResult {
     /// Encodes the application error of a handler as the reply to the call.
     fn error_reply(error: Self::Error, encoding: Encoding) -> Reply;
 
-    /// Decodes a value.
-    fn decode_value(message: Cursor<'_>) -> Result<Self::Ok, RpcError>;
+    /// Decodes a value or the next item of a stream.
+    fn decode_value(
+        message: Cursor<'_>,
+        lists: &mut ReceivedLists,
+        message_bytes_max: usize,
+    ) -> Result<Self::Ok, RpcError>;
 
     /// Decodes the application's error.
     fn decode_error(body: &[u8]) -> Result<Self::Error, RpcError>;
@@ -144,9 +148,11 @@ impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
         }
     }
 
-    fn from_response(response: Response) -> Result<CallResult<Self>, RpcError> {
+    fn from_response(response: Response, message_bytes_max: usize) -> Result<CallResult<Self>, RpcError> {
         match response.status {
-            Status::Ok => codec::decode(&response.message).map(Ok),
+            Status::Ok => {
+                Self::decode_value((&response.message).into(), &mut ReceivedLists::default(), message_bytes_max).map(Ok)
+            }
             Status::Application => codec::decode(&response.message).map(|error| Err(CallError::Application(error))),
             status => Err(RpcError::from_status(status, response.message.into_bytes())),
         }
@@ -154,12 +160,12 @@ impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
 
     fn item_encoder(encoding: Encoding) -> EncodeItem<Self> {
         match encoding {
-            Encoding::MessagePack => |item, out| {
+            Encoding::MessagePack | Encoding::Rows => |item, lists, out| {
                 let value = item.map_err(|error| Self::error_reply(error, Encoding::MessagePack))?;
-                codec::encode(&value, out).map_err(item_not_encoded)
+                codec::encode_item(&value, lists, out).map_err(item_not_encoded)
             },
             #[cfg(feature = "json")]
-            Encoding::Json => |item, out| {
+            Encoding::Json => |item, _, out| {
                 let value = item.map_err(|error| Self::error_reply(error, Encoding::Json))?;
                 codec::json::encode(&value, out).map_err(item_not_encoded)
             },
@@ -167,11 +173,13 @@ impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
     }
 
     fn error_reply(error: E, encoding: Encoding) -> Reply {
+        // Interceptors see the encoded error, and can pass it on to other peers.
+        let encoding = if encoding == Encoding::Rows { Encoding::MessagePack } else { encoding };
         Reply::encode(Status::Application, &error, encoding)
     }
 
-    fn decode_value(message: Cursor<'_>) -> Result<T, RpcError> {
-        codec::decode(message)
+    fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, message_bytes_max: usize) -> Result<T, RpcError> {
+        codec::decode_response(message, lists, message_bytes_max)
     }
 
     fn decode_error(body: &[u8]) -> Result<E, RpcError> {

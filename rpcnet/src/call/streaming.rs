@@ -14,7 +14,10 @@ use super::{
     CallStreams, Context, CountedMessages, Queue,
     decoded::{ClientMemory, ReservedMemory, decode_counted},
 };
-use crate::{ErrorKind, Executed, RpcError, codec::DecodeItem};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    codec::{DecodeItem, ReceivedLists},
+};
 
 /// The stream of requests that a handler reads.
 ///
@@ -63,11 +66,13 @@ use crate::{ErrorKind, Executed, RpcError, codec::DecodeItem};
 pub struct Streaming<T> {
     queue: Arc<Queue>,
     decode: DecodeItem<T>,
+    lists: ReceivedLists,
     messages: CountedMessages,
     /// The memory budget of the client that has made the call. `None` for in-process calls.
     client: Option<Weak<dyn ClientMemory>>,
     /// The memory of the last request, which the handler may still use.
     reserved: ReservedMemory,
+    reserved_for_lists: ReservedMemory,
     ended: bool,
 }
 
@@ -75,11 +80,17 @@ impl<T> Streaming<T> {
     /// Creates the stream of requests for the current handler.
     pub(crate) fn new(streams: &CallStreams, decode: DecodeItem<T>) -> Self {
         let (queue, messages) = (Arc::clone(&streams.requests), streams.messages.clone());
-        Self { queue, decode, messages, client: Context::client_memory(), reserved: None, ended: false }
+        let (lists, client) = (ReceivedLists::default(), Context::client_memory());
+        Self { queue, decode, lists, messages, client, reserved: None, reserved_for_lists: None, ended: false }
     }
 
     fn decode(&mut self, message: Bytes) -> Result<T, RpcError> {
-        let (item, reserved) = decode_counted(self.client.as_ref(), |memory| (self.decode)(message, memory))?;
+        let (client, list_bytes) = (self.client.as_ref(), self.lists.bytes());
+        let (item, reserved) = decode_counted(client, |memory| (self.decode)(message, &mut self.lists, memory))?;
+        if self.lists.bytes() != list_bytes {
+            // `decode_counted` returns the error if there is no room.
+            (_, self.reserved_for_lists) = decode_counted(client, |memory| Ok(memory.add(self.lists.bytes())))?;
+        }
         self.reserved = reserved;
         Ok(item)
     }

@@ -51,6 +51,10 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         self.channel.default_timeout()
     }
 
+    fn response_bytes_max(&self) -> usize {
+        self.channel.response_bytes_max()
+    }
+
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
         self.channel.intercept(call, next)
     }

@@ -16,7 +16,8 @@ use crate::{
         signature::{ArgumentsOf, ErrorOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
         time_spent::{StreamInFlight, WaitingCall},
     },
-    codec::{self, Arguments},
+    codec::{self, Arguments, ReceivedLists},
+    proto::Encoding,
 };
 
 /// A channel with the settings that a generated client applies to its calls.
@@ -73,7 +74,8 @@ impl<C: Channel> Caller<C> {
             if let (Some(metadata), Ok(response)) = (response_metadata, &response) {
                 metadata.set(response.metadata.as_deref());
             }
-            let error = match response.and_then(OutputOf::<S, METHOD>::from_response) {
+            let decode = |response| OutputOf::<S, METHOD>::from_response(response, channel.response_bytes_max());
+            let error = match response.and_then(decode) {
                 Ok(result) => {
                     waiting.end();
                     return result.inspect_err(|_| S::register_errors());
@@ -104,7 +106,8 @@ impl<C: Channel> Caller<C> {
             match intercept_responses(&caller.channel, call, start).await {
                 Ok(responses) => {
                     waiting.end();
-                    Ok(responses.typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>))
+                    Ok(responses
+                        .typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>, caller.channel.response_bytes_max()))
                 }
                 Err(error) => Err(typed_error::<S, METHOD>(waiting.end_with(error).await)),
             }
@@ -125,11 +128,12 @@ impl<C: Channel> Caller<C> {
         async move {
             let (call, first) = caller.streaming_call::<S, _>(method, arguments)?;
             let mut waiting = WaitingCall::new(StreamInFlight::new(&call));
-            let start = |call| client_streaming(&caller.channel, call, Some(first), requests, codec::encode);
+            let start = |call| client_streaming(&caller.channel, call, Some(first), requests, codec::encode_item);
             let response = match intercept_response(&caller.channel, call, start).await {
                 Ok(response) => {
                     waiting.end();
-                    OutputOf::<S, METHOD>::decode_value((&*response).into())
+                    let (lists, bytes_max) = (&mut ReceivedLists::default(), caller.channel.response_bytes_max());
+                    OutputOf::<S, METHOD>::decode_value((&*response).into(), lists, bytes_max)
                 }
                 Err(error) => Err(waiting.end_with(error).await),
             };
@@ -152,11 +156,12 @@ impl<C: Channel> Caller<C> {
             let (call, first) = caller.streaming_call::<S, _>(method, arguments)?;
             let mut waiting = WaitingCall::new(StreamInFlight::new(&call));
             let name = method.full_name().into();
-            let start = |call| bidirectional(&caller.channel, name, call, Some(first), requests, codec::encode);
+            let start = |call| bidirectional(&caller.channel, name, call, Some(first), requests, codec::encode_item);
             match intercept_responses(&caller.channel, call, start).await {
                 Ok(responses) => {
                     waiting.end();
-                    Ok(responses.typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>))
+                    Ok(responses
+                        .typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>, caller.channel.response_bytes_max()))
                 }
                 Err(error) => Err(typed_error::<S, METHOD>(waiting.end_with(error).await)),
             }
@@ -176,7 +181,8 @@ impl<C: Channel> Caller<C> {
             call.schema = CalledSchema::of::<S>();
             call.response_metadata.clone_from(&self.response_metadata);
             let mut message = Vec::new();
-            arguments.encode(method.arguments(), &mut message)?;
+            // The server is not known yet, and may not accept rows.
+            arguments.encode(method.arguments(), Encoding::MessagePack, &mut message)?;
             Ok((call, message))
         };
         describe().map_err(|error: RpcError| error.in_call(method.full_name()))
@@ -206,7 +212,7 @@ struct Request<A> {
 }
 
 impl<A: Arguments> Encode for Request<A> {
-    fn encode(&self, out: &mut Vec<u8>) -> Result<(), RpcError> {
-        self.arguments.encode(self.names, out)
+    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        self.arguments.encode(self.names, encoding, out)
     }
 }

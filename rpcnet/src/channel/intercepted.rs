@@ -89,6 +89,10 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         self.channel.default_timeout()
     }
 
+    fn response_bytes_max(&self) -> usize {
+        self.channel.response_bytes_max()
+    }
+
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
         self.interceptor.intercept(call, Inner { channel: &self.channel, next })
     }

@@ -16,7 +16,10 @@ use crate::{
         Raw, StreamingCall, UnaryCall,
         error_traits::{Implemented, register},
     },
-    codec::json::{self, json_text},
+    codec::{
+        SentLists,
+        json::{self, json_text},
+    },
 };
 
 /// Calls methods with JSON instead of typed values, for example in a tool or a gateway. Requires the feature `json`.
@@ -191,7 +194,7 @@ impl<C: Channel> JsonClient<C> {
     }
 }
 
-fn put_text(text: &String, out: &mut Vec<u8>) -> Result<(), RpcError> {
+fn put_text(text: &String, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
     out.extend_from_slice(text.as_bytes());
     Ok(())
 }

@@ -66,6 +66,10 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn default_timeout(&self) -> Duration;
 
+    /// Returns the size of the largest response that the channel accepts.
+    #[doc(hidden)]
+    fn response_bytes_max(&self) -> usize;
+
     /// Passes a call through the channel's interceptors, and then to `next`.
     #[doc(hidden)]
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

@@ -7,8 +7,8 @@ use std::{
     task::{Poll, ready},
 };
 
-use super::RequestSink;
-use crate::{Requests, RpcError, call::CountedMessages};
+use super::{RequestSink, streaming::EncodeRequest};
+use crate::{Requests, RpcError, call::CountedMessages, codec::SentLists};
 
 /// The error of a caller's stream of requests. Shared with the receiver, which returns it to the caller.
 #[derive(Clone, Debug, Default)]
@@ -38,10 +38,11 @@ impl RequestError {
 pub(super) async fn pump<T, R: Requests<T>>(
     sink: &mut RequestSink,
     requests: R,
-    encode: fn(&T, &mut Vec<u8>) -> Result<(), RpcError>,
+    encode: EncodeRequest<T>,
     messages: &CountedMessages,
 ) -> Result<(), RpcError> {
     let mut requests = std::pin::pin!(requests);
+    let mut lists = SentLists::new(sink.encoding);
     let mut ended = false;
     poll_fn(|cx| {
         let mut flushes = 0;
@@ -58,7 +59,7 @@ pub(super) async fn pump<T, R: Requests<T>>(
             }
             match Pin::as_mut(&mut requests).poll_request(cx) {
                 Poll::Ready(Some(request)) => {
-                    sink.push(|out| encode(&request?, out))?;
+                    sink.push(|out| encode(&request?, &mut lists, out))?;
                     messages.count_sent();
                 }
                 Poll::Ready(None) => {

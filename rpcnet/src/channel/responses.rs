@@ -22,7 +22,7 @@ use super::{
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
     call::{CountedMessages, Response, StreamingCall, deadline_exceeded, signature::WireOutcome},
-    codec::{Body, Cursor, copy_if_small},
+    codec::{Body, Cursor, ReceivedLists, copy_if_small},
     error::executed_by,
     interceptors::{Interception, Success},
     proto::Status,
@@ -303,9 +303,14 @@ impl fmt::Debug for RawResponseStream {
 #[must_use = "dropping it cancels the call"]
 pub struct ResponseStream<T, E> {
     raw: RawResponseStream,
-    decode: fn(Cursor<'_>) -> Result<T, RpcError>,
+    decode: DecodeResponse<T>,
+    lists: ReceivedLists,
+    message_bytes_max: usize,
     decode_error: fn(RpcError) -> CallError<E>,
 }
+
+/// Decodes an item. The last argument is the size of the largest message that the client accepts.
+type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, usize) -> Result<T, RpcError>;
 
 impl<T, E> ResponseStream<T, E> {
     /// Cancels the call because an item can't be decoded.
@@ -326,12 +331,15 @@ impl<T, E> Stream for ResponseStream<T, E> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Self::Item>> {
         let this = &mut *self;
-        if let Some(item) = this.raw.item_in_place(|item| (this.decode)(item.into())) {
+        if let Some(item) =
+            this.raw.item_in_place(|item| (this.decode)(item.into(), &mut this.lists, this.message_bytes_max))
+        {
             return Poll::Ready(Some(item.map_err(|error| this.fail(error))));
         }
         this.raw.poll_body(cx).map(|item| {
             item.map(|item| match item {
-                Ok(message) => (this.decode)((&message).into()).map_err(|error| this.fail(error)),
+                Ok(message) => (this.decode)((&message).into(), &mut this.lists, this.message_bytes_max)
+                    .map_err(|error| this.fail(error)),
                 Err(error) => Err((this.decode_error)(error)),
             })
         })
@@ -349,17 +357,18 @@ impl RawResponseStream {
     pub(super) fn typed<R: WireOutcome>(
         self,
         decode_error: fn(RpcError) -> CallError<R::Error>,
+        message_bytes_max: usize,
     ) -> ResponseStream<R::Ok, R::Error> {
-        self.decoded(R::decode_value, decode_error)
+        ResponseStream { message_bytes_max, ..self.decoded(R::decode_value, decode_error) }
     }
 
     /// Converts the stream to one whose items and errors are decoded by the given functions.
     pub(super) fn decoded<T, E>(
         self,
-        decode: fn(Cursor<'_>) -> Result<T, RpcError>,
+        decode: DecodeResponse<T>,
         decode_error: fn(RpcError) -> CallError<E>,
     ) -> ResponseStream<T, E> {
-        ResponseStream { raw: self, decode, decode_error }
+        ResponseStream { raw: self, decode, lists: ReceivedLists::default(), message_bytes_max: 0, decode_error }
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
 use crate::{
     Executed, RpcError,
     call::{Closed, StreamingHandler, call_cancelled},
-    proto::{begin_message, end_message, put_end},
+    proto::{Encoding, begin_message, end_message, put_end},
     transport::quic::SendStream,
 };
 
@@ -22,6 +22,8 @@ use crate::{
 #[doc(hidden)]
 pub struct RequestSink {
     target: Target,
+    /// The encoding that the request head has selected.
+    pub(super) encoding: Encoding,
     message_bytes_max: usize,
     /// Whether data was sent. If so, the handler may have run.
     has_sent: bool,
@@ -43,13 +45,19 @@ enum Target {
 impl RequestSink {
     /// Creates a sink for a QUIC stream whose first bytes are `head`. `undelivered` contains the connection's permits
     /// for [`reset_when_delivered`].
-    pub(crate) fn quic(send: SendStream, head: Vec<u8>, message_bytes_max: usize, undelivered: Arc<Semaphore>) -> Self {
+    pub(crate) fn quic(
+        send: SendStream,
+        head: Vec<u8>,
+        encoding: Encoding,
+        message_bytes_max: usize,
+        undelivered: Arc<Semaphore>,
+    ) -> Self {
         let target = Target::Quic { send, batch: head, unsent: Bytes::new(), undelivered };
-        Self { target, message_bytes_max, has_sent: false, finished: false }
+        Self { target, encoding, message_bytes_max, has_sent: false, finished: false }
     }
 
-    pub(crate) fn in_process(handler: Arc<StreamingHandler>, message_bytes_max: usize) -> Self {
-        Self { target: Target::InProcess(handler), message_bytes_max, has_sent: true, finished: false }
+    pub(crate) fn in_process(handler: Arc<StreamingHandler>, encoding: Encoding, message_bytes_max: usize) -> Self {
+        Self { target: Target::InProcess(handler), encoding, message_bytes_max, has_sent: true, finished: false }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.

@@ -12,10 +12,11 @@ use super::{
 use crate::{
     ErrorKind, Executed, Requests, RpcError,
     call::{Phase, StreamingCall, deadline_exceeded},
+    codec::SentLists,
 };
 
 /// Appends an encoded request to a buffer.
-pub(crate) type EncodeRequest<T> = fn(&T, &mut Vec<u8>) -> Result<(), RpcError>;
+pub(crate) type EncodeRequest<T> = fn(&T, &mut SentLists, &mut Vec<u8>) -> Result<(), RpcError>;
 
 /// Makes a call with one request and a stream of responses.
 pub(crate) async fn server_streaming<C: Channel>(

@@ -329,6 +329,10 @@ impl Channel for Client {
     fn default_timeout(&self) -> Duration {
         self.shared.config.settings().timeout
     }
+
+    fn response_bytes_max(&self) -> usize {
+        self.shared.config.message_bytes_max()
+    }
 }
 
 /// Makes one attempt of a call over `connection`.

@@ -10,6 +10,7 @@ use crate::{
         Channel,
         streaming::{bidirectional, client_streaming, server_streaming},
     },
+    codec::SentLists,
 };
 
 impl Client {
@@ -91,7 +92,7 @@ impl Client {
     }
 }
 
-fn put_raw(message: &Bytes, out: &mut Vec<u8>) -> Result<(), RpcError> {
+fn put_raw(message: &Bytes, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
     out.extend_from_slice(message);
     Ok(())
 }

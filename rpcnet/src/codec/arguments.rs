@@ -6,17 +6,16 @@
 use std::{error::Error, fmt, marker::PhantomData, mem};
 
 use serde::{
-    Deserialize, Serializer as _,
+    Deserialize, Serialize as _,
     de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor},
     forward_to_deserialize_any,
-    ser::SerializeMap,
 };
 
 #[cfg(feature = "json")]
 use super::json;
 use super::{
-    Body, Payload, ValueMemory, decode,
-    encode::{EncodeError, Encoder},
+    Body, Payload, ReceivedLists, SentLists, ValueMemory, decode,
+    encode::{self, EncodeError},
 };
 #[cfg(feature = "reflection")]
 use crate::schema::{Field, TypeTable};
@@ -30,7 +29,7 @@ use crate::{ErrorKind, Executed, RpcError, peer_text::printable, proto::Encoding
 pub trait Arguments: Send + Sized {
     /// Encodes the arguments as a map with `names` as its keys, and appends it to `out`.
     #[doc(hidden)]
-    fn encode(&self, names: &[&'static str], out: &mut Vec<u8>) -> Result<(), RpcError>;
+    fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError>;
 
     /// Decodes the arguments from a map with `names` as its keys.
     #[doc(hidden)]
@@ -50,14 +49,17 @@ pub trait Arguments: Send + Sized {
 macro_rules! tuples {
     ($(($($T:ident $value:ident $index:tt),*))*) => {$(
         impl<$($T: Payload),*> Arguments for ($($T,)*) {
-            #[allow(unused_variables, unused_mut)]
-            fn encode(&self, names: &[&'static str], out: &mut Vec<u8>) -> Result<(), RpcError> {
-                let mut map = Encoder::new(out).serialize_map(Some(names.len())).map_err(not_encoded)?;
-                $(
-                    map.serialize_entry(names[$index], &self.$index)
-                        .map_err(|error| argument_not_encoded(names[$index], error))?;
-                )*
-                map.end().map_err(not_encoded)
+            fn encode(&self, names: &[&'static str], encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+                encode::write(out, &mut SentLists::new(encoding), false, |encoder| {
+                    encoder.map_header(names.len()).map_err(not_encoded)?;
+                    $(
+                        let name = names[$index];
+                        name.serialize(&mut *encoder)
+                            .and_then(|()| self.$index.serialize(&mut *encoder))
+                            .map_err(|error| argument_not_encoded(name, error))?;
+                    )*
+                    Ok(())
+                })
             }
 
             fn decode(
@@ -91,11 +93,13 @@ macro_rules! tuples {
                 }
 
                 match encoding {
-                    Encoding::MessagePack => {
+                    Encoding::MessagePack | Encoding::Rows => {
                         // The decoder is faster for a struct than for a map, because it expects the names in order.
                         let map = || Map(Names { known: names, accepts_unknown: true }, PhantomData);
-                        decode::read(message.into(), memory, |decoder| decoder.deserialize_struct("", names, map()))
-                            .map_err(not_decoded)
+                        decode::read(message.into(), &mut ReceivedLists::default(), memory, |decoder| {
+                            decoder.deserialize_struct("", names, map())
+                        })
+                        .map_err(not_decoded)
                     }
                     #[cfg(feature = "json")]
                     Encoding::Json => {
@@ -295,7 +299,7 @@ mod tests {
 
     fn encoded<A: Arguments>(names: &'static [&'static str], arguments: &A) -> Vec<u8> {
         let mut out = Vec::new();
-        arguments.encode(names, &mut out).expect("arguments that can be encoded");
+        arguments.encode(names, Encoding::MessagePack, &mut out).expect("arguments that can be encoded");
         out
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{copy, decode::DecodeError};
+use super::{copy, decode::DecodeError, marker::STR_8};
 
 /// A read position in a message.
 #[doc(hidden)]
@@ -28,8 +28,14 @@ impl<'de> Cursor<'de> {
         Self { current: first, rest }
     }
 
+    /// Returns the unread part of the current buffer.
+    #[inline(always)]
+    pub(super) fn buffered(&self) -> &'de [u8] {
+        self.current
+    }
+
     /// Returns the next byte without consuming it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn peek(&mut self) -> Result<u8, DecodeError> {
         match self.current.first() {
             Some(byte) => Ok(*byte),
@@ -37,12 +43,18 @@ impl<'de> Cursor<'de> {
         }
     }
 
+    /// Returns the byte after the next one without consuming it.
     #[inline]
+    pub(super) fn second(&self) -> Option<u8> {
+        self.clone().array().ok().map(|[_, second]| second)
+    }
+
+    #[inline(always)]
     pub(super) fn byte(&mut self) -> Result<u8, DecodeError> {
         self.array().map(|[byte]| byte)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         match self.current.split_first_chunk() {
             Some((array, rest)) => {
@@ -53,8 +65,18 @@ impl<'de> Cursor<'de> {
         }
     }
 
-    /// Returns the next `length` bytes: borrowed if they lie in one buffer, copied otherwise.
+    /// Reads a length. `size` selects 1, 2 or 4 bytes.
     #[inline]
+    pub(super) fn length(&mut self, size: u8) -> Result<u32, DecodeError> {
+        Ok(match size {
+            0 => self.byte()?.into(),
+            1 => u16::from_be_bytes(self.array()?).into(),
+            _ => u32::from_be_bytes(self.array()?),
+        })
+    }
+
+    /// Returns the next `length` bytes: borrowed if they lie in one buffer, copied otherwise.
+    #[inline(always)]
     pub(super) fn take(&mut self, length: usize) -> Result<Cow<'de, [u8]>, DecodeError> {
         match self.current.split_at_checked(length) {
             Some((taken, rest)) => {
@@ -68,16 +90,52 @@ impl<'de> Cursor<'de> {
     /// Skips the next value if it is the string `name`. Only recognizes short strings that lie in one buffer.
     #[inline]
     pub(super) fn skip_string(&mut self, name: &str) -> bool {
-        let Some((&marker, rest)) = self.current.split_first() else {
-            return false;
-        };
-        match rest.strip_prefix(name.as_bytes()) {
-            Some(rest) if name.len() < 32 && usize::from(marker) == 0xa0 + name.len() => {
-                self.current = rest;
-                true
+        match self.current.split_first() {
+            Some((&marker, rest)) if usize::from(marker) == 0xa0 + name.len() && name.len() < 32 => {
+                rest.strip_prefix(name.as_bytes()).map(|rest| self.current = rest).is_some()
             }
             _ => false,
         }
+    }
+
+    /// Skips the next byte if it is `marker`, and returns the `N` bytes after it. Only reads the current buffer.
+    #[inline(always)]
+    pub(super) fn after_marker<const N: usize>(&mut self, marker: u8) -> Option<[u8; N]> {
+        let (head, rest) = self.current.split_at_checked(1 + N)?;
+        let array = head.strip_prefix(&[marker])?.try_into().ok()?;
+        self.current = rest;
+        Some(array)
+    }
+
+    /// Reads an integer without a sign. Returns `None` for other values, and near the end of the current buffer.
+    #[inline(always)]
+    pub(super) fn unsigned(&mut self) -> Option<u64> {
+        let (&marker, rest) = self.current.split_first()?;
+        if marker < 0x80 {
+            self.current = rest;
+            return Some(marker.into());
+        }
+        let (0xcc..=0xcf, Some(bytes)) = (marker, rest.first_chunk()) else {
+            return None;
+        };
+        // The size is computed without a branch, because it differs unpredictably between values.
+        let size = 1 << (marker & 3);
+        self.current = &rest[size..];
+        Some(u64::from_be_bytes(*bytes) >> (64 - 8 * size))
+    }
+
+    /// Reads a string of up to 255 bytes. Returns `None` for other values, invalid UTF-8, and at the end of the current
+    /// buffer.
+    #[inline]
+    pub(super) fn text(&mut self) -> Option<&'de str> {
+        let (bytes, rest) = match *self.current {
+            [marker @ 0xa0..=0xbf, ref rest @ ..] => rest.split_at_checked(usize::from(marker & 0x1f))?,
+            [STR_8, length, ref rest @ ..] => rest.split_at_checked(length.into())?,
+            _ => return None,
+        };
+        let text = str::from_utf8(bytes).ok()?;
+        self.current = rest;
+        Some(text)
     }
 
     /// Skips the next `length` bytes.
@@ -107,7 +165,10 @@ impl<'de> Cursor<'de> {
     #[cold]
     fn gather_array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let mut array = [0; N];
-        array.copy_from_slice(&self.gather(N)?);
+        for byte in &mut array {
+            *byte = self.peek()?;
+            self.current = &self.current[1..];
+        }
         Ok(array)
     }
 
@@ -115,9 +176,7 @@ impl<'de> Cursor<'de> {
     /// from the peer and may be wrong.
     #[cold]
     fn gather(&mut self, length: usize) -> Result<Vec<u8>, DecodeError> {
-        if length > self.bytes_left() {
-            return Err(DecodeError::Truncated);
-        }
+        self.clone().skip(length)?;
         let mut gathered = Vec::with_capacity(length);
         while gathered.len() < length {
             if self.current.is_empty() {

@@ -1,14 +1,18 @@
 //! Decodes values from MessagePack.
 //!
-//! rmp-serde 1.3 is not used for two reasons. It requires the message to be in one buffer, so a large message would
+//! rmp-serde 1.3 is not used. It has no rows, and takes more than twice as long for lists of structs (see "Codecs" in
+//! `benches/peers/README.md`). It requires the message to be in one buffer, so a large message would
 //! have to be copied. It also does not limit how deeply enums are nested, so that a message with a recursive enum can
 //! overflow the stack.
 
 mod access;
 mod binary;
 mod error;
+mod lists;
+mod skip;
 
 pub(crate) use error::DecodeError;
+pub(crate) use lists::ReceivedLists;
 
 use std::borrow::Cow;
 
@@ -18,8 +22,9 @@ use serde::{
 };
 
 use self::{
-    access::{Elements, Variant},
+    access::{Elements, RowValues, Variant},
     binary::ByteSequence,
+    lists::Row,
 };
 use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 
@@ -28,17 +33,24 @@ use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 /// serde buffers the content of some types, such as tagged enums, before it knows the type to decode. Some of these
 /// types expect `None` where the message contains `Some(None)`. If decoding such a message fails, it is decoded again
 /// with `None` in place of `Some(None)`.
-pub(super) fn read<'de, T>(
-    cursor: Cursor<'de>,
-    memory: &'de ValueMemory<'_>,
-    read: impl Fn(&mut Decoder<'de>) -> Result<T, DecodeError>,
+#[inline]
+pub(super) fn read<T>(
+    mut cursor: Cursor<'_>,
+    lists: &mut ReceivedLists,
+    memory: &ValueMemory<'_>,
+    read: impl Fn(&mut Decoder<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
-    let mut decoder = Decoder::new(cursor.clone(), memory);
-    match read(&mut decoder) {
-        Err(_) if decoder.buffered == Buffered::SomeNil => {
-            read(&mut Decoder { buffered: Buffered::AsNil, ..Decoder::new(cursor, memory) })
+    lists.read(&mut cursor, memory)?;
+    let mut buffered = Buffered::Unseen;
+    loop {
+        let mut decoder =
+            Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: DEPTH_MAX, wrappers: WRAPPERS_MAX };
+        let result = read(&mut decoder);
+        if result.is_ok() || decoder.buffered != Buffered::SomeNil {
+            lists.end_message();
+            return result;
         }
-        result => result,
+        buffered = Buffered::AsNil;
     }
 }
 
@@ -58,6 +70,7 @@ enum Buffered {
 #[derive(Clone)]
 pub(super) struct Decoder<'de> {
     cursor: Cursor<'de>,
+    lists: &'de ReceivedLists,
     memory: &'de ValueMemory<'de>,
     buffered: Buffered,
     /// The remaining nesting depth for containers.
@@ -68,16 +81,12 @@ pub(super) struct Decoder<'de> {
 }
 
 impl<'de> Decoder<'de> {
-    pub(super) fn new(cursor: Cursor<'de>, memory: &'de ValueMemory<'_>) -> Self {
-        Self { cursor, memory, buffered: Buffered::Unseen, depth: DEPTH_MAX, wrappers: WRAPPERS_MAX }
-    }
-
     /// Decodes a `T`.
     ///
     /// For `Some(None)`, this tries two ways, because types read it differently. An `Option<Option<T>>` reads both
     /// levels. The usual `deserialize_with` function for such a field reads only the inner `None`, and adds the outer
     /// `Some` itself.
-    #[inline]
+    #[inline(always)]
     pub(super) fn typed<T: Deserialize<'de>>(&mut self) -> Result<T, DecodeError> {
         match self.cursor.peek()? {
             FIX_EXT_1 => self.some_nil(),
@@ -105,26 +114,23 @@ impl<'de> Decoder<'de> {
     }
 
     /// Decodes a value of any type. With `bytes_as_sequence`, binary data is decoded as a sequence of numbers.
+    #[inline(never)]
     fn value<V: Visitor<'de>>(&mut self, visitor: V, bytes_as_sequence: bool) -> Result<V::Value, DecodeError> {
         let marker = self.cursor.byte()?;
         match marker {
-            0x80..=0x8f => self.map(u32::from(marker & 0x0f), &[], visitor),
-            MAP_16 | MAP_32 => {
-                let length = self.length(marker - MAP_16 + 1)?;
-                self.map(length, &[], visitor)
-            }
+            0x80..=0x8f | MAP_16 | MAP_32 | ROW => self.map(marker, &[], visitor),
             0x90..=0x9f => self.sequence(u32::from(marker & 0x0f), visitor),
             ARRAY_16 | ARRAY_32 => {
-                let length = self.length(marker - ARRAY_16 + 1)?;
+                let length = self.cursor.length(marker - ARRAY_16 + 1)?;
                 self.sequence(length, visitor)
             }
             0xa0..=0xbf => self.string(u32::from(marker & 0x1f), visitor),
             STR_8..=STR_32 => {
-                let length = self.length(marker - STR_8)?;
+                let length = self.cursor.length(marker - STR_8)?;
                 self.string(length, visitor)
             }
             BIN_8..=BIN_32 => {
-                let length = self.length(marker - BIN_8)?;
+                let length = self.cursor.length(marker - BIN_8)?;
                 let bytes = self.take(length)?;
                 match bytes {
                     _ if bytes_as_sequence => {
@@ -137,6 +143,25 @@ impl<'de> Decoder<'de> {
             FIX_EXT_16 => self.wide(visitor),
             _ => self.scalar(marker, visitor),
         }
+    }
+
+    /// Decodes a value that is probably an integer without a sign.
+    #[inline(always)]
+    fn unsigned<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.unsigned() {
+            Some(number @ 0..0x100) => visitor.visit_u8(number as u8),
+            Some(number @ 0x100..0x1_0000) => visitor.visit_u16(number as u16),
+            Some(number @ 0x1_0000..0x1_0000_0000) => visitor.visit_u32(number as u32),
+            Some(number) => visitor.visit_u64(number),
+            None => self.next_scalar(visitor),
+        }
+    }
+
+    /// Decodes the next value as a number, a boolean or nil. The callers decode the usual forms of their types inline.
+    #[inline(never)]
+    fn next_scalar<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
+        let marker = self.cursor.byte()?;
+        self.scalar(marker, visitor)
     }
 
     /// Decodes a number, a boolean or nil.
@@ -158,18 +183,9 @@ impl<'de> Decoder<'de> {
             0xd1 => visitor.visit_i16(i16::from_be_bytes(self.cursor.array()?)),
             0xd2 => visitor.visit_i32(i32::from_be_bytes(self.cursor.array()?)),
             0xd3 => visitor.visit_i64(i64::from_be_bytes(self.cursor.array()?)),
+            ROW => Err(DecodeError::Marker(self.row()?.map_marker())),
             other => Err(DecodeError::Marker(other)),
         }
-    }
-
-    /// Reads a length. `size` selects 1, 2 or 4 bytes.
-    #[inline]
-    fn length(&mut self, size: u8) -> Result<u32, DecodeError> {
-        Ok(match size {
-            0 => self.cursor.byte()?.into(),
-            1 => u16::from_be_bytes(self.cursor.array()?).into(),
-            _ => u32::from_be_bytes(self.cursor.array()?),
-        })
     }
 
     #[inline]
@@ -193,26 +209,77 @@ impl<'de> Decoder<'de> {
     }
 
     #[inline]
-    fn sequence<V: Visitor<'de>>(&mut self, left: u32, visitor: V) -> Result<V::Value, DecodeError> {
-        self.deeper(|decoder| {
-            let mut elements = Elements { decoder, left, fields: &[] };
-            let value = visitor.visit_seq(&mut elements)?;
-            elements.end(value)
-        })
+    fn sequence<V: Visitor<'de>>(&mut self, length: u32, visitor: V) -> Result<V::Value, DecodeError> {
+        self.container(length, |decoder, left| visitor.visit_seq(Elements { decoder, left, fields: &[], names: None }))
     }
 
+    /// Decodes a map or a row whose marker has already been read.
     #[inline]
     fn map<V: Visitor<'de>>(
         &mut self,
-        left: u32,
+        marker: u8,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        self.deeper(|decoder| {
-            let mut elements = Elements { decoder, left, fields };
-            let value = visitor.visit_map(&mut elements)?;
-            elements.end(value)
-        })
+        let (length, names) = match marker {
+            ROW => {
+                let row = self.row()?;
+                // A visitor may copy the names, which can be far larger than the row.
+                self.memory.add(row.names().len())?;
+                (row.len(), Some(row.names().into()))
+            }
+            MAP_16 | MAP_32 => (self.cursor.length(marker - MAP_16 + 1)?, None),
+            _ => (u32::from(marker & 0x0f), None),
+        };
+        self.container(length, |decoder, left| visitor.visit_map(Elements { decoder, left, fields, names }))
+    }
+
+    /// Decodes a container with `length` elements. `read` counts down the elements that it takes, and must take all.
+    #[inline(always)]
+    fn container<T>(
+        &mut self,
+        mut length: u32,
+        read: impl FnOnce(&mut Self, &mut u32) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
+        self.depth = self.depth.checked_sub(1).ok_or(DecodeError::TooDeep)?;
+        let result = read(self, &mut length);
+        self.depth += 1;
+        if length > 0 && result.is_ok() {
+            return Err(DecodeError::TooLong);
+        }
+        result
+    }
+
+    /// Decodes a struct by the names of its fields.
+    #[inline(never)]
+    fn named<V: Visitor<'de>>(&mut self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.peek()? {
+            marker @ (0x80..=0x8f | MAP_16 | ROW) => {
+                self.cursor.byte()?;
+                self.map(marker, fields, visitor)
+            }
+            _ => self.value(visitor, true),
+        }
+    }
+
+    /// Returns the names of a row whose marker has already been read.
+    #[inline]
+    fn row(&mut self) -> Result<Row<'de>, DecodeError> {
+        let row = self.cursor.byte().ok().and_then(|number| self.lists.row(number));
+        row.ok_or(DecodeError::Marker(ROW))
+    }
+
+    /// Decodes a 128-bit number, or any other value. rmp-serde encodes such a number as 16 bytes of binary data.
+    fn wide_or_value<V: Visitor<'de>>(
+        &mut self,
+        visitor: V,
+        visit: impl FnOnce(V, [u8; 16]) -> Result<V::Value, DecodeError>,
+    ) -> Result<V::Value, DecodeError> {
+        if self.cursor.peek()? == BIN_8 && self.cursor.clone().array()? == [BIN_8, 16] {
+            self.cursor.skip(2)?;
+            return visit(visitor, self.cursor.array()?);
+        }
+        self.value(visitor, false)
     }
 
     /// Decodes a 128-bit number whose marker has already been read.
@@ -226,72 +293,19 @@ impl<'de> Decoder<'de> {
     }
 
     #[inline(always)]
-    fn deeper<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
-        self.depth = self.depth.checked_sub(1).ok_or(DecodeError::TooDeep)?;
-        let value = read(self)?;
-        self.depth += 1;
-        Ok(value)
-    }
-
-    #[inline(always)]
     fn wrapped<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
         self.wrappers = self.wrappers.checked_sub(1).ok_or(DecodeError::TooDeep)?;
-        let value = read(self)?;
+        let result = read(self);
         self.wrappers += 1;
-        Ok(value)
-    }
-
-    /// Skips a value. Uses a loop instead of recursion, so that deeply nested values need no stack.
-    fn skip(&mut self) -> Result<(), DecodeError> {
-        let mut values = 1_u64;
-        while values > 0 {
-            let marker = self.cursor.byte()?;
-            values -= 1;
-            let bytes = match marker {
-                0x80..=0x8f => {
-                    values += 2 * u64::from(marker & 0x0f);
-                    0
-                }
-                0x90..=0x9f => {
-                    values += u64::from(marker & 0x0f);
-                    0
-                }
-                MAP_16 | MAP_32 => {
-                    values += 2 * u64::from(self.length(marker - MAP_16 + 1)?);
-                    0
-                }
-                ARRAY_16 | ARRAY_32 => {
-                    values += u64::from(self.length(marker - ARRAY_16 + 1)?);
-                    0
-                }
-                0xa0..=0xbf => u32::from(marker & 0x1f),
-                STR_8..=STR_32 => self.length(marker - STR_8)?,
-                BIN_8..=BIN_32 => self.length(marker - BIN_8)?,
-                EXT_8..=EXT_32 => {
-                    let length = self.length(marker - EXT_8)?;
-                    self.cursor.byte()?;
-                    length
-                }
-                FIX_EXT_1..=FIX_EXT_16 => 1 + (1 << (marker - FIX_EXT_1)),
-                0xca | 0xce | 0xd2 => 4,
-                0xcb | 0xcf | 0xd3 => 8,
-                0xcc | 0xd0 => 1,
-                0xcd | 0xd1 => 2,
-                RESERVED => return Err(DecodeError::Marker(marker)),
-                _ => 0,
-            };
-            self.cursor.skip(bytes as usize)?;
-        }
-        Ok(())
+        result
     }
 }
 
-macro_rules! scalars {
+macro_rules! integers {
     ($($method:ident)*) => {$(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-            let marker = self.cursor.byte()?;
-            self.scalar(marker, visitor)
+            self.unsigned(visitor)
         }
     )*};
 }
@@ -313,27 +327,48 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         self.wrapped(|decoder| visitor.visit_some(decoder))
     }
 
-    scalars! {
-        deserialize_bool deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_f32 deserialize_f64
+    integers! {
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+    }
+
+    #[inline]
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.peek()? {
+            FALSE | TRUE => visitor.visit_bool(self.cursor.byte()? == TRUE),
+            _ => self.next_scalar(visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.after_marker(0xca) {
+            Some(bytes) => visitor.visit_f32(f32::from_be_bytes(bytes)),
+            None => self.next_scalar(visitor),
+        }
+    }
+
+    #[inline]
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
+        match self.cursor.after_marker(0xcb) {
+            Some(bytes) => visitor.visit_f64(f64::from_be_bytes(bytes)),
+            None => self.next_scalar(visitor),
+        }
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, false)
+        self.wide_or_value(visitor, |visitor, bytes| visitor.visit_i128(i128::from_be_bytes(bytes)))
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, false)
+        self.wide_or_value(visitor, |visitor, bytes| visitor.visit_u128(u128::from_be_bytes(bytes)))
     }
 
     #[inline]
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.cursor.peek()? {
-            marker @ 0xa0..=0xbf => {
-                self.cursor.byte()?;
-                self.string(u32::from(marker & 0x1f), visitor)
-            }
-            _ => self.value(visitor, false),
+        match self.cursor.text() {
+            Some(text) => visitor.visit_borrowed_str(text),
+            None => self.value(visitor, false),
         }
     }
 
@@ -342,6 +377,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         self.deserialize_str(visitor)
     }
 
+    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.cursor.peek()? {
             NIL => {
@@ -362,6 +398,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         self.value(visitor, false)
     }
 
+    #[inline]
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, DecodeError> {
         self.wrapped(|decoder| visitor.visit_newtype_struct(decoder))
     }
@@ -390,13 +427,14 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        match self.cursor.peek()? {
-            marker @ 0x80..=0x8f => {
-                self.cursor.byte()?;
-                self.map(u32::from(marker & 0x0f), fields, visitor)
-            }
-            _ => self.value(visitor, true),
+        if let &[ROW, number, ..] = self.cursor.buffered()
+            && self.lists.row(number).is_some_and(|row| row.is_in_order_for::<V>(fields))
+        {
+            self.cursor.array::<2>()?;
+            self.memory.add_value::<V::Value>()?;
+            return self.container(fields.len() as u32, |decoder, left| visitor.visit_seq(RowValues { decoder, left }));
         }
+        self.named(fields, visitor)
     }
 
     /// A variant without data is encoded as its name, and one with data as a map with one entry.
@@ -406,15 +444,17 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         known: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        match self.cursor.peek()? {
-            ONE_ENTRY => {
-                self.cursor.byte()?;
-                let name = self.cursor.clone();
-                self.deeper(|decoder| visitor.visit_enum(Variant { decoder, has_data: true, known, name }))
-            }
-            marker @ (0x80..=0x9f | ARRAY_16..=MAP_32) => Err(DecodeError::Marker(marker)),
-            _ => visitor.visit_enum(Variant { name: self.cursor.clone(), decoder: self, has_data: false, known }),
-        }
+        let listed = match self.cursor.peek()? {
+            ONE_ENTRY => self.cursor.byte().map(|_| None)?,
+            // Like a map, a struct with one field can be decoded as the variant with its name.
+            ROW => match self.cursor.byte().and_then(|_| self.row())? {
+                row if row.len() == 1 => self.memory.add(row.names().len()).map(|()| Some(row.names().into()))?,
+                row => return Err(DecodeError::Marker(row.map_marker())),
+            },
+            marker @ (0x80..=0x9f | ARRAY_16..=MAP_32) => return Err(DecodeError::Marker(marker)),
+            _ => return visitor.visit_enum(Variant::new(self, false, known, None)),
+        };
+        self.container(0, |decoder, _| visitor.visit_enum(Variant::new(decoder, true, known, listed)))
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -430,8 +470,9 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         self.value(visitor, false)
     }
 
+    #[inline]
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, false)
+        self.deserialize_str(visitor)
     }
 
     forward_to_deserialize_any! { unit map char }

@@ -5,6 +5,9 @@
 
 mod byte;
 mod containers;
+mod lists;
+
+pub(crate) use lists::SentLists;
 
 use std::{fmt, io::Write};
 
@@ -12,7 +15,7 @@ use serde::{Serialize, Serializer, ser};
 
 use self::{
     byte::ByteSerializer,
-    containers::{CountedContainer, FixedContainer, Kind},
+    containers::{CountedContainer, Kind, Struct},
 };
 use super::{copy, marker::*};
 
@@ -20,28 +23,53 @@ use super::{copy, marker::*};
 /// first item that is not a byte.
 type Mixed<T> = (Vec<u8>, Option<T>);
 
-/// The serializer, which appends one value to a buffer.
+/// The serializer, which appends one message to a buffer.
 pub(super) struct Encoder<'a> {
     out: &'a mut Vec<u8>,
+    lists: &'a mut SentLists,
+    /// Whether structs are probably repeated here. A single struct is smaller and faster as a map.
+    repeats: bool,
 }
 
-impl<'a> Encoder<'a> {
-    #[inline]
-    pub(super) fn new(out: &'a mut Vec<u8>) -> Self {
-        Self { out }
+/// Appends the message that `write` encodes to `out`. `repeats` is `true` for an item of a stream.
+#[inline]
+pub(super) fn write<E>(
+    out: &mut Vec<u8>,
+    lists: &mut SentLists,
+    repeats: bool,
+    write: impl Fn(&mut Encoder<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    let start = out.len();
+    loop {
+        write(&mut Encoder { out, lists, repeats })?;
+        if lists.end_message(out, start) {
+            return Ok(());
+        }
+        out.truncate(start);
     }
+}
 
-    #[inline]
-    fn scalar<const N: usize>(self, marker: u8, bytes: [u8; N]) -> Result<(), EncodeError> {
-        self.out.push(marker);
-        self.out.extend_from_slice(&bytes);
+impl Encoder<'_> {
+    /// Appends a marker and up to 8 bytes, with one check of the buffer's capacity.
+    #[inline(always)]
+    fn scalar<const N: usize>(&mut self, marker: u8, bytes: [u8; N]) -> Result<(), EncodeError> {
+        let mut encoded = [marker; 9];
+        encoded[1..=N].copy_from_slice(&bytes);
+        self.out.extend_from_slice(&encoded[..=N]);
         Ok(())
     }
 
+    /// Starts a map whose values probably differ in their types, such as the arguments of a call.
+    #[inline]
+    pub(super) fn map_header(&mut self, length: usize) -> Result<(), EncodeError> {
+        Kind::Map.write_header(self.out, length)
+    }
+
     /// Starts an enum variant with data: a map with one entry, whose key is the variant's name.
-    fn variant(self, name: &str) -> Result<Self, EncodeError> {
+    #[inline]
+    fn variant(&mut self, name: &str) -> Result<&mut Self, EncodeError> {
         self.out.push(ONE_ENTRY);
-        Encoder::new(self.out).serialize_str(name)?;
+        write_string(self.out, name)?;
         Ok(self)
     }
 
@@ -78,30 +106,34 @@ impl<'a> Encoder<'a> {
     }
 }
 
-impl<'a> Serializer for Encoder<'a> {
+impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
     type Ok = ();
     type Error = EncodeError;
-    type SerializeSeq = CountedContainer<'a>;
-    type SerializeTuple = FixedContainer<'a>;
-    type SerializeTupleStruct = FixedContainer<'a>;
-    type SerializeTupleVariant = FixedContainer<'a>;
-    type SerializeMap = CountedContainer<'a>;
-    type SerializeStruct = FixedContainer<'a>;
-    type SerializeStructVariant = FixedContainer<'a>;
+    type SerializeSeq = CountedContainer<'a, 'b>;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = CountedContainer<'a, 'b>;
+    type SerializeStruct = Struct<'a, 'b>;
+    type SerializeStructVariant = Struct<'a, 'b>;
 
+    #[inline]
     fn serialize_bool(self, value: bool) -> Result<(), EncodeError> {
         self.out.push(if value { TRUE } else { FALSE });
         Ok(())
     }
 
+    #[inline]
     fn serialize_i8(self, value: i8) -> Result<(), EncodeError> {
         self.serialize_i64(value.into())
     }
 
+    #[inline]
     fn serialize_i16(self, value: i16) -> Result<(), EncodeError> {
         self.serialize_i64(value.into())
     }
 
+    #[inline]
     fn serialize_i32(self, value: i32) -> Result<(), EncodeError> {
         self.serialize_i64(value.into())
     }
@@ -130,19 +162,22 @@ impl<'a> Serializer for Encoder<'a> {
         }
     }
 
+    #[inline]
     fn serialize_u8(self, value: u8) -> Result<(), EncodeError> {
         self.serialize_u64(value.into())
     }
 
+    #[inline]
     fn serialize_u16(self, value: u16) -> Result<(), EncodeError> {
         self.serialize_u64(value.into())
     }
 
+    #[inline]
     fn serialize_u32(self, value: u32) -> Result<(), EncodeError> {
         self.serialize_u64(value.into())
     }
 
-    #[inline]
+    #[inline(always)]
     fn serialize_u64(self, value: u64) -> Result<(), EncodeError> {
         match value {
             0..0x80 => self.scalar(value as u8, []),
@@ -162,10 +197,12 @@ impl<'a> Serializer for Encoder<'a> {
         Ok(())
     }
 
+    #[inline]
     fn serialize_f32(self, value: f32) -> Result<(), EncodeError> {
         self.scalar(0xca, value.to_be_bytes())
     }
 
+    #[inline]
     fn serialize_f64(self, value: f64) -> Result<(), EncodeError> {
         self.scalar(0xcb, value.to_be_bytes())
     }
@@ -176,9 +213,7 @@ impl<'a> Serializer for Encoder<'a> {
 
     #[inline]
     fn serialize_str(self, value: &str) -> Result<(), EncodeError> {
-        write_string_header(self.out, value.len())?;
-        self.out.extend_from_slice(value.as_bytes());
-        Ok(())
+        write_string(self.out, value)
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<(), EncodeError> {
@@ -187,6 +222,7 @@ impl<'a> Serializer for Encoder<'a> {
         Ok(())
     }
 
+    #[inline]
     fn serialize_none(self) -> Result<(), EncodeError> {
         self.serialize_unit()
     }
@@ -195,7 +231,7 @@ impl<'a> Serializer for Encoder<'a> {
     #[inline]
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), EncodeError> {
         let start = self.out.len();
-        value.serialize(Encoder::new(self.out))?;
+        value.serialize(&mut *self)?;
         match self.out.get(start) {
             Some(&NIL) => {
                 self.out.truncate(start);
@@ -207,6 +243,7 @@ impl<'a> Serializer for Encoder<'a> {
         }
     }
 
+    #[inline]
     fn serialize_unit(self) -> Result<(), EncodeError> {
         self.out.push(NIL);
         Ok(())
@@ -238,18 +275,19 @@ impl<'a> Serializer for Encoder<'a> {
     }
 
     #[inline]
-    fn serialize_seq(self, length: Option<usize>) -> Result<CountedContainer<'a>, EncodeError> {
-        CountedContainer::begin(self.out, Kind::Array, length.unwrap_or(0))
+    fn serialize_seq(self, length: Option<usize>) -> Result<CountedContainer<'a, 'b>, EncodeError> {
+        CountedContainer::begin(self, Kind::Array, length.unwrap_or(0))
     }
 
     #[inline]
-    fn serialize_tuple(self, length: usize) -> Result<FixedContainer<'a>, EncodeError> {
-        FixedContainer::begin(self.out, Kind::Array, length)
+    fn serialize_tuple(self, length: usize) -> Result<Self, EncodeError> {
+        Kind::Array.write_header(self.out, length)?;
+        Ok(self)
     }
 
     #[inline]
-    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<FixedContainer<'a>, EncodeError> {
-        FixedContainer::begin(self.out, Kind::Array, length)
+    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Self, EncodeError> {
+        self.serialize_tuple(length)
     }
 
     #[inline]
@@ -259,21 +297,21 @@ impl<'a> Serializer for Encoder<'a> {
         _: u32,
         variant: &'static str,
         length: usize,
-    ) -> Result<FixedContainer<'a>, EncodeError> {
-        FixedContainer::begin(self.variant(variant)?.out, Kind::Array, length)
+    ) -> Result<Self, EncodeError> {
+        self.variant(variant)?.serialize_tuple(length)
     }
 
     #[inline]
-    fn serialize_map(self, length: Option<usize>) -> Result<CountedContainer<'a>, EncodeError> {
-        CountedContainer::begin(self.out, Kind::Map, length.unwrap_or(0))
+    fn serialize_map(self, length: Option<usize>) -> Result<CountedContainer<'a, 'b>, EncodeError> {
+        CountedContainer::begin(self, Kind::Map, length.unwrap_or(0))
     }
 
     #[inline]
-    fn serialize_struct(self, name: &'static str, length: usize) -> Result<FixedContainer<'a>, EncodeError> {
+    fn serialize_struct(self, name: &'static str, length: usize) -> Result<Struct<'a, 'b>, EncodeError> {
         if name == RAW_JSON {
             return Err(ser::Error::custom(RAW_JSON_REFUSED));
         }
-        FixedContainer::begin(self.out, Kind::Map, length)
+        Struct::begin(self, length)
     }
 
     #[inline]
@@ -283,12 +321,12 @@ impl<'a> Serializer for Encoder<'a> {
         _: u32,
         variant: &'static str,
         length: usize,
-    ) -> Result<FixedContainer<'a>, EncodeError> {
-        FixedContainer::begin(self.variant(variant)?.out, Kind::Map, length)
+    ) -> Result<Struct<'a, 'b>, EncodeError> {
+        Struct::begin(self.variant(variant)?, length)
     }
 
     /// Encodes `Vec<u8>` and other sequences of bytes as binary data. serde passes them as sequences of numbers.
-    fn collect_seq<I>(mut self, items: I) -> Result<(), EncodeError>
+    fn collect_seq<I>(self, items: I) -> Result<(), EncodeError>
     where
         I: IntoIterator,
         I::Item: Serialize,
@@ -296,7 +334,7 @@ impl<'a> Serializer for Encoder<'a> {
         let mut items = items.into_iter();
         let (length, most) = items.size_hint();
         let Some(first) = items.next() else {
-            return CountedContainer::begin(self.out, Kind::Array, 0).map(drop);
+            return Kind::Array.write_header(self.out, 0);
         };
         let (mut bytes, mut other) = (Vec::new(), Some(first));
         if length > 0
@@ -310,10 +348,10 @@ impl<'a> Serializer for Encoder<'a> {
         }
         let mut sequence = self.serialize_seq(Some(length))?;
         bytes.iter().try_for_each(|byte| ser::SerializeSeq::serialize_element(&mut sequence, byte))?;
-        other
-            .into_iter()
-            .chain(items)
-            .try_for_each(|item| ser::SerializeSeq::serialize_element(&mut sequence, &item))?;
+        other.iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut sequence, item))?;
+        for item in items {
+            ser::SerializeSeq::serialize_element(&mut sequence, &item)?;
+        }
         ser::SerializeSeq::end(sequence)
     }
 
@@ -330,6 +368,13 @@ impl<'a> Serializer for Encoder<'a> {
 /// The name by which serde_json recognizes its own `RawValue`.
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 const RAW_JSON_REFUSED: &str = "a `RawValue` can only be encoded as JSON: use a `serde_json::Value` or a `String`";
+
+#[inline]
+fn write_string(out: &mut Vec<u8>, text: &str) -> Result<(), EncodeError> {
+    write_string_header(out, text.len())?;
+    out.extend_from_slice(text.as_bytes());
+    Ok(())
+}
 
 #[inline]
 fn write_string_header(out: &mut Vec<u8>, length: usize) -> Result<(), EncodeError> {

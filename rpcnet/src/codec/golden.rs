@@ -4,13 +4,24 @@ use std::{collections::BTreeMap, fmt::Debug, fs};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{decode, encode};
+use super::{decode, encode_as};
+use crate::proto::Encoding;
 
 /// Checks the encoding of a value, and the example with this name in `docs/WIRE.md`.
 #[track_caller]
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(name: &str, value: T, bytes: &[u8]) {
+    check_as(Encoding::MessagePack, name, value, bytes);
+}
+
+#[track_caller]
+fn check_as<T: Serialize + DeserializeOwned + PartialEq + Debug>(
+    encoding: Encoding,
+    name: &str,
+    value: T,
+    bytes: &[u8],
+) {
     let mut encoded = Vec::new();
-    encode(&value, &mut encoded).expect("a value that can be encoded");
+    encode_as(&value, encoding, &mut encoded).expect("a value that can be encoded");
     assert_eq!(encoded, bytes, "{value:?}");
     assert_eq!(decode::<T>(bytes).expect("its own encoding"), value);
     let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/WIRE.md")).expect("it exists");
@@ -52,6 +63,8 @@ fn containers_have_their_documented_encoding() {
     check("Pair(1, 2)", Pair(1, 2), &[0x92, 1, 2]);
     check("map {1: 2}", BTreeMap::from([(1_u8, 2_u8)]), &[0x81, 1, 2]);
     check("Point {x: 1}", Point { x: 1 }, &[0x81, 0xa1, b'x', 1]);
+    let rows = [0xc1, 0xff, 0x91, 0xa1, b'x', 0x92, 0xc1, 0, 1, 0xc1, 0, 2];
+    check_as(Encoding::Rows, "[{x: 1}, {x: 2}]", vec![Point { x: 1 }, Point { x: 2 }], &rows);
 }
 
 #[test]

@@ -8,8 +8,8 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
 
 use self::{representable::IsRepresentable, wrappers::Limited};
-use super::{Cursor, Payload, ValueMemory, decode::WRAPPERS_MAX, encode::Encoder, undecodable};
-use crate::{ErrorKind, Executed, RpcError};
+use super::{Cursor, Payload, ReceivedLists, SentLists, ValueMemory, decode::WRAPPERS_MAX, undecodable};
+use crate::{ErrorKind, Executed, RpcError, proto::Encoding};
 
 /// Appends the JSON text of `value` to `out`.
 ///
@@ -56,7 +56,7 @@ pub(crate) fn convert(message: &[u8], out: &mut Vec<u8>) -> Result<(), RpcError>
 }
 
 /// Returns the JSON text of a response without decoding its value.
-pub(crate) fn response_text(message: Cursor<'_>) -> Result<String, RpcError> {
+pub(crate) fn response_text(message: Cursor<'_>, _: &mut ReceivedLists, _: usize) -> Result<String, RpcError> {
     json_text(message.into_vec().into())
 }
 
@@ -94,7 +94,8 @@ fn changes<T: Payload>(value: &T, text: &[u8]) -> bool {
         return false;
     }
     let [mut before, mut after] = [Vec::new(), Vec::new()];
-    if let Err(error) = value.serialize(Encoder::new(&mut before)) {
+    let lists = &mut SentLists::new(Encoding::MessagePack);
+    if let Err(error) = super::encode::write(&mut before, lists, false, |encoder| value.serialize(encoder)) {
         // MessagePack can encode neither a `RawValue`, which JSON preserves, nor `Some(Some(None))`, which JSON loses.
         return !error.is_raw_json();
     }

@@ -3,6 +3,10 @@
 //! Structs are encoded as maps, so that peers of different versions understand each other: unknown fields are ignored,
 //! and missing fields get their `#[serde(default)]` value. `Vec<u8>` and other sequences of bytes are encoded as binary
 //! data, not as arrays of numbers.
+//!
+//! With [`Encoding::Rows`], the field names of repeated structs are sent once for each message or stream, as a numbered
+//! list. Each struct is then a row: the number of its list, and its values. A row is decoded like the map that it
+//! stands for. See "Rows" in `docs/WIRE.md`.
 
 pub mod advice;
 mod arguments;
@@ -25,6 +29,8 @@ pub(crate) use arguments::Arguments;
 pub(crate) use body::{Body, BodyBuilder};
 pub(crate) use compression::{compress, decompress};
 pub(crate) use cursor::Cursor;
+pub(crate) use decode::ReceivedLists;
+pub(crate) use encode::SentLists;
 pub(crate) use payload::Payload;
 pub use payload::Wire;
 pub(crate) use scratch::Scratch;
@@ -35,18 +41,27 @@ use std::error::Error;
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
-use self::encode::Encoder;
 use crate::{
     ErrorKind, Executed, RpcError,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
 };
 
-/// Appends the encoding of `value` to `out`.
+/// Appends the encoding of `value` to `out`, as plain MessagePack.
 pub(crate) fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    value.serialize(Encoder::new(out)).map_err(|error| {
-        let message = format!("cannot encode a `{}`", std::any::type_name::<T>());
-        RpcError::new(ErrorKind::Serialization, Executed::No, message).with_source(error)
-    })
+    encode_as(value, Encoding::MessagePack, out)
+}
+
+/// Appends the encoding of `value` to `out`, with rows if `encoding` allows them.
+#[inline]
+pub(crate) fn encode_as<T: Serialize>(value: &T, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    encode::write(out, &mut SentLists::new(encoding), false, |encoder| value.serialize(encoder))
+        .map_err(unencodable::<T>)
+}
+
+/// Appends the next item of a stream to `out`. If this fails, or the item is not sent, the stream must end.
+#[inline]
+pub(crate) fn encode_item<T: Serialize>(item: &T, lists: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    encode::write(out, lists, true, |encoder| item.serialize(encoder)).map_err(unencodable::<T>)
 }
 
 /// Decodes a `T` from the start of a message. Any bytes after the value are ignored, as unknown fields are.
@@ -54,30 +69,50 @@ pub(crate) fn encode<T: Serialize>(value: &T, out: &mut Vec<u8>) -> Result<(), R
 /// Fails if the value needs far more memory than its message. Otherwise, a server could exhaust the memory of its
 /// clients with a few responses.
 pub(crate) fn decode<'a, T: DeserializeOwned>(message: impl Into<Cursor<'a>>) -> Result<T, RpcError> {
-    let message: Cursor<'a> = message.into();
-    let has_room = value_memory::limit_for(message.clone());
-    decode_within(message, &ValueMemory::new(&has_room))
+    decode_response(message.into(), &mut ReceivedLists::default(), 0)
 }
 
-/// Decodes a `T` like [`decode`], but fails if the value needs more than the available `memory`.
-fn decode_within<'a, T: DeserializeOwned>(
-    message: impl Into<Cursor<'a>>,
+/// Decodes a response or the next item of a stream of responses, like [`decode`]. `message_bytes_max` is the size of the
+/// largest message that the client accepts.
+#[inline]
+pub(crate) fn decode_response<T: DeserializeOwned>(
+    message: Cursor<'_>,
+    lists: &mut ReceivedLists,
+    message_bytes_max: usize,
+) -> Result<T, RpcError> {
+    let has_room = value_memory::limit_for(message.clone(), message_bytes_max);
+    decode_within(message, lists, &ValueMemory::new(&has_room))
+}
+
+/// Decodes a `T` like [`decode_response`], but fails if the value needs more than the available `memory`.
+#[inline]
+fn decode_within<T: DeserializeOwned>(
+    message: Cursor<'_>,
+    lists: &mut ReceivedLists,
     memory: &ValueMemory<'_>,
 ) -> Result<T, RpcError> {
-    decode::read(message.into(), memory, |decoder| decoder.typed()).map_err(undecodable::<T>)
+    decode::read(message, lists, memory, |decoder| decoder.typed()).map_err(undecodable::<T>)
 }
 
 /// Returns the function that decodes the items of a stream of requests.
 pub(crate) fn item_decoder<T: DeserializeOwned>(encoding: Encoding) -> DecodeItem<T> {
     match encoding {
-        Encoding::MessagePack => |message, memory| decode_within(&*message, memory),
+        Encoding::MessagePack | Encoding::Rows => {
+            |message, lists, memory| decode_within((&*message).into(), lists, memory)
+        }
         #[cfg(feature = "json")]
-        Encoding::Json => |message, memory| json::decode_within(&message, memory),
+        Encoding::Json => |message, _, memory| json::decode_within(&message, memory),
     }
 }
 
 /// Decodes an item of a stream of requests.
-pub(crate) type DecodeItem<T> = fn(Bytes, &ValueMemory<'_>) -> Result<T, RpcError>;
+pub(crate) type DecodeItem<T> = fn(Bytes, &mut ReceivedLists, &ValueMemory<'_>) -> Result<T, RpcError>;
+
+#[cold]
+fn unencodable<T>(error: encode::EncodeError) -> RpcError {
+    let message = format!("cannot encode a `{}`", std::any::type_name::<T>());
+    RpcError::new(ErrorKind::Serialization, Executed::No, message).with_source(error)
+}
 
 #[cold]
 fn undecodable<T>(error: impl Error + Send + Sync + 'static) -> RpcError {
@@ -95,6 +130,8 @@ pub(crate) fn copy_if_small(message: Bytes) -> Bytes {
 
 #[cfg(test)]
 mod json_parity;
+#[cfg(test)]
+mod row_tests;
 
 #[cfg(test)]
 mod tests {
@@ -156,6 +193,17 @@ mod tests {
         assert_eq!(decode(10_000).expect("it needs little").len(), 1);
         let error = decode(300_000).expect_err("it needs too much").to_string();
         assert!(error.contains("too much memory"), "{error}");
+    }
+
+    #[test]
+    fn the_memory_for_a_response_grows_with_the_maximum_message_size() {
+        let message = [&[0xdf_u8][..], &300_000_u32.to_be_bytes(), &[0xc0_u8; 2].repeat(300_000)].concat();
+        let decode = |message_bytes_max| {
+            let lists = &mut ReceivedLists::default();
+            decode_response::<BTreeMap<Option<[u64; 32]>, ()>>((&*message).into(), lists, message_bytes_max)
+        };
+        assert!(decode(4 << 20).is_err());
+        assert!(decode(8 << 20).is_ok());
     }
 
     #[test]

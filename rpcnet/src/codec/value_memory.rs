@@ -65,8 +65,9 @@ impl<'a> ValueMemory<'a> {
         self.add((SLOTS_PER_ENTRY - 1) * size_of::<V>())
     }
 
+    /// Counts `bytes` bytes.
     #[inline]
-    fn add(&self, bytes: usize) -> Result<(), OutOfMemory> {
+    pub(crate) fn add(&self, bytes: usize) -> Result<(), OutOfMemory> {
         match self.free.get().checked_sub(bytes) {
             Some(free) => {
                 self.free.set(free);
@@ -102,9 +103,15 @@ impl fmt::Display for OutOfMemory {
 
 /// Returns the limit for the value of a response, or of another message that does not count towards the server's memory
 /// budget for a client. The result is an argument for [`ValueMemory::new`].
-pub(super) fn limit_for(message: Cursor<'_>) -> impl Fn(usize) -> bool {
+///
+/// The limit is that of a message of `message_bytes_max` bytes, if this is larger: with rows, a message can be much
+/// smaller for the same value.
+pub(super) fn limit_for(message: Cursor<'_>, message_bytes_max: usize) -> impl Fn(usize) -> bool {
     // The limit is computed here, because few values are so large that they reserve memory.
-    move |bytes| bytes <= message.bytes_left().saturating_mul(BYTES_PER_MESSAGE_BYTE).max(BYTES_ALWAYS_ALLOWED)
+    move |bytes| {
+        let message_bytes = message.bytes_left().max(message_bytes_max);
+        bytes <= message_bytes.saturating_mul(BYTES_PER_MESSAGE_BYTE).max(BYTES_ALWAYS_ALLOWED)
+    }
 }
 
 /// The maximum size of a decoded response, divided by the size of its message. Only messages that consist mostly of
@@ -152,7 +159,7 @@ mod tests {
 
     /// Decodes a message, and returns the number of bytes that were reserved.
     fn reserved<T: DeserializeOwned>(message: &[u8]) -> usize {
-        reserved_by(|memory| codec::decode_within::<T>(message, memory))
+        reserved_by(|memory| codec::decode_within::<T>(message.into(), &mut Default::default(), memory))
     }
 
     fn encoded(value: &impl Serialize) -> Vec<u8> {
@@ -242,7 +249,8 @@ mod tests {
     fn decoding_fails_when_no_memory_is_left() {
         let resize = |bytes: usize| bytes < 100_000;
         let decode = |length| {
-            codec::decode_within::<Vec<Vec<u8>>>(&*encoded(&vec![[0_u8; 0]; length]), &ValueMemory::new(&resize))
+            let (message, memory) = (encoded(&vec![[0_u8; 0]; length]), ValueMemory::new(&resize));
+            codec::decode_within::<Vec<Vec<u8>>>((&*message).into(), &mut Default::default(), &memory)
         };
         assert!(decode(1_000).is_ok());
         assert!(decode(10_000).is_err());

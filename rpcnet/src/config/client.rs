@@ -93,6 +93,12 @@ impl ClientConfig {
         self.0.timeout
     }
 
+    /// Returns the maximum size of a message in bytes.
+    #[doc(hidden)]
+    pub fn message_bytes_max(&self) -> usize {
+        self.settings().message_bytes_max
+    }
+
     /// Returns whether calls [wait for a connection](ClientConfigBuilder::with_wait_for_ready).
     pub fn wait_for_ready(&self) -> bool {
         self.0.wait_for_ready

@@ -75,7 +75,7 @@ impl Success {
 /// Converts a value that an interceptor has encoded as MessagePack to the encoding of the call.
 fn converted(value: Reply, encoding: Encoding) -> Reply {
     match encoding {
-        Encoding::MessagePack => value,
+        Encoding::MessagePack | Encoding::Rows => value,
         #[cfg(feature = "json")]
         Encoding::Json => Reply::encode_with(value.status, |out| codec::json::convert(value.message.as_slice(), out)),
     }

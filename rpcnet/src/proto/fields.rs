@@ -28,12 +28,13 @@ pub(crate) struct Fields {
 }
 
 /// The encoding of arguments, values, errors and the items of streams.
-///
-/// Without the feature `json`, there is only one variant, and this type takes no space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Encoding {
     #[default]
     MessagePack,
+    /// MessagePack in which repeated structs may be rows without field names. A flag of the request selects it, instead
+    /// of a field.
+    Rows,
     #[cfg(feature = "json")]
     Json,
 }
@@ -104,7 +105,7 @@ impl Fields {
         if self.schema != 0 {
             return false;
         }
-        self.metadata.is_empty() && self.encoding == Encoding::MessagePack && self.compression == Compression::None
+        self.metadata.is_empty() && self.encoding.field().is_empty() && self.compression == Compression::None
     }
 
     /// Returns the size of the encoded fields.
@@ -144,10 +145,10 @@ impl Fields {
 }
 
 impl Encoding {
-    /// Returns the encoded field, which is empty for the default encoding.
+    /// Returns the encoded field, which is empty for MessagePack with or without rows.
     fn field(self) -> &'static [u8] {
         match self {
-            Self::MessagePack => &[],
+            Self::MessagePack | Self::Rows => &[],
             #[cfg(feature = "json")]
             Self::Json => &[ENCODING, 1, 0, JSON],
         }

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{Compression, Fields, FrameKind, ProtocolError, Status, StreamKind, frame};
+use super::{Compression, Encoding, Fields, FrameKind, ProtocolError, Status, StreamKind, frame};
 
 /// The head of a request, which precedes its message.
 ///
@@ -42,7 +42,7 @@ impl RequestHead {
         head[4..8].copy_from_slice(&self.call_id.to_le_bytes());
         head[8..12].copy_from_slice(&self.time_left_ms.to_le_bytes());
         head[12..20].copy_from_slice(&self.method_id.to_le_bytes());
-        head[20] = flags(&self.fields);
+        head[20] = flags(&self.fields) | if self.fields.encoding == Encoding::Rows { ROWS } else { 0 };
         out.put_slice(&head);
         self.fields.put(out);
         out.put_slice(message);
@@ -56,7 +56,11 @@ impl RequestHead {
         let call_id = payload.get_u32_le();
         let time_left_ms = payload.get_u32_le();
         let method_id = payload.get_u64_le();
-        let fields = read_fields(&mut payload)?;
+        let flags = payload.get_u8();
+        let mut fields = read_fields(flags & !ROWS, &mut payload)?;
+        if flags & ROWS != 0 && fields.encoding == Encoding::MessagePack {
+            fields.encoding = Encoding::Rows;
+        }
         Ok((Self { call_id, time_left_ms, method_id, fields }, payload))
     }
 }
@@ -114,7 +118,7 @@ impl ResponseHead {
         }
         let call_id = payload.get_u32_le();
         let status = Status::from_byte(payload.get_u8());
-        let fields = read_fields(&mut payload)?;
+        let fields = read_fields(payload.get_u8(), &mut payload)?;
         Ok((Self { call_id, status, fields }, payload))
     }
 }
@@ -175,15 +179,15 @@ pub(crate) fn read_started(mut payload: Bytes) -> Result<Fields, ProtocolError> 
     if payload.is_empty() {
         return Err(ProtocolError::FrameTooShort { kind: FrameKind::Started.byte() });
     }
-    read_fields(&mut payload)
+    read_fields(payload.get_u8(), &mut payload)
 }
 
 fn flags(fields: &Fields) -> u8 {
     if fields.is_empty() { 0 } else { HAS_FIELDS }
 }
 
-fn read_fields(payload: &mut Bytes) -> Result<Fields, ProtocolError> {
-    match payload.get_u8() {
+fn read_fields(flags: u8, payload: &mut Bytes) -> Result<Fields, ProtocolError> {
+    match flags {
         0 => Ok(Fields::default()),
         HAS_FIELDS => Fields::read(payload),
         flags => Err(ProtocolError::UnknownFlags { flags }),
@@ -192,6 +196,8 @@ fn read_fields(payload: &mut Bytes) -> Result<Fields, ProtocolError> {
 
 /// The flag that indicates that a block of optional fields follows the flags.
 const HAS_FIELDS: u8 = 0x01;
+/// The flag of a request that selects [`Encoding::Rows`].
+const ROWS: u8 = 0x02;
 
 #[cfg(test)]
 mod tests {
@@ -262,9 +268,23 @@ mod tests {
         let short = Bytes::from_static(&[0; 16]);
         assert!(matches!(RequestHead::read(short), Err(ProtocolError::FrameTooShort { .. })));
         let mut flagged = [0; RequestHead::BYTES];
-        flagged[16] = 0x02;
+        flagged[16] = 0x04;
         let flagged = Bytes::copy_from_slice(&flagged);
-        assert_eq!(RequestHead::read(flagged), Err(ProtocolError::UnknownFlags { flags: 2 }));
+        assert_eq!(RequestHead::read(flagged), Err(ProtocolError::UnknownFlags { flags: 4 }));
+        let response = Bytes::from_static(&[0, 0, 0, 0, 0, ROWS]);
+        assert_eq!(ResponseHead::read(response), Err(ProtocolError::UnknownFlags { flags: ROWS }));
+    }
+
+    #[test]
+    fn rows_are_selected_by_a_flag_with_and_without_fields() {
+        for (metadata, flags) in [("", 0x02), ("a", 0x03)] {
+            let fields = Fields { metadata: metadata.into(), encoding: Encoding::Rows, ..Fields::default() };
+            let (request, mut out) = (RequestHead::new(1, 2, 3).with_fields(fields), BytesMut::new());
+            request.put(&mut out, b"abc");
+            let payload = out.freeze().slice(frame::HEADER_BYTES..);
+            assert_eq!(payload[16], flags);
+            assert_eq!(RequestHead::read(payload), Ok((request, Bytes::from_static(b"abc"))));
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     /// The size of the largest message that the sender accepts.
     pub(crate) message_bytes_max: u64,
     /// A bit for each optional feature. Only clients request load reports and schemas, and both sides announce the
-    /// compression that they support. Unknown bits are ignored.
+    /// compression and the rows that they support. Unknown bits are ignored.
     features: u32,
     /// The hash of the server's node id, or 0 if it is not part of a cluster.
     node: u64,
@@ -64,6 +64,16 @@ impl Hello {
     #[cfg(feature = "reflection")]
     pub(crate) const fn wants_schemas(&self) -> bool {
         self.features & SCHEMAS != 0
+    }
+
+    /// Announces whether the sender supports [rows](super::Encoding::Rows).
+    pub(crate) const fn with_rows(self, is_supported: bool) -> Self {
+        Self { features: self.features | if is_supported { ROWS } else { 0 }, ..self }
+    }
+
+    /// Returns whether the sender supports rows.
+    pub(crate) const fn supports_rows(&self) -> bool {
+        self.features & ROWS != 0
     }
 
     /// Announces the compression that the sender supports.
@@ -166,6 +176,7 @@ const LOAD_REPORTS: u32 = 0x01;
 const SCHEMAS: u32 = 0x02;
 #[cfg(feature = "compression")]
 const LZ4: u32 = 0x04;
+const ROWS: u32 = 0x08;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -368,6 +368,7 @@ async fn control(shared: &ConnectionShared, frames: &mut FrameReceiver, send: &m
     let limits = &settings.limits;
     let mut response = BytesMut::new();
     let own = Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
+        .with_rows(hello.supports_rows() && shared.server.router.accepts_rows())
         .with_compression(settings.connection.compression);
     #[cfg(feature = "reflection")]
     let schemas = if hello.wants_schemas() { &*shared.server.schema_versions } else { &[] };

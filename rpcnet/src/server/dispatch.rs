@@ -17,9 +17,9 @@ use futures::Stream;
 
 use crate::{
     ErrorKind, Method, RpcError, Service, Streaming,
-    codec::copy_if_small,
+    codec::{SentLists, copy_if_small},
     interceptors::{Interceptor, is_none},
-    proto::Status,
+    proto::{Encoding, Status},
     service::{EncodedCall, Reply, SendItems, intercept},
 };
 
@@ -86,7 +86,7 @@ where
         let streams = call.into_streams();
         // The handler may keep messages, which must not keep whole packet buffers alive.
         let begun = streams.map(|streams| {
-            let requests = Streaming::new(&streams, |message, _| Ok(copy_if_small(message)));
+            let requests = Streaming::new(&streams, |message, _, _| Ok(copy_if_small(message)));
             (handler(requests), streams)
         });
         async move {
@@ -95,14 +95,16 @@ where
                 Err(refusal) => return refusal,
             };
             match begun.await {
-                Ok(items) => SendItems::new(items, put_raw_item, streams).await.with_response_metadata(),
+                Ok(items) => {
+                    SendItems::new(items, put_raw_item, Encoding::MessagePack, streams).await.with_response_metadata()
+                }
                 Err(error) => raw_reply(Err(error)).with_response_metadata(),
             }
         }
     })
 }
 
-fn put_raw_item(item: Result<Bytes, RpcError>, out: &mut Vec<u8>) -> Result<(), Reply> {
+fn put_raw_item(item: Result<Bytes, RpcError>, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), Reply> {
     out.extend_from_slice(&item.map_err(|error| raw_reply(Err(error)))?);
     Ok(())
 }
@@ -211,7 +213,6 @@ impl<F: Future> Future for Slot<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::Encoding;
 
     fn call() -> EncodedCall {
         EncodedCall::new(1, Bytes::from_static(b"message"), Encoding::MessagePack)

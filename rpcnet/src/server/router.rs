@@ -168,6 +168,13 @@ impl Router {
         self.routes.get(&method_id)
     }
 
+    /// Returns whether typed clients may send rows. They must not if their calls could reach a raw handler, which
+    /// expects plain MessagePack. The name of a typed method has the form `Service.method`.
+    pub(crate) fn accepts_rows(&self) -> bool {
+        let is_internal = |name| matches!(name, "rpcnet.Schema.compare" | "rpcnet.cluster.bulk");
+        !self.routes.values().any(|route| route.raw && route.name.contains('.') && !is_internal(route.name))
+    }
+
     /// Creates a dispatcher for one of the services.
     pub(crate) fn dispatcher(&self, service: usize) -> Box<dyn Dispatch> {
         (self.services[service].make)()

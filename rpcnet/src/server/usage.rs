@@ -136,7 +136,7 @@ impl ConnectionShared {
     pub(super) fn count_call(&self, route: &Route, fields: &Fields, now: Instant) {
         let Some(ClientVersions(services)) = &self.server.client_versions else { return };
         let position = match fields.schema {
-            0 if fields.encoding == Encoding::MessagePack => self.versions.get(route.service),
+            0 if matches!(fields.encoding, Encoding::MessagePack | Encoding::Rows) => self.versions.get(route.service),
             // Calls with JSON do not depend on a version.
             0 => UNKNOWN,
             fingerprint => {

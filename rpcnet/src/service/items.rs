@@ -15,7 +15,8 @@ use tokio::time::{Sleep, sleep};
 use crate::{
     Context,
     call::{BUDGET_STEP_BYTES, CallStreams, CountedMessages, Queue, Reply, signature::EncodeItem},
-    proto::{Status, begin_message, end_message, put_message, started},
+    codec::SentLists,
+    proto::{Encoding, Status, begin_message, end_message, put_message, started},
 };
 
 pin_project_lite::pin_project! {
@@ -25,6 +26,7 @@ pin_project_lite::pin_project! {
         #[pin]
         items: St,
         encode: EncodeItem<R>,
+        lists: SentLists,
         responses: Arc<Queue>,
         messages: CountedMessages,
         item_bytes_max: usize,
@@ -57,14 +59,14 @@ struct Complete {
 }
 
 impl<St, R> SendItems<St, R> {
-    pub(crate) fn new(items: St, encode: EncodeItem<R>, streams: CallStreams) -> Self {
+    pub(crate) fn new(items: St, encode: EncodeItem<R>, encoding: Encoding, streams: CallStreams) -> Self {
         // The start of the response is sent immediately, so that the caller gets its stream before the first item.
         let metadata = Context::take_current_response_metadata();
         let batch = Vec::from(started(metadata.map_or_else(Bytes::new, |metadata| metadata.encode())));
         let complete = Complete { frame_bytes: batch.len(), message_bytes: 0 };
         let CallStreams { responses, messages, response_bytes_max, .. } = streams;
-        let item_bytes_max = response_bytes_max;
-        Self { items, encode, responses, messages, item_bytes_max, batch, complete, retry: None, ending: None }
+        let (item_bytes_max, lists) = (response_bytes_max, SentLists::new(encoding));
+        Self { items, encode, lists, responses, messages, item_bytes_max, batch, complete, retry: None, ending: None }
     }
 }
 
@@ -108,7 +110,8 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                 }
                 return Poll::Pending;
             };
-            let added = item.map(|item| put_item(item, *this.encode, *this.item_bytes_max, this.batch));
+            let added = item
+                .map(|item| put_item(|batch| (this.encode)(item, this.lists, batch), *this.item_bytes_max, this.batch));
             match added {
                 Some(Ok(bytes)) => {
                     this.complete.frame_bytes = this.batch.len();
@@ -148,9 +151,13 @@ fn poll_fits(
 }
 
 /// Appends an item, and returns its size in bytes. If this fails, the batch is unchanged.
-fn put_item<R>(item: R, encode: EncodeItem<R>, bytes_max: usize, batch: &mut Vec<u8>) -> Result<usize, Reply> {
+fn put_item(
+    encode: impl FnOnce(&mut Vec<u8>) -> Result<(), Reply>,
+    bytes_max: usize,
+    batch: &mut Vec<u8>,
+) -> Result<usize, Reply> {
     let start = begin_message(batch);
-    let encoded = encode(item, batch).and_then(|()| {
+    let encoded = encode(batch).and_then(|()| {
         let length = batch.len() - start.message();
         if length <= bytes_max { Ok(length) } else { Err(Reply::too_large(length, bytes_max)) }
     });
@@ -248,11 +255,11 @@ mod tests {
             response_bytes_max: 1 << 20,
             messages: CountedMessages::default(),
         };
-        let encode: EncodeItem<usize> = |bytes, batch| {
+        let encode: EncodeItem<usize> = |bytes, _, batch| {
             batch.resize(batch.len() + bytes, 1);
             Ok(())
         };
-        SendItems::new(sizes, encode, streams)
+        SendItems::new(sizes, encode, Encoding::MessagePack, streams)
     }
 
     /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.

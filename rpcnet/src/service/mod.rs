@@ -121,10 +121,11 @@ impl EncodedCall {
         self.streams.ok_or_else(|| Reply::status(Status::MalformedRequest, "a streaming method was called as unary"))
     }
 
-    /// Rejects calls with JSON, because a raw handler would not know that its response has to be JSON.
+    /// Rejects calls with other encodings than plain MessagePack, because a raw handler would not know about them.
     fn check_encoding(&self) -> Result<(), Reply> {
         match self.encoding {
             Encoding::MessagePack => Ok(()),
+            Encoding::Rows => Err(Reply::status(Status::MalformedRequest, "raw methods do not accept rows")),
             #[cfg(feature = "json")]
             Encoding::Json => Err(Reply::status(Status::MalformedRequest, "raw methods do not accept JSON")),
         }
@@ -252,7 +253,7 @@ async fn send_items<R: WireOutcome, St: Stream<Item = R>>(
     streams: CallStreams,
 ) -> Reply {
     match begun {
-        Ok(items) => SendItems::new(items, R::item_encoder(encoding), streams).await.with_response_metadata(),
+        Ok(items) => SendItems::new(items, R::item_encoder(encoding), encoding, streams).await.with_response_metadata(),
         Err(error) => R::error_reply(error, encoding).with_response_metadata(),
     }
 }

@@ -49,6 +49,7 @@ mod raw;
 mod raw_streams;
 mod reconnect;
 mod rotation;
+mod rows;
 #[cfg(feature = "reflection")]
 mod schema_lock;
 mod server_runtime_shutdown;

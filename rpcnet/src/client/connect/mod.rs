@@ -144,7 +144,9 @@ async fn open(
 ) -> Result<Arc<Connection>, RpcError> {
     connection.keep_alive(settings.connection.keep_alive_interval.is_some()).map_err(connection_error)?;
     // The limit of concurrent calls from the server is 0, because servers make no calls to clients.
-    let hello = Hello::new(0, settings.message_bytes_max as u64).with_compression(settings.connection.compression);
+    let hello = Hello::new(0, settings.message_bytes_max as u64)
+        .with_rows(true)
+        .with_compression(settings.connection.compression);
     let hello = if load_reports.is_enabled() { hello.with_load_reports() } else { hello };
     #[cfg(feature = "reflection")]
     let hello = hello.with_schemas();

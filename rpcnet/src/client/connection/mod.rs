@@ -102,6 +102,7 @@ pub struct Connection {
     response_bytes_max: usize,
     /// The compression of large messages that both sides support.
     compression: Compression,
+    accepts_rows: bool,
     /// The endpoint, which is kept open if the next connection has to use the same port.
     endpoint: Option<Arc<Endpoint>>,
 }
@@ -165,6 +166,7 @@ impl Connection {
             request_bytes_max: server_accepts.min(message_bytes_max),
             response_bytes_max: message_bytes_max,
             compression,
+            accepts_rows: hello.supports_rows(),
             endpoint,
         }))
     }
@@ -374,7 +376,7 @@ impl Connection {
             return self.submit_large(permit, call, fields, message);
         }
         let mut scratch = Scratch::take();
-        request.encode(&mut scratch.bytes)?;
+        request.encode(fields.encoding, &mut scratch.bytes)?;
         if scratch.bytes.len() > LANE_MESSAGE_BYTES_MAX {
             return self.submit_large(permit, call, fields, scratch.freeze());
         }
@@ -399,7 +401,7 @@ impl Connection {
         let _ = called;
         Fields {
             metadata: metadata.encode(),
-            encoding,
+            encoding: if encoding == Encoding::Rows && !self.accepts_rows { Encoding::MessagePack } else { encoding },
             #[cfg(feature = "reflection")]
             schema: self.schemas.announce(called),
             unknown_critical: None,
@@ -485,6 +487,7 @@ impl Connection {
         let fields = self.request_fields(call.schema, metadata, call.encoding);
         call.timeline.sent();
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
+        let encoding = fields.encoding;
         let head = stream_head(StreamKind::Streaming, time_left_ms, call.method_id, fields);
         let mut head = Vec::from(head);
         if let Some(first) = first {
@@ -494,7 +497,7 @@ impl Connection {
         let guard = StreamGuard { connection: Arc::clone(self), packets_sent, _permit: permit };
         let source = ResponseSource::Quic { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.response_bytes_max).with_attempt(attempt);
-        let sink = RequestSink::quic(send, head, self.request_bytes_max, self.stream_permits.undelivered());
+        let sink = RequestSink::quic(send, head, encoding, self.request_bytes_max, self.stream_permits.undelivered());
         Ok((sink, receiver))
     }
 

@@ -1,5 +1,7 @@
 //! Gives serde access to the elements of containers and to enum variants.
 
+use std::{marker::PhantomData, mem};
+
 use serde::{
     Deserializer as _,
     de::{
@@ -14,32 +16,42 @@ use crate::codec::{cursor::Cursor, marker::NIL};
 /// The remaining elements of a sequence or map.
 pub(super) struct Elements<'a, 'de> {
     pub(super) decoder: &'a mut Decoder<'de>,
-    pub(super) left: u32,
+    pub(super) left: &'a mut u32,
     /// The fields of a struct that are expected next, in the order of their declaration.
     pub(super) fields: &'static [&'static str],
+    /// The remaining names of a row. `None` if the keys are in the message.
+    pub(super) names: Option<Cursor<'de>>,
 }
 
 impl Elements<'_, '_> {
-    #[inline]
+    #[inline(always)]
     fn next<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<Option<T>, DecodeError> {
         match self.left.checked_sub(1) {
             Some(left) => {
-                self.left = left;
+                *self.left = left;
                 read(self).map(Some)
             }
             None => Ok(None),
         }
     }
 
+    /// Skips the next key if it is one of the expected fields, and returns this field.
+    ///
+    /// Peers encode the fields of a struct in order. Comparing the bytes with the expected name is much faster than
+    /// decoding a string, which must be checked for valid UTF-8.
+    #[inline(always)]
+    fn known_field(&mut self) -> Option<&'static str> {
+        let keys = self.names.as_mut().unwrap_or(&mut self.decoder.cursor);
+        let mut fields = self.fields.iter();
+        let field = fields.find(|field| keys.skip_string(field))?;
+        self.fields = fields.as_slice();
+        Some(field)
+    }
+
     /// Returns the number of remaining elements, or `None` if it is large. Some types reserve memory for this number,
     /// and the peer may have sent fewer elements than it has announced.
     fn size_hint(&self) -> Option<usize> {
-        (self.left <= SIZE_HINT_MAX).then_some(self.left as usize)
-    }
-
-    #[inline]
-    pub(super) fn end<T>(self, value: T) -> Result<T, DecodeError> {
-        if self.left == 0 { Ok(value) } else { Err(DecodeError::TooLong) }
+        (*self.left <= SIZE_HINT_MAX).then_some(*self.left as usize)
     }
 }
 
@@ -70,20 +82,20 @@ impl<'de> SeqAccess<'de> for Elements<'_, 'de> {
 impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     type Error = DecodeError;
 
-    #[inline]
+    #[inline(always)]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         self.next(|elements| {
-            // Peers encode the fields of a struct in order. Comparing the bytes with the expected name is much faster
-            // than decoding a string, which must be checked for valid UTF-8.
-            if let Some((expected, later)) = elements.fields.split_first() {
-                elements.fields = later;
-                if elements.decoder.cursor.skip_string(expected) {
-                    return seed.deserialize(BorrowedStrDeserializer::new(expected));
-                }
+            if let Some(field) = elements.known_field() {
+                return seed.deserialize(BorrowedStrDeserializer::new(field));
             }
             elements.decoder.memory.add_key::<S::Value>()?;
-            seed.deserialize(&mut *elements.decoder)
+            key(elements.decoder, &mut elements.names, seed)
         })
+    }
+
+    #[inline(always)]
+    fn next_key<K: Deserialize<'de>>(&mut self) -> Result<Option<K>, DecodeError> {
+        self.next_key_seed(PhantomData)
     }
 
     #[inline]
@@ -92,7 +104,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
         seed.deserialize(&mut *self.decoder)
     }
 
-    #[inline]
+    #[inline(always)]
     fn next_value<T: Deserialize<'de>>(&mut self) -> Result<T, DecodeError> {
         self.decoder.memory.add_value::<T>()?;
         self.decoder.typed()
@@ -102,7 +114,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     fn next_entry<K: Deserialize<'de>, V: Deserialize<'de>>(&mut self) -> Result<Option<(K, V)>, DecodeError> {
         let Some(key) = self.next_key()? else { return Ok(None) };
         // This is the last entry, so the unused slots are counted once for each map.
-        if self.left == 0 {
+        if *self.left == 0 {
             self.decoder.memory.add_unused_slots::<V>()?;
         }
         Ok(Some((key, self.next_value()?)))
@@ -113,19 +125,69 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     }
 }
 
+/// The values of a row, for a visitor that expects exactly its fields. Their memory is counted with the struct.
+pub(super) struct RowValues<'a, 'de> {
+    pub(super) decoder: &'a mut Decoder<'de>,
+    pub(super) left: &'a mut u32,
+}
+
+impl<'de> SeqAccess<'de> for RowValues<'_, 'de> {
+    type Error = DecodeError;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
+        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+        *self.left = left;
+        seed.deserialize(&mut *self.decoder).map(Some)
+    }
+
+    #[inline(always)]
+    fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, DecodeError> {
+        let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
+        *self.left = left;
+        self.decoder.typed().map(Some)
+    }
+}
+
+/// Decodes a key from the `names` of a row, or else from the message.
+#[inline]
+fn key<'de, S: DeserializeSeed<'de>>(
+    decoder: &mut Decoder<'de>,
+    names: &mut Option<Cursor<'de>>,
+    seed: S,
+) -> Result<S::Value, DecodeError> {
+    names.iter_mut().for_each(|names| mem::swap(names, &mut decoder.cursor));
+    let key = seed.deserialize(&mut *decoder);
+    names.iter_mut().for_each(|names| mem::swap(names, &mut decoder.cursor));
+    key
+}
+
 const SIZE_HINT_MAX: u32 = 16 * 1024;
 
 /// A variant of an enum.
 pub(super) struct Variant<'a, 'de> {
-    pub(super) decoder: &'a mut Decoder<'de>,
-    pub(super) has_data: bool,
+    decoder: &'a mut Decoder<'de>,
+    has_data: bool,
     /// The names of the enum's variants.
-    pub(super) known: &'static [&'static str],
+    known: &'static [&'static str],
     /// The position of this variant's name.
-    pub(super) name: Cursor<'de>,
+    name: Cursor<'de>,
+    /// Whether the name is in the list of a row instead of the message.
+    is_listed: bool,
 }
 
 impl<'a, 'de> Variant<'a, 'de> {
+    /// Creates a variant whose name is `listed`, or else the next value.
+    #[inline]
+    pub(super) fn new(
+        decoder: &'a mut Decoder<'de>,
+        has_data: bool,
+        known: &'static [&'static str],
+        listed: Option<Cursor<'de>>,
+    ) -> Self {
+        let is_listed = listed.is_some();
+        Self { name: listed.unwrap_or_else(|| decoder.cursor.clone()), decoder, has_data, known, is_listed }
+    }
+
     /// Returns whether the enum has no variant with this name.
     #[cold]
     fn is_unknown(&self) -> bool {
@@ -145,8 +207,9 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
     type Error = DecodeError;
     type Variant = Self;
 
+    #[inline]
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), DecodeError> {
-        let name = seed.deserialize(&mut *self.decoder)?;
+        let name = key(self.decoder, &mut self.is_listed.then(|| self.name.clone()), seed)?;
         Ok((name, self))
     }
 }

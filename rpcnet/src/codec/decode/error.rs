@@ -5,7 +5,10 @@ use std::fmt;
 use serde::de;
 
 use super::DEPTH_MAX;
-use crate::{codec::value_memory::OutOfMemory, peer_text::printable};
+use crate::{
+    codec::{marker::LISTS_MAX, value_memory::OutOfMemory},
+    peer_text::printable,
+};
 
 /// The error for a message that does not contain a value of the expected type.
 #[derive(Debug)]
@@ -17,6 +20,7 @@ pub(crate) enum DecodeError {
     TooLong,
     NotUtf8,
     TooDeep,
+    TooManyLists,
     OutOfMemory(OutOfMemory),
     /// An error from the type's `Deserialize` implementation. Its text may contain parts of the message.
     Custom(Box<str>),
@@ -43,6 +47,7 @@ impl fmt::Display for DecodeError {
             Self::TooLong => f.write_str("a container has more elements than its type allows"),
             Self::NotUtf8 => f.write_str("a string is not UTF-8"),
             Self::TooDeep => write!(f, "values are nested more than {DEPTH_MAX} levels deep"),
+            Self::TooManyLists => write!(f, "more than {LISTS_MAX} lists of field names are defined"),
             Self::OutOfMemory(error) => error.fmt(f),
             Self::Custom(message) => f.write_str(message),
         }

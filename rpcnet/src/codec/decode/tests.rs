@@ -87,7 +87,7 @@ fn everything() -> impl Strategy<Value = Everything> {
 }
 
 fn decoded<T: DeserializeOwned>(message: &[u8]) -> Result<T, DecodeError> {
-    read(Cursor::new(message, &[]), &ValueMemory::unlimited(), |decoder| decoder.typed())
+    read(Cursor::new(message, &[]), &mut ReceivedLists::default(), &ValueMemory::unlimited(), |decoder| decoder.typed())
 }
 
 /// Decodes a message from several buffers, split at `cuts`.
@@ -95,7 +95,7 @@ fn decoded_in_pieces<T: DeserializeOwned>(message: &[u8], cuts: &[usize]) -> Res
     let mut rest = Bytes::copy_from_slice(message);
     let mut pieces: Vec<Bytes> = cuts.iter().map(|cut| rest.split_to((*cut).min(rest.len()))).collect();
     pieces.push(rest);
-    read(Cursor::new(&[], &pieces), &ValueMemory::unlimited(), |decoder| decoder.typed())
+    read(Cursor::new(&[], &pieces), &mut ReceivedLists::default(), &ValueMemory::unlimited(), |decoder| decoder.typed())
 }
 
 fn check_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(
@@ -205,6 +205,16 @@ fn numbers_of_128_bits_are_decoded_from_several_buffers_and_not_truncated() {
         assert!(decoded::<(u128, i128)>(&message[..message.len() - 1]).is_err());
         assert!(decoded::<de::IgnoredAny>(&message).is_ok());
     }
+}
+
+#[test]
+fn numbers_of_128_bits_from_rmp_serde_are_decoded() {
+    for value in [(u128::MAX, i128::MIN), (0, -1), (7, 1 << 100)] {
+        let message = rmp_serde::to_vec(&value).expect("numbers");
+        assert_eq!(decoded::<(u128, i128)>(&message).expect("a valid message"), value);
+        assert_eq!(decoded_in_pieces::<(u128, i128)>(&message, &[1; 20]).expect("a valid message"), value);
+    }
+    assert!(decoded::<u128>(&[0xc4, 1, 7]).is_err());
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Encodes sequences, maps, tuples and structs.
 
 use serde::{
-    Serialize, Serializer as _,
+    Serialize,
     ser::{
         SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple, SerializeTupleStruct,
         SerializeTupleVariant,
     },
 };
 
-use super::{EncodeError, Encoder, replace_header, write_long_header};
+use super::{EncodeError, Encoder, lists::Place, replace_header, write_long_header, write_string};
 use crate::codec::marker::*;
 
 #[derive(Clone, Copy)]
@@ -19,7 +19,7 @@ pub(super) enum Kind {
 
 impl Kind {
     #[inline]
-    fn write_header(self, out: &mut Vec<u8>, length: usize) -> Result<(), EncodeError> {
+    pub(super) fn write_header(self, out: &mut Vec<u8>, length: usize) -> Result<(), EncodeError> {
         let (short, long) = match self {
             Self::Array => (EMPTY_ARRAY, ARRAY_16),
             Self::Map => (EMPTY_MAP, MAP_16),
@@ -32,39 +32,15 @@ impl Kind {
     }
 }
 
-/// A container whose type determines its length: a tuple or struct.
-pub(crate) struct FixedContainer<'a> {
-    out: &'a mut Vec<u8>,
-}
-
-impl<'a> FixedContainer<'a> {
-    #[inline]
-    pub(super) fn begin(out: &'a mut Vec<u8>, kind: Kind, length: usize) -> Result<Self, EncodeError> {
-        kind.write_header(out, length)?;
-        Ok(Self { out })
-    }
-
-    #[inline]
-    fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
-        value.serialize(Encoder::new(self.out))
-    }
-
-    #[inline]
-    fn named<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), EncodeError> {
-        Encoder::new(self.out).serialize_str(name)?;
-        self.value(value)
-    }
-}
-
-macro_rules! fields {
-    ($($trait:ident $method:ident $write:ident ($($name:ident)?);)*) => {$(
-        impl $trait for FixedContainer<'_> {
+macro_rules! tuples {
+    ($($trait:ident $method:ident;)*) => {$(
+        impl $trait for &mut Encoder<'_> {
             type Ok = ();
             type Error = EncodeError;
 
             #[inline]
-            fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<(), EncodeError> {
-                self.$write($($name,)? value)
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
+                value.serialize(&mut **self)
             }
 
             #[inline]
@@ -75,34 +51,90 @@ macro_rules! fields {
     )*};
 }
 
-fields! {
-    SerializeTuple serialize_element value ();
-    SerializeTupleStruct serialize_field value ();
-    SerializeTupleVariant serialize_field value ();
-    SerializeStruct serialize_field named (name);
-    SerializeStructVariant serialize_field named (name);
+tuples! {
+    SerializeTuple serialize_element;
+    SerializeTupleStruct serialize_field;
+    SerializeTupleVariant serialize_field;
 }
+
+/// A struct, which is encoded as a map or as a row.
+pub(crate) struct Struct<'a, 'b> {
+    encoder: &'a mut Encoder<'b>,
+    start: usize,
+    /// The names of a row so far. `None` for a map.
+    names: Option<Place>,
+}
+
+impl<'a, 'b> Struct<'a, 'b> {
+    #[inline(always)]
+    pub(super) fn begin(encoder: &'a mut Encoder<'b>, length: usize) -> Result<Self, EncodeError> {
+        let start = encoder.out.len();
+        let names = if encoder.repeats && length > 0 { encoder.lists.begin_row() } else { None };
+        match names {
+            // The number of the list is known at the end.
+            Some(_) => encoder.out.extend_from_slice(&[ROW, 0]),
+            None => encoder.map_header(length)?,
+        }
+        Ok(Self { encoder, start, names })
+    }
+}
+
+macro_rules! structs {
+    ($($trait:ident)*) => {$(
+        impl $trait for Struct<'_, '_> {
+            type Ok = ();
+            type Error = EncodeError;
+
+            #[inline(always)]
+            fn serialize_field<T: Serialize + ?Sized>(
+                &mut self,
+                name: &'static str,
+                value: &T,
+            ) -> Result<(), EncodeError> {
+                match &mut self.names {
+                    Some(place) => *place = self.encoder.lists.follow(*place, name),
+                    None => write_string(self.encoder.out, name)?,
+                }
+                value.serialize(&mut *self.encoder)
+            }
+
+            #[inline(always)]
+            fn end(self) -> Result<(), EncodeError> {
+                if let Some(place) = self.names {
+                    self.encoder.out[self.start + 1] = self.encoder.lists.end_row(place)?;
+                }
+                Ok(())
+            }
+        }
+    )*};
+}
+
+structs! { SerializeStruct SerializeStructVariant }
 
 /// A sequence or map whose elements are counted while they are written. The length that serde passes in advance may be
 /// wrong or missing, for example for a struct with `#[serde(flatten)]`.
-pub(crate) struct CountedContainer<'a> {
-    out: &'a mut Vec<u8>,
+pub(crate) struct CountedContainer<'a, 'b> {
+    encoder: &'a mut Encoder<'b>,
     kind: Kind,
     start: usize,
     expected: usize,
     written: usize,
+    /// The value of [`Encoder::repeats`] outside of this container.
+    repeats_outside: bool,
 }
 
-impl<'a> CountedContainer<'a> {
+impl<'a, 'b> CountedContainer<'a, 'b> {
     #[inline]
-    pub(super) fn begin(out: &'a mut Vec<u8>, kind: Kind, expected: usize) -> Result<Self, EncodeError> {
-        let start = out.len();
-        kind.write_header(out, expected)?;
-        Ok(Self { out, kind, start, expected, written: 0 })
+    pub(super) fn begin(encoder: &'a mut Encoder<'b>, kind: Kind, expected: usize) -> Result<Self, EncodeError> {
+        let (start, repeats_outside) = (encoder.out.len(), encoder.repeats);
+        kind.write_header(encoder.out, expected)?;
+        encoder.repeats |= expected > 1;
+        Ok(Self { encoder, kind, start, expected, written: 0, repeats_outside })
     }
 
     #[inline]
     fn finish(self) -> Result<(), EncodeError> {
+        self.encoder.repeats = self.repeats_outside;
         if self.written == self.expected {
             return Ok(());
         }
@@ -111,18 +143,18 @@ impl<'a> CountedContainer<'a> {
             0x10..0x1_0000 => 3,
             _ => 5,
         };
-        replace_header(self.out, self.start, old_length, |out| self.kind.write_header(out, self.written))
+        replace_header(self.encoder.out, self.start, old_length, |out| self.kind.write_header(out, self.written))
     }
 }
 
-impl SerializeSeq for CountedContainer<'_> {
+impl SerializeSeq for CountedContainer<'_, '_> {
     type Ok = ();
     type Error = EncodeError;
 
     #[inline]
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
         self.written += 1;
-        value.serialize(Encoder::new(self.out))
+        value.serialize(&mut *self.encoder)
     }
 
     #[inline]
@@ -131,19 +163,19 @@ impl SerializeSeq for CountedContainer<'_> {
     }
 }
 
-impl SerializeMap for CountedContainer<'_> {
+impl SerializeMap for CountedContainer<'_, '_> {
     type Ok = ();
     type Error = EncodeError;
 
     #[inline]
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), EncodeError> {
         self.written += 1;
-        key.serialize(Encoder::new(self.out))
+        key.serialize(&mut *self.encoder)
     }
 
     #[inline]
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), EncodeError> {
-        value.serialize(Encoder::new(self.out))
+        value.serialize(&mut *self.encoder)
     }
 
     #[inline]

@@ -1,0 +1,170 @@
+//! Stores the lists of field names that a message or a stream defines.
+
+use std::{
+    any::type_name,
+    ops::Range,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
+use super::DecodeError;
+use crate::codec::{cursor::Cursor, marker::*, value_memory::ValueMemory};
+
+/// The lists of field names that the receiver of a message or a stream knows.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct ReceivedLists {
+    lists: Vec<List>,
+    /// The encoded names of all lists.
+    names: Vec<u8>,
+}
+
+#[derive(Debug)]
+struct List {
+    length: u32,
+    /// The position in [`ReceivedLists::names`].
+    names: Range<usize>,
+    /// Identifies the last type for which [`Row::is_in_order_for`] was true. The atomics keep streams `Sync`.
+    in_order_for: [AtomicUsize; 2],
+}
+
+/// The names of a row's fields.
+#[derive(Clone, Copy)]
+pub(super) struct Row<'a> {
+    list: &'a List,
+    all_names: &'a [u8],
+}
+
+impl ReceivedLists {
+    /// Reads the lists at the start of a message.
+    #[inline]
+    pub(super) fn read(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
+        while cursor.peek().ok() == Some(ROW) && cursor.second() == Some(LIST[1]) {
+            // A stream ends after an error, and its lists no longer count towards the memory limit.
+            self.read_list(cursor, memory).inspect_err(|_| *self = Self::default())?;
+        }
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn read_list(&mut self, cursor: &mut Cursor<'_>, memory: &ValueMemory<'_>) -> Result<(), DecodeError> {
+        if self.lists.len() == usize::from(LISTS_MAX) {
+            return Err(DecodeError::TooManyLists);
+        }
+        cursor.skip(LIST.len())?;
+        let length = match cursor.byte()? {
+            marker @ 0x90..=0x9f => u32::from(marker & 0x0f),
+            marker @ (ARRAY_16 | ARRAY_32) => cursor.length(marker - ARRAY_16 + 1)?,
+            marker => return Err(DecodeError::Marker(marker)),
+        };
+        let (mut names, mut bytes) = (cursor.clone(), 0);
+        for _ in 0..length {
+            let (header, text) = match cursor.byte()? {
+                marker @ 0xa0..=0xbf => (1, u32::from(marker & 0x1f)),
+                STR_8 if usize::from(cursor.peek()?) <= NAME_BYTES_MAX => (2, cursor.byte()?.into()),
+                marker => return Err(DecodeError::Marker(marker)),
+            };
+            cursor.skip(text as usize)?;
+            bytes += header + text as usize;
+        }
+        memory.add(bytes)?;
+        let start = self.names.len();
+        self.names.extend_from_slice(&names.take(bytes)?);
+        self.lists.push(List { length, names: start..start + bytes, in_order_for: Default::default() });
+        Ok(())
+    }
+
+    /// Ends a message. Forgets all lists if they are too large to keep, as the sender does.
+    #[inline]
+    pub(super) fn end_message(&mut self) {
+        if self.names.len() > KEPT_LIST_BYTES_MAX {
+            *self = Self::default();
+        }
+    }
+
+    /// Returns the names for a row that refers to the list with this number.
+    #[inline]
+    pub(super) fn row(&self, number: u8) -> Option<Row<'_>> {
+        self.lists.get(usize::from(number)).map(|list| Row { list, all_names: &self.names })
+    }
+
+    /// Returns the memory of the lists in bytes.
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        self.names.capacity() + self.lists.capacity() * size_of::<List>()
+    }
+}
+
+impl<'a> Row<'a> {
+    /// Returns the number of fields.
+    #[inline]
+    pub(super) fn len(self) -> u32 {
+        self.list.length
+    }
+
+    /// Returns the encoded names.
+    #[inline]
+    pub(super) fn names(self) -> &'a [u8] {
+        &self.all_names[self.list.names.clone()]
+    }
+
+    /// Returns the first byte of the map that the row stands for.
+    pub(super) fn map_marker(self) -> u8 {
+        match self.len() {
+            length @ 0..0x10 => EMPTY_MAP | length as u8,
+            0x10..0x1_0000 => MAP_16,
+            _ => MAP_32,
+        }
+    }
+
+    /// Returns whether the visitor `V` can read the values without their names: the row has exactly the visitor's
+    /// `fields`, in their order, and serde has derived the visitor.
+    ///
+    /// A hand-written visitor may accept only maps, or read a sequence in another order. serde does not mark derived
+    /// visitors, except by their name. If that name changes, they get maps too, which is only slower.
+    #[inline]
+    pub(super) fn is_in_order_for<V>(self, fields: &'static [&'static str]) -> bool {
+        let visitor = type_name::<V>();
+        let [last_visitor, last_fields] = &self.list.in_order_for;
+        self.len() as usize == fields.len()
+            && (last_visitor.load(Relaxed) == visitor.as_ptr().addr()
+                && last_fields.load(Relaxed) == fields.as_ptr().addr()
+                || self.compare(visitor, fields))
+    }
+
+    #[inline(never)]
+    fn compare(self, visitor: &'static str, fields: &'static [&'static str]) -> bool {
+        let mut names = Cursor::from(self.names());
+        let is_in_order = fields.iter().all(|field| names.skip_string(field)) && is_derived(visitor);
+        if is_in_order {
+            self.list.in_order_for[0].store(visitor.as_ptr().addr(), Relaxed);
+            self.list.in_order_for[1].store(fields.as_ptr().addr(), Relaxed);
+        }
+        is_in_order
+    }
+}
+
+/// Returns whether a type is named `__Visitor`, apart from its path and its type arguments.
+fn is_derived(name: &str) -> bool {
+    let mut depth = 0;
+    let mut is_outside_of_arguments = |byte: u8| {
+        depth += i32::from(byte == b'>');
+        let is_outside = depth == 0;
+        depth -= i32::from(byte == b'<');
+        is_outside
+    };
+    let last = name.bytes().rposition(&mut is_outside_of_arguments);
+    last.is_some_and(|last| name.as_bytes()[..=last].ends_with(b"::__Visitor"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derived_visitors_are_recognized_by_their_own_name() {
+        assert!(is_derived("a::_::<impl Deserialize for a::Order>::deserialize::__Visitor"));
+        assert!(is_derived("a::_::<impl Deserialize<'_> for a::Page<T>>::deserialize::__Visitor<'_, Vec<u8>>"));
+        assert!(!is_derived("a::Wrapper<a::_::<impl Deserialize for a::Order>::deserialize::__Visitor>"));
+        assert!(!is_derived("a::deserialize::OrderVisitor"));
+    }
+}
