@@ -12,6 +12,10 @@ fn main() {
         .method(method("upload", "Upload", MESSAGE, SIZE).build())
         .method(method("download", "Download", SIZE, MESSAGE).build())
         .method(method("items", "Items", SIZE, MESSAGE).server_streaming().build())
+        .method(method("orders", "Orders", "crate::records::Orders", "crate::records::Orders").build())
+        .method(method("document", "Document", "crate::records::Document", "crate::records::Document").build())
+        .method(method("embedding", "Embedding", "crate::records::Embedding", "crate::records::Embedding").build())
+        .method(method("ticks", "Ticks", SIZE, "crate::records::Tick").server_streaming().build())
         .build();
     Builder::new().compile(&[service]);
     #[cfg(feature = "more-peers")]

@@ -1,7 +1,7 @@
 //! The command line options, and hidden commands for the child processes.
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -31,6 +31,12 @@ pub(crate) struct Options {
     /// Measures how the systems scale: from 1 to 1,000 connections, and with payloads from 64 B to 1 MiB.
     #[arg(long)]
     pub(crate) growth: bool,
+    /// Measures only the encoding and decoding of typed messages.
+    #[arg(long, exclusive = true)]
+    pub(crate) codecs: bool,
+    /// Connects server and client by a veth pair with an MTU of 1,500 bytes, instead of loopback. Needs root.
+    #[arg(long)]
+    pub(crate) veth: bool,
     /// Compares rpcnet with the version in another build of this program, instead of with other systems.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["growth", "parts", "systems", "plot"])]
     pub(crate) baseline: Option<PathBuf>,
@@ -68,6 +74,8 @@ pub(crate) struct Options {
 pub(crate) enum Part {
     /// Echo calls with each payload size and each number of calls in flight.
     Grid,
+    /// Lists of structs, a nested document, a list of numbers, and a stream of small structs.
+    Records,
     /// One call at a time, with client and server on separate cores.
     Apart,
     /// CPU-bound handlers, with one and two server threads.
@@ -89,8 +97,17 @@ pub(crate) enum Part {
 
 impl Part {
     /// The parts of a run without `--parts`.
-    const DEFAULT: [Self; 8] =
-        [Self::Grid, Self::Apart, Self::Compute, Self::Mtu, Self::Stream, Self::Large, Self::Mixed, Self::Idle];
+    const DEFAULT: [Self; 9] = [
+        Self::Grid,
+        Self::Records,
+        Self::Apart,
+        Self::Compute,
+        Self::Mtu,
+        Self::Stream,
+        Self::Large,
+        Self::Mixed,
+        Self::Idle,
+    ];
 }
 
 impl ChildCommand {
@@ -133,6 +150,9 @@ pub(crate) struct CommonArgs {
     /// The directory that contains the PEM files.
     #[arg(long)]
     pub(crate) certificates: PathBuf,
+    /// The local address of the process.
+    #[arg(long, default_value_t = Ipv4Addr::LOCALHOST.into())]
+    pub(crate) ip: IpAddr,
     /// The path MTU, if the system supports setting it.
     #[arg(long)]
     pub(crate) mtu: Option<u16>,
@@ -161,6 +181,14 @@ pub(crate) enum Work {
     Download,
     /// The server returns an endless stream of messages.
     Items,
+    /// The server returns the received list of orders.
+    Orders,
+    /// The server returns the received document.
+    Document,
+    /// The server returns the received list of numbers.
+    Embedding,
+    /// The server returns an endless stream of small structs.
+    Ticks,
 }
 
 /// The layers around a server's handlers. Each layer does the same work in all systems.
@@ -202,6 +230,9 @@ pub(crate) struct LoadArgs {
     /// The payload size in bytes.
     #[arg(long)]
     pub(crate) payload_bytes: usize,
+    /// The number of orders, sections or numbers in a typed message.
+    #[arg(long, default_value_t = 0)]
+    pub(crate) records: usize,
     /// The duration of the warm-up in seconds.
     #[arg(long, value_parser = seconds)]
     pub(crate) warm_up: Duration,

@@ -1,13 +1,15 @@
-//! Compares the performance of rpcnet, tonic and tarpc. Server and client run as two processes on loopback. Each round
-//! measures all systems. The tables show medians and ratios. See README.md.
+//! Compares the performance of rpcnet, tonic and tarpc. Server and client run as two processes. Each round measures all
+//! systems. The tables show medians and ratios. See README.md.
 
 mod certificates;
 mod child;
 mod cli;
+mod codecs;
 mod message;
 mod parent;
 mod placement;
 mod probe;
+mod records;
 mod systems;
 
 use std::process::ExitCode;

@@ -16,6 +16,7 @@ use super::{Latency, LoadReport, check, connect_many, setup};
 use crate::cli::{LoadArgs, Work};
 use crate::message::{COMPUTE_MICROS, Message, payload};
 use crate::probe;
+use crate::records::{Document, Embedding, Orders};
 use crate::systems::{Caller, System};
 
 /// Runs the warm-up and the measurement, and returns the results.
@@ -88,28 +89,41 @@ struct Task {
     first_id: u64,
     payload: Bytes,
     work: Work,
+    records: usize,
 }
 
 impl Task {
     fn of(args: &LoadArgs, index: usize) -> Self {
-        Self { first_id: (index as u64) << 32, payload: payload(args.payload_bytes as u64), work: args.common.work }
+        let (first_id, payload) = ((index as u64) << 32, payload(args.payload_bytes as u64));
+        Self { first_id, payload, work: args.common.work, records: args.records }
     }
 
     async fn run<C: Caller>(self, client: C, phase: Arc<Phase>) -> Result<Tally> {
+        let Self { first_id, records, .. } = self;
         match self.work {
             Work::Items => self.receive_until_stopped(client, phase).await,
-            Work::Echo | Work::Compute | Work::Upload | Work::Download => self.call_until_stopped(client, phase).await,
+            Work::Ticks => Self::receive_ticks_until_stopped(client, phase).await,
+            Work::Orders => Self::call_until_stopped(Orders::of(records), first_id, client, phase).await,
+            Work::Document => Self::call_until_stopped(Document::of(records), first_id, client, phase).await,
+            Work::Embedding => Self::call_until_stopped(Embedding::of(records), first_id, client, phase).await,
+            Work::Echo | Work::Compute | Work::Upload | Work::Download => {
+                Self::call_until_stopped(self, first_id, client, phase).await
+            }
         }
     }
 
     /// Makes calls until the measurement ends. Stores each latency in 4 bytes instead of using a histogram per task,
     /// because hundreds of histograms would evict the data of the measured system from the CPU caches.
-    async fn call_until_stopped<C: Caller>(self, mut client: C, phase: Arc<Phase>) -> Result<Tally> {
+    async fn call_until_stopped(
+        mut request: impl Request,
+        mut id: u64,
+        mut client: impl Caller,
+        phase: Arc<Phase>,
+    ) -> Result<Tally> {
         let mut latencies = Vec::with_capacity(4_096);
-        let mut id = self.first_id;
         let mut started = Instant::now();
         while !phase.is_over() {
-            self.once(&mut client, id).await?;
+            request.once(&mut client, id).await?;
             id += 1;
             let ended = Instant::now();
             if phase.is_measured() {
@@ -133,7 +147,47 @@ impl Task {
         Ok(Tally { count, latencies: Vec::new() })
     }
 
-    async fn once<C: Caller>(&self, client: &mut C, id: u64) -> Result<()> {
+    async fn receive_ticks_until_stopped<C: Caller>(mut client: C, phase: Arc<Phase>) -> Result<Tally> {
+        let mut ticks = pin!(client.ticks().await?);
+        let (mut count, mut sequence) = (0, 0);
+        while !phase.is_over() {
+            let tick = ticks.next().await.context("the endless stream has ended")??;
+            ensure!(tick.sequence == sequence, "received item {} instead of {sequence}", tick.sequence);
+            sequence += 1;
+            count += u64::from(phase.is_measured());
+        }
+        Ok(Tally { count, latencies: Vec::new() })
+    }
+}
+
+/// The request of a task's calls.
+trait Request: Send {
+    /// Makes a call and checks its response.
+    fn once<C: Caller>(&mut self, client: &mut C, id: u64) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// Each typed response is the next request, so that the measurement includes no copy of the message.
+macro_rules! typed_requests {
+    ($($message:ident $method:ident $records:ident;)*) => {$(
+        impl Request for $message {
+            async fn once<C: Caller>(&mut self, client: &mut C, id: u64) -> Result<()> {
+                let records = self.$records.len();
+                self.id = id;
+                *self = client.$method(std::mem::take(self)).await?;
+                check((id, records), (self.id, self.$records.len()))
+            }
+        }
+    )*};
+}
+
+typed_requests! {
+    Orders orders orders;
+    Document document sections;
+    Embedding embedding values;
+}
+
+impl Request for Task {
+    async fn once<C: Caller>(&mut self, client: &mut C, id: u64) -> Result<()> {
         let length = self.payload.len();
         match self.work {
             Work::Compute => client.compute(COMPUTE_MICROS).await,
@@ -147,8 +201,7 @@ impl Task {
                 ensure!(arrived == length, "received {arrived} instead of {length} bytes");
                 Ok(())
             }
-            // `Work::Items` never gets here, because its items are read from a stream.
-            Work::Echo | Work::Items => {
+            _ => {
                 let reply = client.echo(Message { id, payload: self.payload.clone() }).await?;
                 check((id, length), (reply.id, reply.payload.len()))
             }

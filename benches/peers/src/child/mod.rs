@@ -117,6 +117,7 @@ async fn connect_many<S: System>(server: &ServerArgs, setup: &Setup, connections
 fn setup(common: &CommonArgs) -> Setup {
     Setup {
         certificates: CertificatePaths::within(&common.certificates),
+        local: (common.ip, 0).into(),
         mtu: common.mtu,
         work: common.work,
         max_payload_bytes: common.flow_bytes,

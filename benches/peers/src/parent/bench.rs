@@ -1,25 +1,34 @@
-//! The environment of a run: certificates, cores, and the progress bar.
+//! The environment of a run: certificates, cores, network, and the progress bar.
 
 use std::borrow::Cow;
 
 use anyhow::Result;
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::network::Network;
 use super::plan::Plan;
 use crate::certificates::Certificates;
+use crate::cli::Options;
 use crate::placement::Cores;
 
 /// The environment of a run. Dropping it deletes the certificates.
 pub(super) struct Bench {
     pub(super) certificates: Certificates,
     pub(super) cores: Cores,
+    pub(super) network: Network,
     progress: ProgressBar,
 }
 
 impl Bench {
-    /// Generates certificates and determines the available cores.
-    pub(super) fn new(plan: &Plan) -> Result<Self> {
-        Ok(Self { certificates: Certificates::mint()?, cores: Cores::of_this_process()?, progress: progress(plan) })
+    /// Generates certificates, determines the available cores, and creates the network.
+    pub(super) fn new(options: &Options, plan: &Plan) -> Result<Self> {
+        let network = if options.veth { Network::veth()? } else { Network::loopback() };
+        Ok(Self {
+            certificates: Certificates::mint()?,
+            cores: Cores::of_this_process()?,
+            network,
+            progress: progress(plan),
+        })
     }
 
     /// Displays the current measurement.

@@ -1,7 +1,7 @@
 //! Runs child processes from this binary or a baseline. Each process is killed when its handle is dropped.
 
 use std::io::{BufRead, BufReader, Read};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use serde::de::DeserializeOwned;
 
 use super::bench::Bench;
+use super::network::Side;
 use super::plan::{Arrangement, Cell};
 use crate::child::{HoldReport, LoadReport, Ready};
 use crate::cli::Flavor;
@@ -24,6 +25,9 @@ pub(super) fn measure(
     let mut command = server.client("load", cell, arrangement, bench)?;
     argument(&mut command, "--in-flight", cell.in_flight);
     argument(&mut command, "--payload-bytes", cell.payload_bytes);
+    if cell.records > 0 {
+        argument(&mut command, "--records", cell.records);
+    }
     argument(&mut command, "--warm-up", warm_up.as_secs_f64());
     argument(&mut command, "--seconds", measure.as_secs_f64());
     report(command).with_context(|| format!("{}'s client failed", cell.name()))
@@ -46,7 +50,7 @@ impl ServerChild {
     /// Starts a server with the parameters in `cell` and waits until it reports its port.
     fn start(cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<Self> {
         let core = arrangement.placement.server_core(&bench.cores);
-        let mut command = command("serve", cell, arrangement.server, core, bench)?;
+        let mut command = command("serve", Side::Server, cell, arrangement.server, core, bench)?;
         if let Some(threads) = cell.server_threads {
             // rpcnet uses the first variable, and tokio the second.
             command.env("RPCNET_SERVER_THREADS", threads.to_string());
@@ -56,13 +60,13 @@ impl ServerChild {
         let mut line = String::new();
         BufReader::new(&mut process.stdout).read_line(&mut line).context("reading the server's port")?;
         let ready: Ready = parse(&line).with_context(|| format!("{}'s server failed", cell.name()))?;
-        Ok(Self { process, address: SocketAddr::from((Ipv4Addr::LOCALHOST, ready.port)) })
+        Ok(Self { process, address: SocketAddr::from((bench.network.address(Side::Server), ready.port)) })
     }
 
     /// Returns the command for a client process.
     fn client(&self, task: &str, cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<Command> {
         let core = arrangement.placement.client_core(&bench.cores);
-        let mut command = command(task, cell, arrangement.client, core, bench)?;
+        let mut command = command(task, Side::Client, cell, arrangement.client, core, bench)?;
         argument(&mut command, "--server", self.address);
         argument(&mut command, "--server-pid", self.process.child.id());
         argument(&mut command, "--connections", cell.connections);
@@ -70,15 +74,19 @@ impl ServerChild {
     }
 }
 
-fn command(task: &str, cell: &Cell, flavor: Flavor, core: Option<usize>, bench: &Bench) -> Result<Command> {
+fn command(task: &str, side: Side, cell: &Cell, flavor: Flavor, core: Option<usize>, bench: &Bench) -> Result<Command> {
     let mut command = match &cell.baseline {
-        Some(program) => Command::new(program),
-        None => Command::new(std::env::current_exe().context("finding this binary")?),
+        Some(program) => bench.network.command(side, program),
+        None => bench.network.command(side, std::env::current_exe().context("finding this binary")?),
     };
     command.arg(task);
     argument(&mut command, "--system", cell.system);
     argument(&mut command, "--flavor", flavor);
     command.arg("--certificates").arg(bench.certificates.folder());
+    // Options with their default values are left out, because a baseline may not know them.
+    if !bench.network.address(side).is_loopback() {
+        argument(&mut command, "--ip", bench.network.address(side));
+    }
     if let Some(core) = core {
         argument(&mut command, "--core", core);
     }

@@ -5,6 +5,7 @@ mod children;
 mod idle;
 mod json;
 mod measure;
+mod network;
 mod pilot;
 mod plan;
 mod plot;
@@ -16,15 +17,19 @@ use anyhow::{Context, Result, ensure};
 use crate::cli::{Options, Part};
 use bench::Bench;
 use plan::{Plan, Section};
+pub(crate) use stats::median;
 
 /// Runs the comparison or the scaling measurements, and prints the results.
 pub(crate) fn run(options: &Options) -> Result<()> {
     ensure!(!cfg!(debug_assertions), "build with --release: results of a debug build are meaningless");
+    if options.codecs {
+        return crate::codecs::run();
+    }
     let started = std::time::Instant::now();
     let plan = Plan::of(options);
     report::opening(options, &plan);
 
-    let bench = Bench::new(&plan)?;
+    let bench = Bench::new(options, &plan)?;
     let arrangements = pilot::run(&plan, &bench)?;
     let outcomes = measure::run(&plan, &arrangements, &bench)?;
     let weighs = !options.growth && options.baseline.is_none() && options.parts.contains(&Part::Idle);

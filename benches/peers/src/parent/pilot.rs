@@ -22,7 +22,7 @@ fn best(cell: &Cell, plan: &Plan, bench: &Bench) -> Result<Arrangement> {
     }
     bench.now(format!("choosing {}'s runtime", cell.name()));
     // Large messages need longer trials, so that at least one call ends.
-    let large = cell.payload_bytes >= LARGE_BYTES;
+    let large = cell.payload_bytes >= LARGE_BYTES || cell.records >= LARGE_RECORDS;
     let pilot = if large { plan.timing.pilot.max(LARGE_PILOT_MIN) } else { plan.timing.pilot };
     let times = (plan.timing.warm_up, pilot);
     let mut trials = Vec::new();
@@ -46,4 +46,5 @@ fn merit(cell: &Cell, report: &LoadReport) -> f64 {
 }
 
 const LARGE_BYTES: usize = 256 << 10;
+const LARGE_RECORDS: usize = 2_000;
 const LARGE_PILOT_MIN: Duration = Duration::from_millis(350);

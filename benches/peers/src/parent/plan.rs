@@ -43,6 +43,7 @@ pub(super) struct Comparison {
 #[serde(rename_all = "lowercase")]
 pub(super) enum Section {
     Grid,
+    Records,
     Apart,
     Compute,
     Mtu,
@@ -58,8 +59,9 @@ pub(super) enum Section {
 }
 
 impl Section {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::Grid,
+        Self::Records,
         Self::Apart,
         Self::Compute,
         Self::Mtu,
@@ -79,6 +81,8 @@ pub(super) struct Cell {
     pub(super) system: SystemName,
     pub(super) work: Work,
     pub(super) payload_bytes: usize,
+    /// The number of orders, sections or numbers in a typed message.
+    pub(super) records: usize,
     /// The total number of calls or streams in flight.
     pub(super) in_flight: usize,
     pub(super) connections: usize,
@@ -115,6 +119,7 @@ impl Cell {
             system,
             work: Work::Echo,
             payload_bytes,
+            records: 0,
             in_flight,
             connections: 1,
             flow_bytes: None,
@@ -157,7 +162,7 @@ impl Cell {
         let ways = match self.work {
             Work::Echo => 2.0,
             Work::Upload | Work::Download | Work::Items => 1.0,
-            Work::Compute => 0.0,
+            Work::Compute | Work::Orders | Work::Document | Work::Embedding | Work::Ticks => 0.0,
         };
         self.payload_bytes as f64 * ways
     }
@@ -227,13 +232,16 @@ fn comparison(options: &Options) -> Vec<Comparison> {
             }
         }
     }
+    if options.parts.contains(&Part::Records) {
+        comparisons.extend(records(options));
+    }
     if options.parts.contains(&Part::Apart) {
         comparisons.push(apart(options));
     }
     if options.parts.contains(&Part::Compute) {
         comparisons.extend(computing(options));
     }
-    if options.parts.contains(&Part::Mtu) {
+    if options.parts.contains(&Part::Mtu) && !options.veth {
         comparisons.extend(ethernet(options));
     }
     if options.parts.contains(&Part::Stream) {
@@ -263,6 +271,30 @@ fn grid(options: &Options, payload_bytes: usize, in_flight: usize) -> Comparison
     }
     let cell = |system| Cell::echo(system, payload_bytes, in_flight);
     Comparison { section: Section::Grid, contenders: systems.into_iter().map(cell).collect() }
+}
+
+/// Measures typed messages.
+fn records(options: &Options) -> Vec<Comparison> {
+    use SystemName::{Rpcnet, Tarpc, Tonic};
+    let comparison = |&(work, records, in_flight)| {
+        let supports =
+            |system: &SystemName| matches!(system, Rpcnet | Tonic) || *system == Tarpc && work != Work::Ticks;
+        let cell = |system| Cell { work, records, ..Cell::echo(system, 0, in_flight) };
+        let contenders = options.systems.iter().copied().filter(supports).map(cell).collect();
+        Comparison { section: Section::Records, contenders }
+    };
+    let messages = [
+        (Work::Orders, 1, 64),
+        (Work::Orders, 10, 64),
+        (Work::Orders, 100, 64),
+        (Work::Orders, 2_000, 8),
+        (Work::Document, 10, 64),
+        (Work::Embedding, 1_536, 64),
+        (Work::Ticks, 0, 1),
+    ];
+    // A quick run only measures 100 orders.
+    let messages = if options.quick { &messages[2..3] } else { &messages[..] };
+    messages.iter().map(comparison).collect()
 }
 
 /// Measures single calls with client and server on separate cores, as on two machines.
@@ -334,14 +366,15 @@ fn streaming(options: &Options) -> impl Iterator<Item = SystemName> {
 }
 
 /// Returns cells for the systems that support streams, and for the QUIC library. Systems that can set their path MTU
-/// are also measured with the MTU of Ethernet.
+/// are also measured with the MTU of Ethernet, unless the network has it anyway.
 fn with_ethernet(options: &Options, cell: impl Fn(SystemName) -> Cell) -> Vec<Cell> {
     let mut cells: Vec<_> = streaming(options).map(&cell).collect();
-    let default = cells.iter().find(|cell| cell.system == SystemName::Rpcnet).cloned();
-    cells.extend(default.map(on_ethernet));
     if !cells.is_empty() && !options.quick {
-        cells.extend([cell(SystemName::Quic), on_ethernet(cell(SystemName::Quic))]);
+        cells.push(cell(SystemName::Quic));
     }
+    let sets_mtu = |cell: &&Cell| matches!(cell.system, SystemName::Rpcnet | SystemName::Quic) && !options.veth;
+    let limited: Vec<_> = cells.iter().filter(sets_mtu).cloned().map(on_ethernet).collect();
+    cells.extend(limited);
     cells
 }
 

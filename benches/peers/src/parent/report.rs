@@ -13,8 +13,9 @@ use crate::cli::{Options, Work};
 /// Prints the parameters of the run.
 pub(super) fn opening(options: &Options, plan: &Plan) {
     println!(
-        "{}: a client and a server process on 127.0.0.1; {} rounds with {:?} per measurement, after {:?} of warm-up.",
+        "{}: a client and a server process on {}; {} rounds with {:?} per measurement, after {:?} of warm-up.",
         machine(),
+        if options.veth { "a veth pair with an MTU of 1,500 bytes" } else { "127.0.0.1" },
         plan.timing.rounds,
         plan.timing.measure,
         plan.timing.warm_up,
@@ -186,6 +187,7 @@ fn setting(section: Section, cell: &Cell) -> String {
     match section {
         Section::Connections => format!("{} connections", cell.connections),
         Section::Compute => format!("{} in flight", cell.in_flight),
+        Section::Records => records(cell),
         Section::Stream => format!("{} items", size(cell.payload_bytes)),
         Section::Large => format!("{} of {}, {} in flight", large(cell.work), size(cell.payload_bytes), cell.in_flight),
         Section::Grid
@@ -200,18 +202,31 @@ fn setting(section: Section, cell: &Cell) -> String {
     }
 }
 
+/// Describes typed messages.
+pub(super) fn records(cell: &Cell) -> String {
+    let Cell { records, in_flight, .. } = cell;
+    match cell.work {
+        Work::Ticks => "stream of small structs".to_owned(),
+        Work::Document => format!("document, {in_flight} in flight"),
+        Work::Embedding => format!("{records} floats, {in_flight} in flight"),
+        _ if *records == 1 => format!("1 order, {in_flight} in flight"),
+        _ => format!("{records} orders, {in_flight} in flight"),
+    }
+}
+
 /// Describes the direction of large messages.
 pub(super) fn large(work: Work) -> &'static str {
     match work {
         Work::Upload => "requests",
         Work::Download => "answers",
-        Work::Echo | Work::Compute | Work::Items => "both",
+        _ => "both",
     }
 }
 
 fn title(section: Section) -> &'static str {
     match section {
         Section::Grid => "Echo, one connection",
+        Section::Records => "Echo of typed messages, one connection. For the stream, calls are items",
         Section::Apart => "One call at a time, client and server on separate cores",
         Section::Compute => "Handlers that compute 200 us each, one connection: two server threads compared to one",
         Section::Mtu => "Echo on one connection. The names of rpcnet's variants contain the path MTU",

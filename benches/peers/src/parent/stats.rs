@@ -25,7 +25,7 @@ impl Spread {
 }
 
 /// Returns the median, or NaN if there are no values.
-pub(super) fn median(figures: &[f64]) -> f64 {
+pub(crate) fn median(figures: &[f64]) -> f64 {
     let mut sorted = figures.to_vec();
     sorted.sort_by(f64::total_cmp);
     let middle = sorted.len() / 2;

@@ -12,7 +12,7 @@ use connectrpc::{
 };
 use futures::{Stream, stream};
 
-use super::{Caller, LOOPBACK, Setup, System, tls};
+use super::{Caller, Setup, System, tls};
 use crate::certificates::SERVER_NAME;
 use crate::message::{self, compute, payload};
 
@@ -32,7 +32,7 @@ impl System for Connectrpc {
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
         let mut tls = tls::server(&setup.certificates)?;
         tls.alpn_protocols = vec![b"h2".to_vec()];
-        let bound = Server::bind(LOOPBACK).await.map_err(Error::from_boxed)?;
+        let bound = Server::bind(setup.local).await.map_err(Error::from_boxed)?;
         let address = bound.local_addr()?;
         let service = ConnectRpcService::new(EchoServer::new(Handler)).with_limits(Limits::unlimited());
         let server = bound.with_tls(Arc::new(tls)).with_max_concurrent_streams(STREAMS_MAX);

@@ -13,7 +13,7 @@ use noq::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use noq::{ClientConfig, Connection, Endpoint, EndpointConfig, MtuDiscoveryConfig, ServerConfig, TransportConfig};
 use serde::{Deserialize, Serialize};
 
-use super::{Caller, LOOPBACK, Setup, System, tls};
+use super::{Caller, Setup, System, tls};
 use crate::certificates::SERVER_NAME;
 use crate::message::{Items, Message, compute, payload};
 
@@ -55,7 +55,7 @@ impl System for Irpc {
         let tls = tls::server(&setup.certificates)?;
         let mut config = ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(tls)?));
         config.transport_config(transport());
-        let endpoint = endpoint(Some(config))?;
+        let endpoint = endpoint(setup, Some(config))?;
         let address = endpoint.local_addr()?;
         tokio::spawn(async move {
             while let Some(incoming) = endpoint.accept().await {
@@ -73,7 +73,7 @@ impl System for Irpc {
         let tls = tls::client(&setup.certificates)?;
         let mut config = ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
         config.transport_config(transport());
-        let endpoint = endpoint(None)?;
+        let endpoint = endpoint(setup, None)?;
         let connection = endpoint.connect_with(config, server, SERVER_NAME)?.await.context("connecting with irpc")?;
         Ok(IrpcClient { client: Client::boxed(connection), _endpoint: endpoint })
     }
@@ -146,10 +146,10 @@ async fn handle(request: Request) -> Result<()> {
 }
 
 /// Opens a socket that accepts packets of 16,000 bytes.
-fn endpoint(server: Option<ServerConfig>) -> Result<Endpoint> {
+fn endpoint(setup: &Setup, server: Option<ServerConfig>) -> Result<Endpoint> {
     let mut config = EndpointConfig::default();
     config.max_udp_payload_size(PACKET_BYTES)?;
-    let socket = std::net::UdpSocket::bind(LOOPBACK)?;
+    let socket = std::net::UdpSocket::bind(setup.local)?;
     Ok(Endpoint::new(config, server, socket, Arc::new(noq::TokioRuntime))?)
 }
 

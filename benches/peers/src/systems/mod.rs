@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::certificates::CertificatePaths;
 use crate::cli::{Layers, Work};
 use crate::message::Message;
+use crate::records::{Document, Embedding, Orders, Tick};
 
 #[cfg(feature = "more-peers")]
 pub(crate) use self::connectrpc::Connectrpc;
@@ -46,7 +47,7 @@ pub(crate) trait System: 'static {
         None
     }
 
-    /// Starts a server on a free loopback port, and returns its address. The server runs until the process ends.
+    /// Starts a server on a free port, and returns its address. The server runs until the process ends.
     fn serve(setup: &Setup) -> impl Future<Output = Result<SocketAddr>>;
 
     /// Opens a connection.
@@ -78,6 +79,26 @@ pub(crate) trait Caller: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<impl Stream<Item = Result<Message>> + Send>> + Send {
         async { Err::<Empty<Result<Message>>, _>(anyhow!("streams are not supported")) }
     }
+
+    /// Sends a list of orders, which the server returns.
+    fn orders(&mut self, _: Orders) -> impl Future<Output = Result<Orders>> + Send {
+        async { bail!("typed messages are not supported") }
+    }
+
+    /// Sends a document, which the server returns.
+    fn document(&mut self, _: Document) -> impl Future<Output = Result<Document>> + Send {
+        async { bail!("typed messages are not supported") }
+    }
+
+    /// Sends a list of numbers, which the server returns.
+    fn embedding(&mut self, _: Embedding) -> impl Future<Output = Result<Embedding>> + Send {
+        async { bail!("typed messages are not supported") }
+    }
+
+    /// Requests an endless stream of small structs.
+    fn ticks(&mut self) -> impl Future<Output = Result<impl Stream<Item = Result<Tick>> + Send>> + Send {
+        async { Err::<Empty<Result<Tick>>, _>(anyhow!("typed messages are not supported")) }
+    }
 }
 
 /// The measurement parameters that the server and the client share.
@@ -85,6 +106,8 @@ pub(crate) trait Caller: Clone + Send + Sync + 'static {
 pub(crate) struct Setup {
     /// The PEM files of this run.
     pub(crate) certificates: CertificatePaths,
+    /// The local address with port 0, so that the system selects a free port.
+    pub(crate) local: SocketAddr,
     /// The path MTU in bytes, if the system supports it. `None` for the default.
     pub(crate) mtu: Option<u16>,
     /// The kind of calls, for systems whose configuration depends on it.
@@ -183,6 +206,3 @@ macro_rules! with_system {
     };
 }
 pub(crate) use with_system;
-
-/// The loopback address with port 0, so that the system selects a free port.
-const LOOPBACK: SocketAddr = SocketAddr::V4(std::net::SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, 0));

@@ -20,7 +20,7 @@ use s2n_quic::stream::{BidirectionalStream, ReceiveStream, SendStream};
 use s2n_quic::{Client, Server};
 
 use super::lane::Lane;
-use super::{Caller, LOOPBACK, Setup, System};
+use super::{Caller, Setup, System};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
 use crate::message::{Message, payload};
@@ -182,7 +182,7 @@ async fn answer(stream: BidirectionalStream, work: Work) -> Result<()> {
                 answer.send(chunk.clone()).await?;
             }
         }
-        Work::Echo | Work::Compute => echo(&mut request, &mut answer).await?,
+        _ => echo(&mut request, &mut answer).await?,
     }
     Ok(answer.finish()?)
 }
@@ -211,8 +211,8 @@ async fn read_number(stream: &mut ReceiveStream) -> Result<u64> {
 fn io(setup: &Setup) -> Result<Io> {
     Ok(Io::builder()
         .with_recv_buffer_size(RECEIVE_BUFFER_BYTES)?
-        .with_receive_address(LOOPBACK)?
-        .with_max_mtu(setup.mtu.unwrap_or(LOOPBACK_MTU))?
+        .with_receive_address(setup.local)?
+        .with_max_mtu(setup.mtu.unwrap_or(if setup.local.ip().is_loopback() { LOOPBACK_MTU } else { ETHERNET_MTU }))?
         .with_internal_send_buffer_size(SEND_RING_BYTES)?
         .build()?)
 }
@@ -227,6 +227,7 @@ const PARTS_AT_ONCE: usize = 32;
 const LANE_PAYLOAD_BYTES_MAX: usize = 64 << 10;
 const CHUNK_BYTES: u64 = 16 << 10;
 const LOOPBACK_MTU: u16 = 9_000;
+const ETHERNET_MTU: u16 = 1_500;
 const SEND_RING_BYTES: usize = 1 << 20;
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u64 = 64 << 20;

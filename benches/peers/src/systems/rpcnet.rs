@@ -11,10 +11,11 @@ use rpcnet::{RpcError, stream};
 use rpcnet_admin::Metrics;
 use serde::{Deserialize, Serialize};
 
-use super::{Caller, LOOPBACK, Setup, System};
+use super::{Caller, Setup, System};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Layers;
 use crate::message::{Items, Message, compute, payload};
+use crate::records::{Document, Embedding, Orders, Tick};
 
 /// The service definition for rpcnet.
 #[rpcnet::service]
@@ -29,6 +30,14 @@ pub(crate) trait Echo {
     async fn download(&self, bytes: u64) -> Result<Message, EchoError>;
     /// Returns an endless stream of messages with a payload of `bytes` bytes.
     async fn items(&self, bytes: u64) -> Result<impl Stream<Item = Result<Message, EchoError>>, EchoError>;
+    /// Returns the list of orders.
+    async fn orders(&self, orders: Orders) -> Result<Orders, EchoError>;
+    /// Returns the document.
+    async fn document(&self, document: Document) -> Result<Document, EchoError>;
+    /// Returns the list of numbers.
+    async fn embedding(&self, embedding: Embedding) -> Result<Embedding, EchoError>;
+    /// Returns an endless stream of small structs.
+    async fn ticks(&self) -> Result<impl Stream<Item = Result<Tick, EchoError>>, EchoError>;
 }
 
 /// The error type of the handler, which never fails.
@@ -48,7 +57,7 @@ impl<const BUSY_MICROS: u64> System for Rpcnet<BUSY_MICROS> {
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
         let files = &setup.certificates;
         let mut config = ServerConfig::builder()
-            .with_bind_addr(LOOPBACK)
+            .with_bind_addr(setup.local)
             .with_cert_and_key(files.certificate.as_path(), files.key.as_path())
             .with_busy_polling(Duration::from_micros(BUSY_MICROS));
         if let Some(mtu) = setup.mtu {
@@ -115,6 +124,22 @@ impl Caller for EchoClient {
     async fn items(&mut self, bytes: u64) -> Result<impl Stream<Item = Result<Message>> + Send> {
         Ok(Self::items(self, bytes).await?.map(|item| item.map_err(Error::new)))
     }
+
+    async fn orders(&mut self, orders: Orders) -> Result<Orders> {
+        Ok(Self::orders(self, orders).await?)
+    }
+
+    async fn document(&mut self, document: Document) -> Result<Document> {
+        Ok(Self::document(self, document).await?)
+    }
+
+    async fn embedding(&mut self, embedding: Embedding) -> Result<Embedding> {
+        Ok(Self::embedding(self, embedding).await?)
+    }
+
+    async fn ticks(&mut self) -> Result<impl Stream<Item = Result<Tick>> + Send> {
+        Ok(Self::ticks(self).await?.map(|item| item.map_err(Error::new)))
+    }
 }
 
 /// Reads an entry of the metadata, like an interceptor that authenticates calls.
@@ -147,6 +172,22 @@ impl Echo for Handler {
 
     async fn items(&self, bytes: u64) -> Result<impl Stream<Item = Result<Message, EchoError>>, EchoError> {
         Ok(stream::iter(Items::of(bytes).map(Ok)))
+    }
+
+    async fn orders(&self, orders: Orders) -> Result<Orders, EchoError> {
+        Ok(orders)
+    }
+
+    async fn document(&self, document: Document) -> Result<Document, EchoError> {
+        Ok(document)
+    }
+
+    async fn embedding(&self, embedding: Embedding) -> Result<Embedding, EchoError> {
+        Ok(embedding)
+    }
+
+    async fn ticks(&self) -> Result<impl Stream<Item = Result<Tick, EchoError>>, EchoError> {
+        Ok(stream::iter((0..).map(|sequence| Ok(Tick::at(sequence)))))
     }
 }
 

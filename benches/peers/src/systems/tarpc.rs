@@ -16,16 +16,20 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{Caller, LOOPBACK, Setup, System, tls};
+use super::{Caller, Setup, System, tls};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
 use crate::message::{Message, compute};
+use crate::records::{Document, Embedding, Orders};
 
 /// The service definition for tarpc.
 #[tarpc::service]
 pub(crate) trait Echo {
     async fn echo(message: Message) -> Message;
     async fn compute(micros: u64) -> u64;
+    async fn orders(orders: Orders) -> Orders;
+    async fn document(document: Document) -> Document;
+    async fn embedding(embedding: Embedding) -> Embedding;
 }
 
 /// tarpc 0.38 over tokio-rustls.
@@ -36,7 +40,7 @@ impl System for Tarpc {
 
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
         let acceptor = TlsAcceptor::from(Arc::new(tls::server(&setup.certificates)?));
-        let listener = TcpListener::bind(LOOPBACK).await?;
+        let listener = TcpListener::bind(setup.local).await?;
         let address = listener.local_addr()?;
         tokio::spawn(accept(listener, acceptor, setup.work == Work::Compute));
         Ok(address)
@@ -66,6 +70,18 @@ impl Caller for EchoClient {
         let answer = Self::compute(self, context::current(), micros).await?;
         ensure!(answer == micros, "response to another call");
         Ok(())
+    }
+
+    async fn orders(&mut self, orders: Orders) -> Result<Orders> {
+        Ok(Self::orders(self, context::current(), orders).await?)
+    }
+
+    async fn document(&mut self, document: Document) -> Result<Document> {
+        Ok(Self::document(self, context::current(), document).await?)
+    }
+
+    async fn embedding(&mut self, embedding: Embedding) -> Result<Embedding> {
+        Ok(Self::embedding(self, context::current(), embedding).await?)
     }
 }
 
@@ -124,6 +140,18 @@ impl Echo for Handler {
     async fn compute(self, _: context::Context, micros: u64) -> u64 {
         compute(micros);
         micros
+    }
+
+    async fn orders(self, _: context::Context, orders: Orders) -> Orders {
+        orders
+    }
+
+    async fn document(self, _: context::Context, document: Document) -> Document {
+        document
+    }
+
+    async fn embedding(self, _: context::Context, embedding: Embedding) -> Embedding {
+        embedding
     }
 }
 

@@ -7,7 +7,7 @@ use anyhow::{Result, bail, ensure};
 use bytes::Bytes;
 use tokio::net::UdpSocket;
 
-use super::{Caller, LOOPBACK, Setup, System};
+use super::{Caller, Setup, System};
 use crate::message::Message;
 
 /// tokio's UDP sockets, with one call in flight and without retransmission.
@@ -16,8 +16,8 @@ pub(crate) struct Udp;
 impl System for Udp {
     type Client = UdpClient;
 
-    async fn serve(_: &Setup) -> Result<SocketAddr> {
-        let socket = UdpSocket::bind(LOOPBACK).await?;
+    async fn serve(setup: &Setup) -> Result<SocketAddr> {
+        let socket = UdpSocket::bind(setup.local).await?;
         let address = socket.local_addr()?;
         tokio::spawn(async move {
             let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
@@ -32,8 +32,8 @@ impl System for Udp {
         Ok(address)
     }
 
-    async fn connect(server: SocketAddr, _: &Setup) -> Result<UdpClient> {
-        let socket = UdpSocket::bind(LOOPBACK).await?;
+    async fn connect(server: SocketAddr, setup: &Setup) -> Result<UdpClient> {
+        let socket = UdpSocket::bind(setup.local).await?;
         socket.connect(server).await?;
         Ok(UdpClient { socket: Arc::new(socket), buffer: vec![0; DATAGRAM_BYTES_MAX] })
     }

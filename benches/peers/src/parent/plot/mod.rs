@@ -9,14 +9,16 @@ use anyhow::{Context, Result};
 use self::bars::{Bar, Group, Panel};
 use super::measure::{Measured, Outcome};
 use super::plan::Section;
-use super::report::{large, size};
+use super::report::{large, records, size};
 use super::stats::{Spread, rate};
+use crate::cli::Work;
 
-/// Writes a chart for unary calls, and one for streams and large messages.
+/// Writes a chart for typed messages and opaque bytes, and one for streams and large messages.
 pub(super) fn write(folder: &Path, outcomes: &[Outcome]) -> Result<()> {
     std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
     let large = [streams(outcomes), large_messages(outcomes)].into_iter().flatten().collect();
-    for (name, panels) in [("unary.svg", grid(outcomes)), ("streams.svg", large)] {
+    let unary: Vec<_> = typed(outcomes).chain(grid(outcomes)).collect();
+    for (name, panels) in [("unary.svg", unary), ("streams.svg", large)] {
         let path = folder.join(name);
         // Keeps the existing charts of parts that were not measured.
         if !panels.is_empty() {
@@ -24,6 +26,16 @@ pub(super) fn write(folder: &Path, outcomes: &[Outcome]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns a panel for each typed message.
+fn typed(outcomes: &[Outcome]) -> impl Iterator<Item = Panel> {
+    of_section(outcomes, Section::Records).map(|outcome| {
+        let cell = &outcome.contenders[0].cell;
+        let unit = if cell.work == Work::Ticks { "items" } else { "calls" };
+        let groups = vec![group(String::new(), outcome, |_| 1e-3)];
+        Panel { title: format!("{}, thousand {unit}/s", records(cell)), groups }
+    })
 }
 
 /// Returns a panel for each payload size, with a group for each number of calls in flight.
