@@ -66,7 +66,7 @@ impl Backlog {
     }
 
     /// Returns the index of the queue for packets from `addr`. IPv6 addresses with the same /64 prefix share a queue.
-    fn index_of(&self, addr: SocketAddr) -> usize {
+    pub(super) fn index_of(&self, addr: SocketAddr) -> usize {
         self.hasher.hash_one(network(addr.ip())) as usize % QUEUES
     }
 

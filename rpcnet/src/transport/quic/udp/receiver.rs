@@ -57,6 +57,12 @@ impl Receiver {
         self
     }
 
+    /// Returns the index of the queue in which the packets from `addr` would wait.
+    #[cfg(test)]
+    pub(super) fn queue_of(&self, addr: SocketAddr) -> Option<usize> {
+        self.backlog.as_ref().map(|backlog| backlog.index_of(addr))
+    }
+
     fn has_backlog(&self) -> bool {
         self.backlog.as_ref().is_some_and(|backlog| !backlog.is_empty())
     }

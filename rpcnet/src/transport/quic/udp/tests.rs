@@ -126,9 +126,13 @@ async fn busy_sender_does_not_delay_others() {
     if !has(&["127.0.0.2:0"]) {
         return;
     }
-    let (busy, other, socket) = (open("127.0.0.1:0"), open("127.0.0.2:0"), open("127.0.0.1:0"));
+    let (busy, socket) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
     let to = socket.local_addr();
     let mut receiver = Receiver::new(socket).with_turns();
+    // A random hash selects the queues, so one address in 256 shares the queue of the busy sender.
+    let has_own_queue = |addr: &SocketAddr| receiver.queue_of(*addr) != receiver.queue_of(busy.local_addr());
+    let other = (2..255).map(|host| SocketAddr::from(([127, 0, 0, host], 0))).find(has_own_queue);
+    let other = open(&other.expect("an address in another queue").to_string());
     for _ in 0..10 * SLOTS {
         send(&busy, busy.local_addr(), to, 1, &[1]).expect("sent");
     }
