@@ -391,10 +391,10 @@ async fn client_at(host: &str, server: &Server) -> Client {
 /// Makes calls from `127.0.0.2` whose requests stay in the server's memory until the returned tasks are dropped.
 async fn fill_memory(server: &Server, requests: usize) -> JoinSet<Result<Bytes, RpcError>> {
     let mut calls = JoinSet::new();
-    for number in 1..=requests {
-        let client = client_at("127.0.0.2", server).await;
+    for _ in 0..requests {
+        let (client, before) = (client_at("127.0.0.2", server).await, server.monitor().total_request_bytes());
         calls.spawn(async move { client.call("wait", vec![7; LARGE]).await });
-        let has_arrived = || server.monitor().load().memory_for_messages >= number * LARGE;
+        let has_arrived = || server.monitor().total_request_bytes() >= before + LARGE as u64;
         common::until("the request arrives", has_arrived).await;
     }
     calls
@@ -561,7 +561,9 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
         items.next().await.expect("a result")
     };
     let fill = async {
-        common::until("the memory is full", || server.monitor().load().memory_for_messages >= USED_BYTES).await;
+        // The memory in use does not show this: data counts twice for a moment when it moves from QUIC to its request.
+        let have_arrived = || server.monitor().total_request_bytes() == (CALLS * REQUEST_BYTES) as u64;
+        common::until("the requests fill the memory", have_arrived).await;
         let filled_at = Instant::now();
         filled.wait().await;
         filled_at
