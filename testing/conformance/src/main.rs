@@ -2,6 +2,8 @@
 //! cases.
 
 mod cases;
+#[cfg(not(feature = "basic"))]
+mod changes;
 mod handler;
 #[cfg(not(feature = "basic"))]
 mod pair;

@@ -7,6 +7,8 @@ use std::{
 
 use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
 
+#[cfg(not(feature = "basic"))]
+use crate::changes::received::{ChangesServer, Describer};
 use crate::{Outcome, handler::Handler, service::ConformanceServer};
 
 /// Runs the role `server` until the process is ended.
@@ -27,7 +29,7 @@ pub(crate) fn config() -> ServerConfigBuilder {
 pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
     let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
     #[cfg(not(feature = "basic"))]
-    let server = server.reflection();
+    let server = server.service(ChangesServer::new(Describer)).reflection();
     Ok(server.start().await?)
 }
 

@@ -5,6 +5,8 @@ mod lifetime;
 mod messages;
 #[cfg(not(feature = "basic"))]
 mod optional;
+#[cfg(not(feature = "basic"))]
+mod versions;
 
 use std::{fmt::Debug, net::SocketAddr, time::Duration};
 
@@ -25,6 +27,8 @@ pub(crate) fn all() -> Vec<Case<SocketAddr>> {
         lifetime::CASES,
         #[cfg(not(feature = "basic"))]
         optional::CASES,
+        #[cfg(not(feature = "basic"))]
+        versions::CASES,
     ]
     .concat()
 }
