@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
 use super::{
+    batch_size::BatchSize,
     dispatch::{Dispatch, FirstPoll},
     drain::LaneCommand,
     handler_task::{ReplyFuture, SpawnHandler},
@@ -57,6 +58,9 @@ pub(crate) struct Lane {
     reader: FrameReader,
     /// Responses of the current batch.
     out: FrameBuffer,
+    batch_size: BatchSize,
+    /// Whether the last turn has left its responses in `out`, so that the next one adds to them.
+    continues_batch: bool,
     /// The part of the last batch that QUIC has not accepted yet.
     unsent: Bytes,
     response_queue: Arc<ResponseQueue>,
@@ -115,6 +119,8 @@ impl Lane {
             send,
             reader,
             out: FrameBuffer::default(),
+            batch_size: BatchSize::default(),
+            continues_batch: false,
             unsent: Bytes::new(),
             response_queue: Arc::default(),
             completed: CompletedCalls::default(),
@@ -166,20 +172,23 @@ impl Lane {
         }
         self.response_queue.register(cx);
         // No requests are served while QUIC accepts no more responses, so that responses cannot accumulate here.
-        if self.poll_flush(cx)?.is_pending() {
+        if !std::mem::take(&mut self.continues_batch) && self.poll_flush(cx)?.is_pending() {
             self.receive.pause();
             return Poll::Pending;
         }
         self.collect_responses();
         self.clock = Instant::now();
-        let batch_end = self.clock + BATCH_TIME_MAX;
+        let turn_end = self.clock + TURN_TIME;
         loop {
-            let served = self.serve_frames(batch_end);
+            let served = self.serve_frames(turn_end);
             self.connection.message_bytes.add_batch(&mut self.message_bytes);
             let more = served?;
-            if self.clock > batch_end {
-                // The turn ends even if the flush is incomplete. The next poll continues it.
-                let _ = self.poll_flush(cx)?;
+            if self.clock > turn_end {
+                self.continues_batch = !self.batch_size.is_sufficient() && self.out.len() < self.uncounted_bytes_max();
+                if !self.continues_batch {
+                    // The turn ends even if the flush is incomplete. The next poll continues it.
+                    let _ = self.poll_flush(cx)?;
+                }
                 self.end_turn(cx);
                 return Poll::Pending;
             }
@@ -220,11 +229,11 @@ impl Lane {
         }
     }
 
-    /// Lets other tasks run before the next batch. If clients with other addresses are connected, the busy lanes of
+    /// Lets other tasks run before the next turn. If clients with other addresses are connected, the busy lanes of
     /// this address take turns, so that their number does not increase their share of the thread.
     fn end_turn(&mut self, cx: &mut task::Context<'_>) {
         if self.connection.server.addresses.has_others(&self.connection.address) {
-            let mut next_turn = self.connection.address.turns.next_batch();
+            let mut next_turn = self.connection.address.turns.next_turn();
             if next_turn.as_mut().poll(cx).is_pending() {
                 self.next_turn = Some(next_turn);
                 return;
@@ -260,9 +269,9 @@ impl Lane {
         self.calls.values().for_each(|call| call.cancel.cancel());
     }
 
-    /// Serves the frames that have arrived. Returns `true` if frames are left because the time or size limit of the
-    /// batch was reached.
-    fn serve_frames(&mut self, batch_end: Instant) -> Result<bool, RpcError> {
+    /// Serves the frames that have arrived. Returns `true` if frames are left because the turn has ended, or the
+    /// batch is full.
+    fn serve_frames(&mut self, turn_end: Instant) -> Result<bool, RpcError> {
         if self.reader.is_at_boundary() {
             return Ok(false);
         }
@@ -288,7 +297,7 @@ impl Lane {
                 FrameKind::Void => {}
                 _ => return Err(ProtocolError::UnexpectedFrame { kind: kind.byte() }.into()),
             }
-            if self.clock > batch_end || self.out.len() >= batch_bytes_max {
+            if self.clock > turn_end || self.out.len() >= batch_bytes_max {
                 return Ok(true);
             }
         }
@@ -298,6 +307,7 @@ impl Lane {
     fn serve_request(&mut self, connection: &ConnectionShared, payload: Bytes) -> Result<(), RpcError> {
         let (head, message) = RequestHead::read(payload)?;
         self.check_call_id(head.call_id)?;
+        self.batch_size.add(head.call_id);
         let limits = &connection.server.config.settings().limits;
         if message.len() > limits.message_bytes_max {
             connection.server.refusals.count_status(Status::RequestTooLarge);
@@ -497,6 +507,7 @@ impl Lane {
 
     /// Passes all responses to QUIC. Returns `Pending` while QUIC accepts no more data.
     fn poll_flush(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), RpcError>> {
+        self.batch_size = BatchSize::default();
         loop {
             if self.unsent.is_empty() {
                 if self.wants_load_reports && (self.load_report_due || !self.out.is_empty()) {
@@ -577,15 +588,15 @@ fn free_if_large<T>(list: &mut Vec<T>) {
 
 const KEPT_CALLS: usize = 64;
 
-/// The longest time for which a lane serves requests before the endpoint on the same thread can send.
+/// The longest time for which a lane serves requests before other tasks of its thread can run.
 ///
 /// The client can process the first responses while the server serves the other requests. With 100 us, a batch of 64
 /// small calls is never split, so each side waits while the other one works. This results in 441,000 calls per second,
 /// compared with 589,000 with 35 us. Shorter batches need more system calls, which costs servers with many busy
 /// connections up to 10% (`benches/peers`, `--parts grid` and `--growth`).
-const BATCH_TIME_MAX: Duration = Duration::from_micros(35);
+const TURN_TIME: Duration = Duration::from_micros(35);
 
-/// A lane reads the clock after each request, and also after this number of frames, so that a batch without requests
+/// A lane reads the clock after each request, and also after this number of frames, so that a turn without requests
 /// ends in time. Handling this many frames of other kinds takes a few microseconds.
 const FRAMES_PER_CLOCK: u32 = 64;
 

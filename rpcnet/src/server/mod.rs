@@ -1,6 +1,7 @@
 //! The server, which serves one or more services on a UDP port.
 
 mod addresses;
+mod batch_size;
 mod blocked_addresses;
 mod builder;
 mod certificates;

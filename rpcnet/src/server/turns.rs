@@ -31,8 +31,8 @@ impl TurnQueues {
         Arc::clone(self.0.lock().entry(thread::current().id()).or_default())
     }
 
-    /// Waits until a lane may serve its next batch. Between two turns of an address, all other ready tasks run.
-    pub(super) fn next_batch(&self) -> NextTurn {
+    /// Waits until a lane may serve more requests. Between two turns of an address, all other ready tasks run.
+    pub(super) fn next_turn(&self) -> NextTurn {
         let queue = self.of_this_thread();
         Box::pin(async move {
             match queue.try_lock() {
@@ -147,7 +147,7 @@ mod tests {
                 let mut served = 0;
                 while total.fetch_add(1, Ordering::Relaxed) < BATCHES {
                     served += 1;
-                    queues.next_batch().await;
+                    queues.next_turn().await;
                 }
                 served
             })
