@@ -23,6 +23,8 @@ use crate::{call::schema::Schema, proto::SchemaVersion};
 pub(crate) struct Router {
     routes: MethodMap<Arc<Route>>,
     services: Vec<Entry>,
+    /// Whether typed calls could reach a raw handler.
+    has_raw_typed_method: bool,
 }
 
 /// The properties of a method that the server needs before it calls the handler.
@@ -169,10 +171,9 @@ impl Router {
     }
 
     /// Returns whether typed clients may send rows. They must not if their calls could reach a raw handler, which
-    /// expects plain MessagePack. The name of a typed method has the form `Service.method`.
+    /// expects plain MessagePack.
     pub(crate) fn accepts_rows(&self) -> bool {
-        let is_internal = |name| matches!(name, "rpcnet.Schema.compare" | "rpcnet.cluster.bulk");
-        !self.routes.values().any(|route| route.raw && route.name.contains('.') && !is_internal(route.name))
+        !self.has_raw_typed_method
     }
 
     /// Creates a dispatcher for one of the services.
@@ -218,6 +219,8 @@ impl Router {
     /// Adds a method of the service that is being registered.
     fn add_route(&mut self, method: &Method, raw: bool) -> Result<(), RpcError> {
         let name = method.full_name();
+        // The name of a typed method has the form `Service.method`. rpcnet's own raw methods have no typed callers.
+        self.has_raw_typed_method |= raw && name.contains('.') && !OWN_RAW_METHODS.contains(&name);
         let route = Route::new(method, self.services.len(), self.routes.len(), raw);
         match self.routes.insert(method.id(), Arc::new(route)) {
             None => Ok(()),
@@ -238,3 +241,6 @@ fn leaked(method: Method) -> &'static Method {
 fn misconfigured(message: String) -> RpcError {
     RpcError::new(ErrorKind::Configuration, Executed::No, message)
 }
+
+/// The comparison of schemas, and the bulk messages of `rpcnet-cluster`.
+const OWN_RAW_METHODS: [&str; 2] = ["rpcnet.Schema.compare", "rpcnet.cluster.bulk"];
