@@ -65,6 +65,7 @@ impl HistogramFn for Histogram {
         self.record_many(value, 1);
     }
 
+    #[inline(always)]
     fn record_many(&self, value: f64, count: usize) {
         let thread = thread_number();
         let is_shared = thread >= OWNED_PARTS;
@@ -72,10 +73,15 @@ impl HistogramFn for Histogram {
         let part = self.parts[part].get_or_init(Box::default);
         // Most durations belong to the first bucket, so this checks it before searching the others.
         let is_short = DURATION_BUCKETS.first().is_some_and(|bound| value <= *bound);
-        let bucket = if is_short { 0 } else { DURATION_BUCKETS.partition_point(|bound| *bound < value) };
+        let bucket = if is_short { 0 } else { bucket_of(value) };
         update(&part.counts[bucket], is_shared, |before| before + count as u64);
         update(&part.sum, is_shared, |sum| (f64::from_bits(sum) + value * count as f64).to_bits());
     }
+}
+
+#[inline(never)]
+fn bucket_of(value: f64) -> usize {
+    DURATION_BUCKETS.partition_point(|bound| *bound < value)
 }
 
 /// Changes a value. If `is_shared` is `false`, only the current thread may write to it.
@@ -96,6 +102,7 @@ impl Default for Part {
 }
 
 /// Returns the number of the current thread. Each thread has its own number, starting with 0.
+#[inline]
 fn thread_number() -> usize {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     thread_local! {

@@ -126,6 +126,7 @@ impl Context {
     /// Returns the context of the current handler, or `None` outside of a handler.
     ///
     /// Tasks that a handler spawns have no context, unless [`Context::scope`] is used.
+    #[inline]
     pub fn current() -> Option<Self> {
         CURRENT.with_borrow(Clone::clone)
     }
@@ -311,15 +312,16 @@ impl Context {
 
     /// Returns the time at which the server received the request.
     #[cfg(feature = "metrics")]
+    #[inline]
     pub(crate) fn received_at(&self) -> Instant {
         self.inner.received_at
     }
 
-    /// Returns the time at which the handler starts. Must be called at that moment: it returns the current time if the
-    /// handler was queued, and otherwise the time at which the request arrived.
+    /// Returns whether the handler had to wait for a thread. If not, it has started when the request arrived.
     #[cfg(feature = "metrics")]
-    pub(crate) fn start_time(&self) -> Instant {
-        if self.inner.is_queued.load(Ordering::Relaxed) { Instant::now() } else { self.inner.received_at }
+    #[inline]
+    pub(crate) fn was_queued(&self) -> bool {
+        self.inner.is_queued.load(Ordering::Relaxed)
     }
 
     /// Returns the maximum size in bytes of the response.

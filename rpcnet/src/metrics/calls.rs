@@ -59,10 +59,14 @@ impl Interceptor for CallMetrics {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         let method = call.method();
         let started = match (&self.queue, call.context()) {
-            (Some(queue), Some(context)) => {
-                let started = context.start_time();
+            (Some(queue), Some(context)) if context.was_queued() => {
+                let started = Instant::now();
                 queue.record(started - context.received_at());
                 started
+            }
+            (Some(queue), Some(context)) => {
+                queue.record(0.0);
+                context.received_at()
             }
             _ => Instant::now(),
         };

@@ -52,8 +52,12 @@ impl MethodDurations {
     }
 
     /// Records the duration of a call of the method `name`, which has the id `method_id`.
+    #[inline]
     pub(super) fn record(&self, method_id: u64, name: &str, error: Option<ErrorKind>, duration: Duration) {
-        let method = self.method(method_id, name);
+        let method = match self.methods[method_id as usize % LISTS].get() {
+            Some(first) if first.method_id == method_id => first,
+            _ => self.method(method_id, name),
+        };
         let result = error.map_or(0, |kind| 1 + kind as usize);
         if let Some(histogram) = method.histograms.get(result) {
             histogram.get_or_init(|| self.histogram(&method.method, error)).record(duration);
