@@ -1,9 +1,8 @@
 //! Decodes values from MessagePack.
 //!
-//! rmp-serde 1.3 is not used. It has no rows, and takes more than twice as long for lists of structs (see "Codecs" in
-//! `benches/peers/README.md`). It requires the message to be in one buffer, so a large message would
-//! have to be copied. It also does not limit how deeply enums are nested, so that a message with a recursive enum can
-//! overflow the stack.
+//! rmp-serde 1.3 is not used. It has no rows, and takes over twice as long for 100 structs (see "Codecs" in
+//! `benches/peers/README.md`). It requires the message to be in one buffer, so a large message would have to be copied.
+//! It also does not limit how deeply enums are nested, so that a message with a recursive enum can overflow the stack.
 
 mod access;
 mod binary;

@@ -402,7 +402,8 @@ fn write_long_header(out: &mut Vec<u8>, marker: u8, length: usize) -> Result<(),
         out.extend_from_slice(&length.to_be_bytes());
         return Ok(());
     }
-    let length = u32::try_from(length).map_err(|_| EncodeError("a value is longer than 4 GiB".into()))?;
+    let length =
+        u32::try_from(length).map_err(|_| <EncodeError as ser::Error>::custom("a value is longer than 4 GiB"))?;
     out.push(marker + 1);
     out.extend_from_slice(&length.to_be_bytes());
     Ok(())
@@ -421,22 +422,22 @@ fn replace_header(
     Ok(())
 }
 
-/// The error for a value that can't be encoded.
+/// The error for a value that can't be encoded. It has the size of a pointer, so that results fit into a register.
 #[derive(Debug)]
-pub(crate) struct EncodeError(Box<str>);
+pub(crate) struct EncodeError(Box<Box<str>>);
 
 #[cfg(feature = "json")]
 impl EncodeError {
     /// Returns whether the value contains a `RawValue`.
     pub(super) fn is_raw_json(&self) -> bool {
-        *self.0 == *RAW_JSON_REFUSED
+        **self.0 == *RAW_JSON_REFUSED
     }
 }
 
 impl ser::Error for EncodeError {
     #[cold]
     fn custom<T: fmt::Display>(message: T) -> Self {
-        Self(message.to_string().into())
+        Self(Box::new(message.to_string().into()))
     }
 }
 

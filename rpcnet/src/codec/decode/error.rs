@@ -23,13 +23,14 @@ pub(crate) enum DecodeError {
     TooManyLists,
     OutOfMemory(OutOfMemory),
     /// An error from the type's `Deserialize` implementation. Its text may contain parts of the message.
-    Custom(Box<str>),
+    /// The second box makes all results smaller.
+    Custom(Box<Box<str>>),
 }
 
 impl de::Error for DecodeError {
     #[cold]
     fn custom<T: fmt::Display>(message: T) -> Self {
-        Self::Custom(printable(&message.to_string()).into())
+        Self::Custom(Box::new(printable(&message.to_string()).into()))
     }
 }
 

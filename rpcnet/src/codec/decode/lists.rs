@@ -3,7 +3,7 @@
 use std::{
     any::type_name,
     ops::Range,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
 
 use super::DecodeError;
@@ -23,8 +23,10 @@ struct List {
     length: u32,
     /// The position in [`ReceivedLists::names`].
     names: Range<usize>,
-    /// Identifies the last type for which [`Row::is_in_order_for`] was true. The atomics keep streams `Sync`.
-    in_order_for: [AtomicUsize; 2],
+    /// Identifies the type of the last call of [`Row::is_in_order_for`]. The atomics keep streams `Sync`.
+    compared_with: [AtomicUsize; 2],
+    /// The result of that call.
+    is_in_order: AtomicBool,
 }
 
 /// The names of a row's fields.
@@ -69,7 +71,8 @@ impl ReceivedLists {
         memory.add(bytes)?;
         let start = self.names.len();
         self.names.extend_from_slice(&names.take(bytes)?);
-        self.lists.push(List { length, names: start..start + bytes, in_order_for: Default::default() });
+        let (compared_with, is_in_order) = Default::default();
+        self.lists.push(List { length, names: start..start + bytes, compared_with, is_in_order });
         Ok(())
     }
 
@@ -124,22 +127,23 @@ impl<'a> Row<'a> {
     #[inline]
     pub(super) fn is_in_order_for<V>(self, fields: &'static [&'static str]) -> bool {
         let visitor = type_name::<V>();
-        let [last_visitor, last_fields] = &self.list.in_order_for;
-        self.len() as usize == fields.len()
-            && (last_visitor.load(Relaxed) == visitor.as_ptr().addr()
-                && last_fields.load(Relaxed) == fields.as_ptr().addr()
-                || self.compare(visitor, fields))
+        if self.len() as usize != fields.len() {
+            return false;
+        }
+        let [last_visitor, last_fields] = self.list.compared_with.each_ref().map(|address| address.load(Relaxed));
+        if last_visitor != visitor.as_ptr().addr() || last_fields != fields.as_ptr().addr() {
+            self.compare(visitor, fields);
+        }
+        self.list.is_in_order.load(Relaxed)
     }
 
     #[inline(never)]
-    fn compare(self, visitor: &'static str, fields: &'static [&'static str]) -> bool {
+    fn compare(self, visitor: &'static str, fields: &'static [&'static str]) {
         let mut names = Cursor::from(self.names());
         let is_in_order = fields.iter().all(|field| names.skip_string(field)) && is_derived(visitor);
-        if is_in_order {
-            self.list.in_order_for[0].store(visitor.as_ptr().addr(), Relaxed);
-            self.list.in_order_for[1].store(fields.as_ptr().addr(), Relaxed);
-        }
-        is_in_order
+        self.list.is_in_order.store(is_in_order, Relaxed);
+        self.list.compared_with[0].store(visitor.as_ptr().addr(), Relaxed);
+        self.list.compared_with[1].store(fields.as_ptr().addr(), Relaxed);
     }
 }
 

@@ -345,3 +345,16 @@ fn tagged_enums_and_flattened_fields_are_decoded() {
     assert_eq!(decoded::<Flat>(&message).expect("a valid message"), flat);
     assert_eq!(decoded_in_pieces::<Flat>(&message, &[1; 40]).expect("a valid message"), flat);
 }
+
+#[test]
+fn rmp_serde_reads_binary_data_in_a_tagged_enum_only_as_bytes() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged<T> {
+        File { content: T },
+    }
+    let mut message = Vec::new();
+    crate::codec::encode(&Tagged::File { content: vec![1_u8, 2] }, &mut message).expect("a value that can be encoded");
+    assert_eq!(rmp_serde::from_slice(&message).ok(), Some(Tagged::File { content: Bytes::from_static(&[1, 2]) }));
+    assert!(rmp_serde::from_slice::<Tagged<Vec<u8>>>(&message).is_err());
+}

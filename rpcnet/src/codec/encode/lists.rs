@@ -68,6 +68,7 @@ impl SentLists {
         }
     }
 
+    /// Compares only addresses. Comparing the names as well takes 10% more instructions for a nested document.
     #[inline(never)]
     fn follow_sibling(&mut self, place: Place, name: &'static str) -> Place {
         let mut index = place.first_child;
