@@ -21,6 +21,16 @@ pub enum Anything {
     Map(BTreeMap<String, u16>),
     Tuple(u8, i8, (u32, String)),
     Nested(Vec<Anything>),
+    Wide(u128, Vec<f32>),
+    Buffered(Buffered),
+}
+
+/// A type whose content serde buffers before it decodes it.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Buffered {
+    Flag { on: bool, name: Option<char> },
+    Counts(BTreeMap<String, u16>),
 }
 
 #[rpcnet::service]
