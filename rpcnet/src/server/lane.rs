@@ -184,7 +184,7 @@ impl Lane {
             self.connection.message_bytes.add_batch(&mut self.message_bytes);
             let more = served?;
             if self.clock > turn_end {
-                self.continues_batch = !self.batch_size.is_sufficient() && self.out.len() < self.uncounted_bytes_max();
+                self.continues_batch = self.may_continue_batch() && self.batch_size.continues(self.clock);
                 if !self.continues_batch {
                     // The turn ends even if the flush is incomplete. The next poll continues it.
                     let _ = self.poll_flush(cx)?;
@@ -227,6 +227,11 @@ impl Lane {
                 }
             }
         }
+    }
+
+    /// Returns whether more requests have arrived, and the responses are small enough to wait for them uncounted.
+    fn may_continue_batch(&self) -> bool {
+        !self.reader.is_at_boundary() && self.out.len() < UNCOUNTED_BYTES_MAX && !self.has_many_lanes()
     }
 
     /// Lets other tasks run before the next turn. If clients with other addresses are connected, the busy lanes of
@@ -590,10 +595,10 @@ const KEPT_CALLS: usize = 64;
 
 /// The longest time for which a lane serves requests before other tasks of its thread can run.
 ///
-/// The client can process the first responses while the server serves the other requests. With 100 us, a batch of 64
-/// small calls is never split, so each side waits while the other one works. This results in 441,000 calls per second,
-/// compared with 589,000 with 35 us. Shorter batches need more system calls, which costs servers with many busy
-/// connections up to 10% (`benches/peers`, `--parts grid` and `--growth`).
+/// A turn usually ends a batch, so the client can process the first responses while the server serves the other
+/// requests. With 100 us, 64 small calls are never split, and their throughput is a quarter lower. Shorter turns need
+/// more system calls, which costs servers with many busy connections up to 10% (`benches/peers`, `--parts grid` and
+/// `--growth`).
 const TURN_TIME: Duration = Duration::from_micros(35);
 
 /// A lane reads the clock after each request, and also after this number of frames, so that a turn without requests
@@ -601,7 +606,7 @@ const TURN_TIME: Duration = Duration::from_micros(35);
 const FRAMES_PER_CLOCK: u32 = 64;
 
 /// The number of lanes above which a server also counts small amounts of memory, and frees the buffers of idle lanes.
-/// With fewer lanes, uncounted responses take at most 32 MiB.
+/// With fewer lanes, uncounted responses take at most 32 MiB in transit, and as much in continued batches.
 const MANY_LANES: usize = 2048;
 
 /// If a lane has fewer unacknowledged response bytes than this, they do not count towards the memory limit. Counting
