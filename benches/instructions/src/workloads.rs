@@ -23,9 +23,10 @@ pub(crate) struct Workload {
 }
 
 /// The workloads in the order in which [`run`] executes them.
-pub(crate) const WORKLOADS: [Workload; 5] = [
+pub(crate) const WORKLOADS: [Workload; 6] = [
     Workload { name: "unary call", operations: 6_400 },
     Workload { name: "unary call, one at a time", operations: 500 },
+    Workload { name: "100 orders", operations: 200 },
     Workload { name: "stream item", operations: 50_000 },
     Workload { name: "cluster call", operations: 6_400 },
     Workload { name: "pick", operations: 20_000 },
@@ -47,9 +48,10 @@ pub(crate) fn run() -> Result<(), Box<dyn Error>> {
     simulation.client("client", async move {
         let config = trusting.with_simulated_network().with_server_name(SERVER).build()?;
         let client = Client::connect((SERVER, PORT), config.clone()).await?;
-        let [calls, single_calls, items, cluster_calls, _] = WORKLOADS.map(|workload| workload.operations);
+        let [calls, single_calls, lists, items, cluster_calls, _] = WORKLOADS.map(|workload| workload.operations);
         measure(calls, async |count| make_calls(&client, IN_FLIGHT, count).await).await;
         measure(single_calls, async |count| make_calls(&client, 1, count).await).await;
+        measure(lists, async |count| echo_orders(&client, count).await).await;
         measure(items, async |count| receive_items(&client, count).await).await;
 
         let workers: StaticWorkers = [SocketAddr::from((turmoil::lookup(SERVER), PORT))].into_iter().collect();
@@ -77,9 +79,24 @@ struct Message {
     payload: Bytes,
 }
 
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Order {
+    order_id: u64,
+    customer_id: u64,
+    product_id: u32,
+    quantity: u32,
+    created_at_ms: i64,
+    unit_price: f64,
+    discount: f64,
+    is_paid: bool,
+    sku: String,
+    note: Option<String>,
+}
+
 #[rpcnet::service]
 trait Echo {
     async fn echo(&self, message: Message) -> Result<Message, String>;
+    async fn orders(&self, orders: Vec<Order>) -> Result<Vec<Order>, String>;
     async fn items(&self, count: u64) -> Result<impl Stream<Item = Result<Message, String>>, String>;
 }
 
@@ -88,6 +105,10 @@ struct MyEcho;
 impl Echo for MyEcho {
     async fn echo(&self, message: Message) -> Result<Message, String> {
         Ok(message)
+    }
+
+    async fn orders(&self, orders: Vec<Order>) -> Result<Vec<Order>, String> {
+        Ok(orders)
     }
 
     async fn items(&self, count: u64) -> Result<impl Stream<Item = Result<Message, String>>, String> {
@@ -131,6 +152,33 @@ async fn make_calls<C: Channel + Clone>(channel: &C, in_flight: u64, calls: u64)
     callers.join_all().await;
 }
 
+async fn echo_orders(client: &Client, calls: u64) {
+    const IN_FLIGHT: u64 = 8;
+    let order = |index: u32| Order {
+        order_id: 7_000_000 + u64::from(index),
+        customer_id: 1_999 * u64::from(index),
+        product_id: 47 * index,
+        quantity: 1 + index % 20,
+        created_at_ms: 1_790_000_000_000 + i64::from(index),
+        unit_price: f64::from(index) + 0.99,
+        discount: 0.05,
+        is_paid: !index.is_multiple_of(3),
+        sku: format!("SKU-{index:06}"),
+        note: index.is_multiple_of(4).then(|| "leave at the door".to_owned()),
+    };
+    let mut callers = JoinSet::new();
+    for _ in 0..IN_FLIGHT {
+        let (client, mut orders) = (EchoClient::new(client.clone()), (0..100).map(order).collect::<Vec<_>>());
+        callers.spawn(async move {
+            for _ in 0..calls / IN_FLIGHT {
+                orders = client.orders(orders).await.expect("the server returns the orders");
+            }
+            assert_eq!(orders.len(), 100);
+        });
+    }
+    callers.join_all().await;
+}
+
 async fn receive_items(client: &Client, count: u64) {
     let items = EchoClient::new(client.clone()).items(count).await;
     let received = items.expect("the server returns a stream").filter(|item| std::future::ready(item.is_ok()));
@@ -148,7 +196,7 @@ fn make_picks() {
     let candidates = Candidates::new(workers.iter().cloned(), &CandidateOptions::default());
     let strategy = LoadBalancingStrategy::default();
     boundary();
-    for pick in 0..WORKLOADS[4].operations {
+    for pick in 0..WORKLOADS[5].operations {
         let request = PickRequest::new(Time::from_micros(10_000 + pick / 10));
         assert!(black_box(candidates.pick_or_fallback(&strategy, &request)).is_some());
     }
