@@ -61,7 +61,7 @@ pub(crate) struct Options {
     /// Number of rounds. Each round measures every system once [default: 5, quick: 3, with a baseline: 15].
     #[arg(long)]
     pub(crate) rounds: Option<usize>,
-    /// Duration of each measurement in seconds [default: 2, quick: 0.28].
+    /// Duration of each measurement in seconds [default: 2, quick: 0.23].
     #[arg(long, value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
     /// Number of idle connections to open for measuring their memory use.

@@ -209,7 +209,7 @@ impl Timing {
     fn of(options: &Options) -> Self {
         let millis = Duration::from_millis;
         let timing = if options.quick {
-            Self { rounds: 3, warm_up: millis(100), measure: millis(280), pilot: millis(90), pilot_trials: 1 }
+            Self { rounds: 3, warm_up: millis(100), measure: millis(230), pilot: millis(90), pilot_trials: 1 }
         } else {
             Self { rounds: 5, warm_up: millis(500), measure: millis(2_000), pilot: millis(500), pilot_trials: 2 }
         };
