@@ -47,7 +47,7 @@ spec:
           envFrom: [{ configMapRef: { name: rpcnet } }]
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-            - { name: RPCNET_CLUSTER_ADVERTISE_SERVER_ADDR, value: "$(POD_IP):7443" }
+            - { name: RPCNET_CLUSTER_ADVERTISE_SERVER_ADDR, value: "[$(POD_IP)]:7443" }
             - { name: RPCNET_CLUSTER_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: RPCNET_CLUSTER_TAGS, value: role=worker }
           ports:

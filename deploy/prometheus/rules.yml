@@ -79,6 +79,13 @@ groups:
         annotations:
           summary: "a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           runbook: RUNBOOK.md#rpcnetcertificateexpires
+      - alert: RpcnetAuthorityExpires
+        expr: (rpcnet_server_authority_expiry_seconds or rpcnet_client_authority_expiry_seconds) - time() < 14 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "an authority that {{ $labels.instance }} trusts expires in {{ $value | humanizeDuration }}"
+          runbook: RUNBOOK.md#rpcnetauthorityexpires
 
   - name: rpcnet-cluster
     rules:

@@ -120,7 +120,16 @@ tests:
         values: 8730000x60
       - series: 'rpcnet_client_certificate_expiry_seconds{job="rpcnet", instance="b", certificate="gateway.shop"}'
         values: 87300x60
+      - series: 'rpcnet_server_authority_expiry_seconds{job="rpcnet", instance="b", server_port="7443"}'
+        values: 87300x60
     alert_rule_test:
+      - alertname: RpcnetAuthorityExpires
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: rpcnet, instance: b, server_port: 7443 }
+            exp_annotations:
+              summary: an authority that b trusts expires in 1d 0h 0m 0s
+              runbook: RUNBOOK.md#rpcnetauthorityexpires
       - alertname: RpcnetCertificateExpires
         eval_time: 15m
         exp_alerts:

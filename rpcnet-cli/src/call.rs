@@ -1,8 +1,10 @@
 //! `rpcnet call`, which calls a method with JSON.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, path::Path, time::Duration};
 
-use rpcnet::{CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests, prelude::StreamExt};
+use rpcnet::{
+    __channel::read_text, CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests, prelude::StreamExt,
+};
 
 use crate::{
     arguments,
@@ -29,7 +31,7 @@ pub(crate) struct Call {
     #[arg(value_name = "SERVICE.METHOD")]
     method: String,
 
-    /// Arguments by name, such as `{"name": "Ada"}`
+    /// Arguments by name, such as `{"name": "Ada"}`, or `@FILE` to read them from a file
     #[arg(default_value = "{}")]
     arguments: String,
 
@@ -41,8 +43,12 @@ pub(crate) struct Call {
 impl Call {
     /// Prints the result, or each item of the returned stream as soon as it arrives.
     pub(crate) async fn run(self, format: Format) -> Result<(), Box<dyn Error>> {
-        let mut arguments: Value = serde_json::from_str(&self.arguments)
-            .map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
+        let text = match self.arguments.strip_prefix('@') {
+            Some(file) => read_text(Path::new(file)).map_err(|error| format!("cannot read `{file}`: {error}"))?,
+            None => self.arguments,
+        };
+        let mut arguments: Value =
+            serde_json::from_str(&text).map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
         let connection = self.connection.connect().await?;
         let (service, method) = describe_method(&connection, &self.method).await?;
         arguments::prepare(&mut arguments, &method.arguments, &service.types)?;
@@ -51,7 +57,7 @@ impl Call {
         if let Some(timeout) = self.stream_timeout {
             client = client.with_timeout(timeout);
         }
-        let (name, text) = (&*self.method, &*self.arguments);
+        let (name, text) = (&*self.method, &*text);
         let print = |text: &str| print(format, text);
         let called = match (&method.requests, method.streams_responses) {
             (None, false) => client.with_timeout(connection.timeout()).unary(name, text).await.map(Response::Value),

@@ -7,13 +7,14 @@ use std::{
     time::Duration,
 };
 
+use rpcnet::__channel::split_host_and_port;
 use rpcnet_cluster::{ClusterConfig, ClusterEvent, ClusterMembership, Events, Filter, NodeSnapshot, View};
 use serde::Serialize;
 use tokio::{net::UdpSocket, time::timeout};
 
 use crate::{
     connection::ConnectionArgs,
-    output::{self, Format},
+    output::{self, Format, cell},
 };
 
 /// Show the members of a cluster, or their changes
@@ -134,7 +135,7 @@ impl Wait {
         if waited.is_err() {
             return Err(match names.is_empty() {
                 true => "no node is ready".into(),
-                false => format!("only these nodes are ready: {}", names.join(", ")).into(),
+                false => format!("only these nodes are ready: {}", cell(&names.join(", "))).into(),
             });
         }
         let mut members = Members::of(cluster);
@@ -176,9 +177,10 @@ async fn join_from(ip: IpAddr, connection: &ConnectionArgs) -> Result<(ClusterMe
 
 /// Returns the local IP address from which this machine reaches `target`.
 async fn local_ip(target: &str) -> Result<IpAddr, Box<dyn Error>> {
-    let target = target.trim_start_matches("gossip://");
+    let host = split_host_and_port(target.trim_start_matches("gossip://"));
+    let host = host.map_err(|reason| format!("`{target}` {reason}: write `host:port`"))?;
     // IPv4 comes first, because a node that listens on 127.0.0.1 cannot be reached through `::1`.
-    let addr = tokio::net::lookup_host(target).await?.min_by_key(SocketAddr::is_ipv6);
+    let addr = tokio::net::lookup_host(host).await?.min_by_key(SocketAddr::is_ipv6);
     let addr = addr.ok_or_else(|| format!("{target} has no address"))?;
     let any = if addr.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { "::".parse()? };
     // Connecting a UDP socket selects its local address without sending a packet.
@@ -197,7 +199,7 @@ impl Members {
 
 impl fmt::Display for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let width = self.0.iter().map(|node| node.id.len()).max().unwrap_or_default().max(4);
+        let width = self.0.iter().map(|node| cell(&node.id).chars().count()).max().unwrap_or_default().max(4);
         write!(f, "{:width$}  {:8}  {:21}  tags", "node", "state", "address")?;
         for node in &self.0 {
             let state = match node {
@@ -208,9 +210,9 @@ impl fmt::Display for Members {
             };
             let mut tags = String::new();
             for (name, value) in &node.tags {
-                write!(tags, "  {name}={value}")?;
+                write!(tags, "  {}={}", cell(name), cell(value))?;
             }
-            write!(f, "\n{:width$}  {state:8}  {:21}{tags}", node.id, node.addr.to_string())?;
+            write!(f, "\n{:width$}  {state:8}  {:21}{tags}", cell(&node.id), node.addr.to_string())?;
         }
         Ok(())
     }
@@ -240,7 +242,7 @@ impl From<&ClusterEvent> for Change {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.event)?;
-        self.node.iter().try_for_each(|node| write!(f, ": {node}"))?;
+        self.node.iter().try_for_each(|node| write!(f, ": {}", cell(node)))?;
         self.addr.iter().try_for_each(|addr| write!(f, " ({addr})"))
     }
 }

@@ -3,9 +3,12 @@
 //! The certificate options can also be set with the environment variables that `ClientConfig::from_env` reads. If a
 //! container sets these variables for its program, a health check in the container needs no certificate options.
 
-use std::{error::Error, fmt::Debug, path::PathBuf, time::Duration};
+use std::{error::Error, ffi::OsString, fmt::Debug, path::Path, time::Duration};
 
-use rpcnet::{CallError, Client, ClientConfig, ConfigError, ErrorKind, Metadata, RpcError};
+use rpcnet::{
+    __config::Value, CallError, Client, ClientConfig, ClientConfigBuilder, ConfigError, ErrorKind, Metadata, Pem,
+    RpcError,
+};
 use tokio::time::Instant;
 
 use crate::{duration, metadata::MetadataArgs};
@@ -21,26 +24,40 @@ pub(crate) struct ConnectionArgs {
 }
 
 // Not a doc comment, because clap would use it as the description of the command.
+// The values may be PEM text, which starts with hyphens and may contain a private key. clap must not print them.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("trust").multiple(true))]
 pub(crate) struct ConnectionOptions {
-    /// PEM file with the trusted certificates; without it, the server must be on this machine, and any certificate is
-    /// accepted
-    #[arg(long, value_name = "FILE", env = "RPCNET_CLIENT_CA_CERT")]
-    ca: Option<PathBuf>,
+    /// PEM files with the trusted certificates, separated by commas, or PEM text; without trusted certificates, the
+    /// server must be on this machine, and any certificate is accepted
+    #[arg(long, value_name = "FILE", group = "trust", allow_hyphen_values = true)]
+    #[arg(env = "RPCNET_CLIENT_CA_CERT", hide_env_values = true)]
+    ca: Option<OsString>,
 
-    /// PEM file with the client's certificate, for servers that require one
-    #[arg(long, value_name = "FILE", requires = "key", env = "RPCNET_CLIENT_CERT")]
-    cert: Option<PathBuf>,
+    /// SPIFFE trust domains with the PEM files of their authorities, separated by commas
+    #[arg(long, value_name = "DOMAIN=FILE", group = "trust")]
+    #[arg(env = "RPCNET_CLIENT_TRUST_DOMAINS", hide_env_values = true)]
+    trust_domains: Option<String>,
 
-    /// PEM file with the client's private key
-    #[arg(long, value_name = "FILE", requires = "cert", env = "RPCNET_CLIENT_KEY")]
-    key: Option<PathBuf>,
+    /// Trust the authorities of the operating system
+    #[arg(long, group = "trust", env = "RPCNET_CLIENT_SYSTEM_ROOTS")]
+    system_roots: bool,
 
-    /// Name that the server's certificate must have [default: the host]
-    #[arg(long, value_name = "NAME", requires = "ca", env = "RPCNET_CLIENT_SERVER_NAME")]
+    /// PEM file or text with the client's certificate, for servers that require one
+    #[arg(long, value_name = "FILE", requires = "key", allow_hyphen_values = true)]
+    #[arg(env = "RPCNET_CLIENT_CERT", hide_env_values = true)]
+    cert: Option<OsString>,
+
+    /// PEM file or text with the client's private key
+    #[arg(long, value_name = "FILE", requires = "cert", allow_hyphen_values = true)]
+    #[arg(env = "RPCNET_CLIENT_KEY", hide_env_values = true)]
+    key: Option<OsString>,
+
+    /// Name or SPIFFE ID that the server's certificate must have [default: the host]
+    #[arg(long, value_name = "NAME", requires = "trust", env = "RPCNET_CLIENT_SERVER_NAME")]
     server_name: Option<String>,
 
-    /// Timeout for the command, with the unit ms, s or m
+    /// Timeout for the command, such as `500ms` or `1m 30s`
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     timeout: Duration,
 
@@ -96,25 +113,45 @@ impl ConnectionOptions {
     /// Rewrites errors that suggest functions of the library, so that they suggest options of the command.
     fn explain(&self, target: &str, error: RpcError) -> Box<dyn Error> {
         let is_untrusted = error.kind() == ErrorKind::Configuration && error.to_string().contains("with_ca_cert");
-        if self.ca.is_none() && is_untrusted {
+        if !self.verifies_server() && is_untrusted {
             return format!("{target} is not on this machine: pass the certificates to trust with `--ca FILE`").into();
         }
         error.into()
     }
 
+    fn verifies_server(&self) -> bool {
+        self.ca.is_some() || self.trust_domains.is_some() || self.system_roots
+    }
+
     fn config(&self) -> Result<ClientConfig, ConfigError> {
-        let mut builder = match &self.ca {
-            Some(ca) => ClientConfig::builder().with_ca_cert(ca),
-            None => ClientConfig::development(),
-        };
-        if let (Some(cert), Some(key)) = (&self.cert, &self.key) {
-            builder = builder.with_cert_and_key(cert, key);
+        let mut builder = if self.verifies_server() { ClientConfig::builder() } else { ClientConfig::development() };
+        builder = builder.with_system_roots(self.system_roots);
+        if let Some(ca) = &self.ca {
+            let pems = ca.to_str().map_or_else(|| Ok(vec![Path::new(ca).into()]), |ca| Value::from_variable(ca).pems());
+            let pems = pems.map_err(invalid("--ca or RPCNET_CLIENT_CA_CERT"))?;
+            builder = pems.into_iter().fold(builder, ClientConfigBuilder::with_ca_cert);
         }
-        if let Some(name) = &self.server_name {
-            builder = builder.with_server_name(name);
+        if let Some(domains) = self.trust_domains.as_deref().map(Value::from_variable) {
+            let domains = domains.named_pems().map_err(invalid("--trust-domains or RPCNET_CLIENT_TRUST_DOMAINS"))?;
+            builder = domains.into_iter().fold(builder, |builder, (name, pem)| builder.with_trust_domain(name, pem));
+        }
+        if let (Some(cert), Some(key)) = (&self.cert, &self.key) {
+            let cert = pem(cert).map_err(invalid("--cert or RPCNET_CLIENT_CERT"))?;
+            builder = builder.with_cert_and_key(cert, pem(key).map_err(invalid("--key or RPCNET_CLIENT_KEY"))?);
+        }
+        if let Some(name) = self.server_name.as_deref().map(Value::from_variable) {
+            builder = builder.with_server_name(name.string().map_err(invalid("--server-name"))?);
         }
         builder.with_connect_timeout(self.timeout).with_timeout(self.timeout).build()
     }
+}
+
+fn pem(given: &OsString) -> Result<Pem, String> {
+    given.to_str().map_or_else(|| Ok(Path::new(given).into()), |text| Value::from_variable(text).pem())
+}
+
+fn invalid(option: &str) -> impl FnOnce(String) -> ConfigError {
+    move |reason| ConfigError::setting(option, reason)
 }
 
 /// Returns the error of a call, or `advice` if the server does not have the called method.

@@ -116,7 +116,8 @@ fn explain(error: CallError<ReflectionError>) -> Box<dyn Error> {
 
 impl fmt::Display for Services {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join("\n"))
+        let names: Vec<_> = self.0.iter().map(|name| crate::output::cell(name)).collect();
+        f.write_str(&names.join("\n"))
     }
 }
 

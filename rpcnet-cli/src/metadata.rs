@@ -1,17 +1,21 @@
 //! The metadata of calls, including a bearer token.
 
-use std::{error::Error, fs, path::PathBuf};
+use std::{error::Error, path::PathBuf};
 
-use rpcnet::Metadata;
+use rpcnet::{
+    __channel::{read_text, secret_file_name},
+    Metadata,
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MetadataArgs {
     /// Metadata to send with each call; can be repeated
-    #[arg(long, value_name = "NAME=VALUE", value_parser = entry)]
-    metadata: Vec<(String, String)>,
+    // Not parsed by clap, whose errors contain the value.
+    #[arg(long, value_name = "NAME=VALUE")]
+    metadata: Vec<String>,
 
     /// Bearer token. Other users can see command lines, so use `RPCNET_TOKEN` or `--token-file` for secrets
-    #[arg(long, value_name = "TOKEN", env = "RPCNET_TOKEN", hide_env_values = true)]
+    #[arg(long, value_name = "TOKEN", env = "RPCNET_TOKEN", hide_env_values = true, allow_hyphen_values = true)]
     token: Option<String>,
 
     /// File that contains the bearer token, instead of `--token`
@@ -22,13 +26,16 @@ pub(crate) struct MetadataArgs {
 impl MetadataArgs {
     pub(crate) fn read(&self) -> Result<Metadata, Box<dyn Error>> {
         let mut metadata = Metadata::new();
-        for (name, value) in &self.metadata {
-            metadata.insert(name, value.clone())?;
+        for entry in &self.metadata {
+            // Text with a space, as in `authorization: Bearer YQ==`, is no name.
+            let entry = entry.split_once('=').filter(|(name, _)| !name.contains([' ', ':']));
+            let (name, value) = entry.ok_or("--metadata: write a name and its value, such as `tenant=a`")?;
+            metadata.insert(name, value.to_owned())?;
         }
         let token = match &self.token_file {
-            Some(file) => {
-                Some(fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?)
-            }
+            Some(file) => Some(
+                read_text(file).map_err(|error| format!("cannot read the file {}: {error}", secret_file_name(file)))?,
+            ),
             None => self.token.clone(),
         };
         if let Some(token) = token {
@@ -36,9 +43,4 @@ impl MetadataArgs {
         }
         Ok(metadata)
     }
-}
-
-fn entry(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("write a name and its value, such as `tenant=a`")?;
-    Ok((name.to_owned(), value.to_owned()))
 }

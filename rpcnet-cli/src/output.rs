@@ -37,13 +37,21 @@ pub(crate) fn print_line(text: &str) -> io::Result<()> {
 pub(crate) fn printable(text: &str) -> String {
     let mut printable = String::with_capacity(text.len());
     for character in text.chars() {
-        if character.is_control() && character != '\n' {
+        // The second group reverses the direction of text.
+        let is_control =
+            character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if is_control && character != '\n' {
             printable.extend(character.escape_default());
         } else {
             printable.push(character);
         }
     }
     printable
+}
+
+/// Escapes text from a peer for a table or list, in which a line break would forge a row.
+pub(crate) fn cell(text: &str) -> String {
+    printable(text).replace('\n', "\\n")
 }
 
 #[cfg(test)]

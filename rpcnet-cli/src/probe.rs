@@ -8,7 +8,10 @@ use rpcnet::{
 };
 use serde::Serialize;
 
-use crate::connection::{self, ConnectionArgs};
+use crate::{
+    connection::{self, ConnectionArgs},
+    output::cell,
+};
 
 /// Check whether a server is alive or ready, for orchestrators
 ///
@@ -99,16 +102,18 @@ impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Alive { version, uptime_seconds } => {
-                write!(f, "alive: version {version}, up for {uptime_seconds:.0}s")
+                write!(f, "alive: version {}, up for {uptime_seconds:.0}s", cell(version))
             }
             Self::Full => f.write_str("alive, but at its limit of connections or calls"),
             Self::Ready { calls_in_flight, max_calls, values } => {
                 write!(f, "ready: {calls_in_flight} of {max_calls} calls in flight")?;
-                values.iter().try_for_each(|(name, value)| write!(f, ", {name} = {value}"))
+                values.iter().try_for_each(|(name, value)| write!(f, ", {} = {value}", cell(name)))
             }
             Self::NotReady { reasons } => {
                 f.write_str("not ready")?;
-                reasons.iter().try_for_each(|reason| write!(f, "\n  {}: {}", reason.component, reason.reason))
+                reasons
+                    .iter()
+                    .try_for_each(|reason| write!(f, "\n  {}: {}", cell(&reason.component), cell(&reason.reason)))
             }
         }
     }

@@ -1,6 +1,9 @@
 //! Reads a stream of requests from stdin.
 
-use std::{io, thread};
+use std::{
+    io::{self, BufRead},
+    thread,
+};
 
 use rpcnet::{
     prelude::Stream,
@@ -20,7 +23,11 @@ pub(crate) fn from_stdin(service: ServiceDescription, ty: Type) -> impl Stream<I
     let (sender, receiver) = mpsc::channel(REQUESTS_MAX);
     // A thread is used because reading from a terminal can't be cancelled. It ends with the process.
     thread::spawn(move || {
-        let values = Deserializer::from_reader(io::stdin().lock()).into_iter::<Box<RawValue>>();
+        let mut stdin = io::stdin().lock();
+        if stdin.fill_buf().is_ok_and(|start| start.starts_with(BYTE_ORDER_MARK)) {
+            stdin.consume(BYTE_ORDER_MARK.len());
+        }
+        let values = Deserializer::from_reader(stdin).into_iter::<Box<RawValue>>();
         for (index, value) in values.enumerate() {
             let request = value
                 .map_err(|error| error.to_string())
@@ -39,6 +46,8 @@ fn check(request: &str, service: &ServiceDescription, ty: &Type) -> Result<(), S
     let mut value: Value = serde_json::from_str(request).map_err(|error| error.to_string())?;
     arguments::prepare_request(&mut value, ty, &service.types)
 }
+
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The maximum number of requests that are read in advance.
 const REQUESTS_MAX: usize = 64;

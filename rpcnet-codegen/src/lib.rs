@@ -1,8 +1,8 @@
 //! Generates the code of `#[rpcnet::service]`: from a trait, it generates the trait that servers implement, a typed
 //! client, a server, and a table of methods.
 //!
-//! The macro (`rpcnet-macros`) and the command `rpcnet-gen` use this crate. It transforms tokens without IO, and does
-//! not depend on `proc_macro`. It is not meant to be used directly, and its API may change in any release.
+//! The macro (`rpcnet-macros`) and the command `rpcnet-gen` use this crate. Only `input` reads files, and nothing
+//! depends on `proc_macro`. It is not meant to be used directly, and its API may change in any release.
 //!
 //! | pass | purpose |
 //! |---|---|
@@ -18,6 +18,8 @@ mod check;
 mod duration;
 mod errors;
 mod expand;
+#[doc(hidden)]
+pub mod input;
 mod lock;
 mod mock;
 mod model;
@@ -27,6 +29,8 @@ mod parse;
 mod peer;
 mod recover;
 mod stream;
+
+use std::io;
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, TokenStreamExt};
@@ -44,7 +48,7 @@ use crate::names::Names;
 /// `read` returns the content of a schema lock file, or `None` to skip the comparison with it.
 #[must_use]
 pub fn expand(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> Option<String>) -> TokenStream {
-    expand_with(attribute, item, read, |_| TokenStream::new())
+    expand_with(attribute, item, |path| Ok(read(path)), |_| TokenStream::new())
 }
 
 /// Expands like [`expand`], and adds the deprecated methods of the client.
@@ -53,7 +57,7 @@ pub fn expand(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> 
 pub fn expand_with_aliases(
     attribute: TokenStream,
     item: TokenStream,
-    read: impl Fn(&str) -> Option<String>,
+    read: impl Fn(&str) -> io::Result<Option<String>>,
 ) -> TokenStream {
     expand_with(attribute, item, read, expand::deprecated::aliases)
 }
@@ -62,7 +66,7 @@ pub fn expand_with_aliases(
 fn expand_with(
     attribute: TokenStream,
     item: TokenStream,
-    read: impl Fn(&str) -> Option<String>,
+    read: impl Fn(&str) -> io::Result<Option<String>>,
     extra: fn(&Service) -> TokenStream,
 ) -> TokenStream {
     match run(attribute, item.clone(), read, true) {
@@ -117,7 +121,9 @@ pub fn expand_service(
     item: TokenStream,
     read: impl Fn(&str) -> Option<String>,
 ) -> syn::Result<Expansion> {
-    run(attribute, item, read, false).map(|service| expand::service(&service)).map_err(|refusal| refusal.error)
+    run(attribute, item, |path| Ok(read(path)), false)
+        .map(|service| expand::service(&service))
+        .map_err(|refusal| refusal.error)
 }
 
 /// The generated items of a service. They refer to each other, so they must be in the same module or import each other.
@@ -150,15 +156,19 @@ struct Refusal {
 fn run(
     attribute: TokenStream,
     item: TokenStream,
-    read: impl Fn(&str) -> Option<String>,
+    read: impl Fn(&str) -> io::Result<Option<String>>,
     tracks_lock: bool,
 ) -> Result<Service, Refusal> {
     let mut errors = Errors::default();
     let mut service = parse::service(attribute, item, &mut errors).map_err(|error| Refusal { error, service: None })?;
     check::run(&service, &mut errors);
-    if let Some(lock) = service.options.lock.as_ref().and_then(|path| read(&path.value())) {
-        lock::check(&service, &lock, &mut errors);
-        service.is_locked = tracks_lock;
+    match service.options.lock.as_ref().map_or(Ok(None), |path| read(&path.value())) {
+        Ok(Some(lock)) => {
+            lock::check(&service, &lock, &mut errors);
+            service.is_locked = tracks_lock;
+        }
+        Ok(None) => {}
+        Err(error) => errors.at(&service.options.lock, format!("cannot read this lock file: {error}")),
     }
     match errors.propagate() {
         Ok(()) => Ok(service),

@@ -12,10 +12,11 @@ use syn::{
 use crate::errors::Errors;
 use crate::model::{Argument, Attributes, Method, Output, Requests, Responses, Service};
 use crate::options::{MethodOptions, ServiceOptions, is_rpc};
-use crate::{mock, recover, stream};
+use crate::{input, mock, recover, stream};
 
 /// Parses `#[rpcnet::service(attribute)] item`. Only fails if the item is not a trait.
 pub(crate) fn service(attribute: TokenStream, item: TokenStream, errors: &mut Errors) -> syn::Result<Service> {
+    input::check_depth(item.clone())?;
     let mut is_incomplete = false;
     let original = match syn::parse2(item.clone()) {
         Ok(Item::Trait(original)) => original,

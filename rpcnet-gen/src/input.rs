@@ -1,13 +1,13 @@
 //! Reads service definitions, and separates the services from the other items.
 
 use std::cell::RefCell;
+use std::mem;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::{fs, mem};
 
-use proc_macro2::{Ident, TokenStream};
+use proc_macro2::{Ident, LexError, TokenStream};
 use quote::ToTokens;
-use rpcnet_codegen::Expansion;
+use rpcnet_codegen::{Expansion, input};
 use syn::spanned::Spanned;
 use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, UseTree, Visibility};
 
@@ -44,11 +44,13 @@ pub(crate) struct Service {
 
 impl Input {
     pub(crate) fn read(path: &Path) -> Result<Self, Error> {
-        let source = fs::read_to_string(path).map_err(|error| Error::reading(path, error))?;
-        // Line endings and byte order marks depend on the checkout, and must not affect the output.
-        let source = source.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let source = input::read_text(path).map_err(|error| Error::reading(path, error))?;
+        // Line endings depend on the checkout, and must not affect the output.
+        let source = source.replace("\r\n", "\n");
         let refused = |error| Error(Kind::Refused(Diagnostic::all(error, path, &source)));
-        let file = syn::parse_str(&source).map_err(refused)?;
+        let tokens: TokenStream = source.parse().map_err(|error: LexError| refused(error.into()))?;
+        input::check_depth(tokens.clone()).map_err(refused)?;
+        let file = syn::parse2(tokens).map_err(refused)?;
         let input = Self::of(path, &source, file).map_err(refused)?;
         if input.services.is_empty() { Err(Error(Kind::NoService(path.to_owned()))) } else { Ok(input) }
     }
@@ -111,15 +113,20 @@ impl Definition {
     fn expand(self, path: &Path) -> syn::Result<Service> {
         let Self { options, service } = self;
         let name = service.ident.clone();
-        let lock_path = RefCell::new(None);
+        let found = RefCell::new(None);
         let read = |name: &str| {
             let path = lock::path(path, name)?;
-            let text = lock::read(&path);
-            lock_path.replace(Some(path));
+            let (text, error) = input::read_lock(&path).map_or_else(|error| (None, Some(error)), |text| (text, None));
+            found.replace(Some((path, error)));
             text
         };
         let expansion = rpcnet_codegen::expand_service(options, service.into_token_stream(), read)?;
-        Ok(Service { folder: folder::of(&name), name, expansion, lock: lock_path.into_inner() })
+        match found.into_inner() {
+            Some((path, Some(error))) => {
+                Err(syn::Error::new(name.span(), format!("cannot read the lock file `{}`: {error}", path.display())))
+            }
+            found => Ok(Service { folder: folder::of(&name), name, expansion, lock: found.map(|(path, _)| path) }),
+        }
     }
 }
 

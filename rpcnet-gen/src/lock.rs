@@ -1,7 +1,7 @@
-//! Reads the lock files of services, so that rpcnet-gen reports changes that break existing clients.
+//! Finds the lock files of services, so that rpcnet-gen reports changes that break existing clients.
 
+use std::env;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 /// Returns the path of a lock file. `name` is relative to the root of a crate: in a build script, the crate of the
 /// script, and otherwise the crate that contains `definition`.
@@ -13,13 +13,4 @@ pub(crate) fn path(definition: &Path, name: &str) -> Option<PathBuf> {
     let definition = definition.canonicalize().ok()?;
     let root = definition.ancestors().find(|folder| folder.join("Cargo.toml").is_file())?;
     Some(root.join(name))
-}
-
-/// Returns the content of a lock file. `None` if it does not exist yet, or if `RPCNET_LOCK=write` is set, so that the
-/// service's generated test can replace it.
-pub(crate) fn read(path: &Path) -> Option<String> {
-    if env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write") {
-        return None;
-    }
-    fs::read_to_string(path).ok()
 }

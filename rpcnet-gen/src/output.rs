@@ -78,7 +78,7 @@ pub(crate) fn orphaned(folder: &Path, files: &[OutputFile]) -> Result<Vec<PathBu
 }
 
 fn present(path: &Path) -> Result<Option<String>, Error> {
-    match fs::read_to_string(path) {
+    match rpcnet_codegen::input::read_text(path) {
         // Git may have converted the line endings.
         Ok(text) => Ok(Some(text.replace("\r\n", "\n"))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -3,7 +3,7 @@
 //! Use the macro through the crate `rpcnet`, which re-exports and documents it: examples here could not depend on
 //! `rpcnet`.
 
-use std::{env, fs, path::Path};
+use std::{env, io, path::Path};
 
 use proc_macro::TokenStream;
 
@@ -18,11 +18,8 @@ pub fn service(attribute: TokenStream, item: TokenStream) -> TokenStream {
     }
 }
 
-/// Returns the content of a lock file. `None` if it does not exist yet, or if `RPCNET_LOCK=write` is set, so that the
-/// service's generated test can replace it.
-fn read_lock(path: &str) -> Option<String> {
-    if env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write") {
-        return None;
-    }
-    fs::read_to_string(Path::new(&env::var_os("CARGO_MANIFEST_DIR")?).join(path)).ok()
+/// Reads a lock file, whose path is relative to the root of the crate.
+fn read_lock(path: &str) -> io::Result<Option<String>> {
+    let Some(root) = env::var_os("CARGO_MANIFEST_DIR") else { return Ok(None) };
+    rpcnet_codegen::input::read_lock(&Path::new(&root).join(path))
 }

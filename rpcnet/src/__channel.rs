@@ -12,8 +12,10 @@ pub use crate::{
     channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
     client::{Backoff, CallPermit, Connection, LoadListener, ResponseFuture, StreamPermit},
     config::{PemRole, PemText, Places, in_range},
+    input_file::{read_bytes, read_text, secret_file_name, text_of},
     log_limit::LogLimit,
     server::rate_limit::RateLimiter,
+    target::split_host_and_port,
 };
 
 /// Returns PEM text. Reads it from its file if `pem` is a path. Does not check that the content matches `role`.

@@ -54,6 +54,7 @@ mod deprecated;
 mod error;
 pub mod health;
 mod in_process;
+mod input_file;
 pub mod interceptors;
 mod lifecycle;
 mod log_limit;

@@ -51,11 +51,11 @@ pub use file::format as schema_lock;
 mod file {
     use std::{
         fs::File,
-        io::{self, Read, Seek, Write},
+        io::{self, Seek, Write},
         path::Path,
     };
 
-    use crate::reflection::ServiceDescription;
+    use crate::{input_file::text_of, reflection::ServiceDescription};
 
     /// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
     /// unless `accept` is `true`. Also fails if the file is outdated and `in_ci` is `true`.
@@ -72,8 +72,11 @@ mod file {
             |text: &str| changed(text, current, conditional, accept).map_err(|problem| format!("`{name}`: {problem}"));
         // First opens the file only for reading, because an unchanged file may be read-only. The file is locked,
         // because other tests may update other services in it at the same time.
-        let read = || File::open(path).and_then(|file| file.lock_shared().and_then(|()| io::read_to_string(&file)));
-        if changed(&read().unwrap_or_default())?.is_none() {
+        let text = match File::open(path).and_then(|file| file.lock_shared().and_then(|()| text_of(&file))) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            text => text.map_err(|error| format!("cannot read `{name}`: {error}"))?,
+        };
+        if changed(&text)?.is_none() {
             return Ok(());
         }
         if in_ci {
@@ -85,9 +88,7 @@ mod file {
         let mut file =
             File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(failed)?;
         file.lock().map_err(failed)?;
-        let mut text = String::new();
-        file.read_to_string(&mut text).map_err(failed)?;
-        let Some(text) = changed(&text)? else { return Ok(()) };
+        let Some(text) = changed(&text_of(&file).map_err(failed)?)? else { return Ok(()) };
         file.rewind().and_then(|()| file.set_len(0)).and_then(|()| file.write_all(text.as_bytes())).map_err(failed)
     }
 
@@ -216,6 +217,10 @@ mod file {
             let first = read();
             update(&service(NOTE), &[], &path, false, false)?;
             assert_eq!(read(), first);
+
+            std::fs::write(&path, format!("\u{feff}{first}")).expect("written");
+            update(&service(NOTE), &[], &path, false, true)?;
+            std::fs::write(&path, &first).expect("written");
 
             let error = update(&service(&format!("{NOTE}, {NAME}")), &[], &path, false, false)
                 .expect_err("a required argument");

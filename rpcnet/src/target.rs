@@ -31,8 +31,8 @@ enum Inner {
     /// A resolved address, and the host name in the server's certificate.
     Named(SocketAddr, String),
     Host(String, u16),
-    /// Invalid text, which is reported when the client connects.
-    Invalid(String),
+    /// Invalid text and the reason, which are reported when the client connects.
+    Invalid(String, &'static str),
 }
 
 impl Target {
@@ -51,8 +51,8 @@ impl Target {
         let (host, port) = match &self.0 {
             Inner::Address(addr) | Inner::Named(addr, _) => return Ok(connectable(*addr)),
             Inner::Host(host, port) => (host.as_str(), *port),
-            Inner::Invalid(text) => {
-                let message = format!("invalid address `{text}`: write `host:port`");
+            Inner::Invalid(text, reason) => {
+                let message = format!("invalid address `{text}`: it {reason}; write `host:port`, or `[::1]:port`");
                 return Err(RpcError::new(ErrorKind::Configuration, Executed::No, message));
             }
         };
@@ -77,7 +77,7 @@ impl Target {
     pub(crate) async fn resolve_simulated(&self) -> Result<Vec<SocketAddr>, RpcError> {
         match &self.0 {
             Inner::Host(host, port) => Ok(vec![(turmoil::lookup(host.as_str()), *port).into()]),
-            Inner::Address(_) | Inner::Named(..) | Inner::Invalid(_) => self.resolve().await,
+            Inner::Address(_) | Inner::Named(..) | Inner::Invalid(..) => self.resolve().await,
         }
     }
 
@@ -85,10 +85,46 @@ impl Target {
     pub(crate) fn server_name(&self) -> String {
         match &self.0 {
             Inner::Address(addr) if is_wildcard(*addr) => "localhost".to_owned(),
-            Inner::Address(addr) => addr.ip().to_string(),
-            Inner::Named(_, host) | Inner::Host(host, _) | Inner::Invalid(host) => host.clone(),
+            Inner::Address(addr) => addr.ip().to_canonical().to_string(),
+            // The interface of a link-local address, as in `fe80::1%eth0`, is not part of the name.
+            Inner::Host(host, _) => host.split('%').next().unwrap_or_default().to_owned(),
+            Inner::Named(_, host) | Inner::Invalid(host, _) => host.clone(),
         }
     }
+}
+
+/// Splits `host:port`. Brackets around an IP address are removed. They are required for IPv6 and allowed for IPv4, so
+/// that a template such as `[$(POD_IP)]:7443` works with both.
+///
+/// # Errors
+///
+/// Returns the reason as the predicate of a sentence, such as "has no port".
+pub fn split_host_and_port(text: &str) -> Result<(&str, u16), &'static str> {
+    let text = text.trim();
+    if text.contains("://") {
+        return Err("has an unsupported scheme");
+    }
+    if text.contains([' ', ',', ';']) {
+        return Err("has a space or a separator");
+    }
+    let (host, port) = text.rsplit_once(':').filter(|_| !text.ends_with(']')).ok_or("has no port")?;
+    let port = port.parse().map_err(|_| "has no port from 1 to 65535")?;
+    match without_brackets(host) {
+        Some(ip) if ip.split('%').next().is_some_and(|ip| ip.parse::<IpAddr>().is_ok()) => Ok((ip, port)),
+        Some(_) => Err("has no IP address between its brackets"),
+        None if host.contains(':') => Err("has an IPv6 address without brackets"),
+        None if host.is_empty() || host.contains(['/', '@']) => Err("has no host name"),
+        None => Ok((host, port)),
+    }
+}
+
+/// Returns the address if `host` is an IP address. An IPv6 address may end with the number of an interface, as in `%2`.
+pub(crate) fn socket_addr(host: &str, port: u16) -> Option<SocketAddr> {
+    host.parse().map(|ip| SocketAddr::new(ip, port)).or_else(|_| format!("[{host}]:{port}").parse()).ok()
+}
+
+fn without_brackets(host: &str) -> Option<&str> {
+    host.strip_prefix('[')?.strip_suffix(']')
 }
 
 /// The addresses of host names in unit tests. If a name occurs several times, its last address is used.
@@ -130,21 +166,16 @@ impl From<(IpAddr, u16)> for Target {
 
 impl From<(&str, u16)> for Target {
     fn from((host, port): (&str, u16)) -> Self {
-        match host.parse::<IpAddr>() {
-            Ok(ip) => (ip, port).into(),
-            Err(_) => Self(Inner::Host(host.to_owned(), port)),
-        }
+        let host = without_brackets(host).unwrap_or(host);
+        socket_addr(host, port).map_or_else(|| Self(Inner::Host(host.to_owned(), port)), Self::from)
     }
 }
 
 impl From<&str> for Target {
     fn from(text: &str) -> Self {
-        if let Ok(addr) = text.parse::<SocketAddr>() {
-            return addr.into();
-        }
-        match text.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>())) {
-            Some((host, Ok(port))) if !host.is_empty() && !host.contains(':') => (host, port).into(),
-            _ => Self(Inner::Invalid(text.to_owned())),
+        match split_host_and_port(text) {
+            Ok(parts) => parts.into(),
+            Err(reason) => Self(Inner::Invalid(text.to_owned(), reason)),
         }
     }
 }
@@ -166,8 +197,9 @@ impl fmt::Display for Target {
         match &self.0 {
             Inner::Address(addr) => addr.fmt(f),
             Inner::Named(addr, host) => write!(f, "{addr} ({host})"),
+            Inner::Host(host, port) if host.contains(':') => write!(f, "[{host}]:{port}"),
             Inner::Host(host, port) => write!(f, "{host}:{port}"),
-            Inner::Invalid(text) => f.write_str(text),
+            Inner::Invalid(text, _) => f.write_str(text),
         }
     }
 }
@@ -192,6 +224,22 @@ mod tests {
             assert_eq!(addrs, [text.parse().expect("an address")]);
         }
         assert_eq!(Target::from("[::1]:80").server_name(), "::1");
+    }
+
+    #[test]
+    fn accepts_every_form_of_an_ip_address() {
+        for (text, shown, name) in [
+            (" [10.0.0.1]:80 ", "10.0.0.1:80", "10.0.0.1"),
+            ("[::ffff:10.0.0.1]:80", "[::ffff:10.0.0.1]:80", "10.0.0.1"),
+            ("[FD00:0::1]:80", "[fd00::1]:80", "fd00::1"),
+            ("[fe80::1%2]:80", "[fe80::1%2]:80", "fe80::1"),
+            ("[fe80::1%eth0]:80", "[fe80::1%eth0]:80", "fe80::1"),
+        ] {
+            let target = Target::from(text);
+            assert_eq!((&*target.to_string(), &*target.server_name()), (shown, name));
+        }
+        assert_eq!(Target::from(("[::1]", 80)), Target::from("[::1]:80"));
+        assert_eq!(split_host_and_port("fd00::1:7443"), Err("has an IPv6 address without brackets"));
     }
 
     #[tokio::test]

@@ -12,7 +12,7 @@ use std::{
 };
 
 use common::TEST_TIMEOUT;
-use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, SanType, date_time_ymd};
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SanType, date_time_ymd};
 use rpcnet::{
     ClientConfig, ClientConfigBuilder, Context, ErrorKind, Executed, Identity, RpcError, Server, ServerConfig,
     ServerConfigBuilder, interceptors::Call, prelude::*, stream,
@@ -84,6 +84,97 @@ async fn handlers_know_the_verified_names_of_the_caller() {
     assert_eq!(billing.caller().await.expect("allowed"), "`spiffe://prod/billing`");
     assert_eq!(billing.post(5).await.expect("allowed"), 5);
     assert_eq!(billing.entries().await.expect("allowed").next().await.expect("an item").expect("a value"), 1);
+}
+
+#[tokio::test]
+async fn an_authority_is_trusted_only_for_its_trust_domain() {
+    let [prod, test, other] = ["Prod CA", "Test CA", "Other CA"].map(Authority::new);
+    let config = ServerConfig::development()
+        .with_client_trust_domain("prod", prod.certificate())
+        .with_client_trust_domain("test", test.certificate())
+        .with_client_ca_cert(other.certificate());
+    let server = serve(config).await;
+    let billing = connect(&server, client(&prod, "spiffe://prod/billing")).await.expect("its own domain");
+    assert_eq!(billing.post(5).await.expect("allowed"), 5);
+    for (authority, id) in
+        [(&test, "spiffe://prod/billing"), (&other, "spiffe://prod/billing"), (&prod, "spiffe://x/a")]
+    {
+        let error = connect(&server, client(authority, id)).await.map(drop).expect_err(id);
+        assert_eq!(error.kind(), ErrorKind::Tls, "{error}");
+    }
+    expect_log("no authority that is trusted for the trust domain `prod` has issued it").await;
+
+    let mut params = named("spiffe://test/billing");
+    params.subject_alt_names.push(SanType::DnsName("billing.example.com".try_into().expect("ASCII")));
+    let CertifiedKey { certificate, key } = test.issue(&params);
+    let impostor = connect(&server, ClientConfig::development().with_cert_and_key(certificate, key)).await;
+    assert_eq!(rpc(impostor.expect("its own domain").post(5).await).kind(), ErrorKind::PermissionDenied);
+}
+
+#[tokio::test]
+async fn warns_if_several_authorities_can_issue_any_spiffe_id() {
+    let authorities = ["A", "B", "C", "D", "E"].map(Authority::new);
+    let bundle: String = authorities.iter().map(Authority::certificate).collect();
+    let server = serve(ServerConfig::development().with_client_ca_cert(bundle)).await;
+    connect(&server, client(&authorities[0], "spiffe://prod/billing")).await.expect("trusted");
+    expect_log("each of 5 trusted authorities can issue the SPIFFE IDs of the others").await;
+}
+
+#[tokio::test]
+async fn refuses_spiffe_certificates_with_two_uris_or_that_sign_certificates() {
+    let authority = Authority::new("Clients CA");
+    let server = serve(ServerConfig::development().with_client_ca_cert(authority.certificate())).await;
+    let [mut two, mut signing, mut valid] = ["spiffe://prod/orders"; 3].map(named);
+    two.subject_alt_names.extend(named("spiffe://prod/billing").subject_alt_names);
+    signing.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyCertSign];
+    valid.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyAgreement];
+    for (params, is_accepted) in [(two, false), (signing, false), (valid, true)] {
+        let CertifiedKey { certificate, key } = authority.issue(&params);
+        let connected = connect(&server, ClientConfig::development().with_cert_and_key(certificate, key)).await;
+        assert_eq!(connected.is_ok(), is_accepted, "{params:?}");
+    }
+    expect_log("must not have a second URI").await;
+}
+
+#[tokio::test]
+async fn clients_verify_the_spiffe_id_of_a_server() {
+    let [prod, test] = ["Prod CA", "Test CA"].map(Authority::new);
+    let CertifiedKey { certificate, key } = prod.issue(&named("spiffe://prod/ledger"));
+    let server = serve(ServerConfig::builder().with_cert_and_key(certificate, key)).await;
+    let general = || ClientConfig::builder().with_ca_cert(prod.certificate());
+    let bound = |domain| ClientConfig::builder().with_trust_domain(domain, prod.certificate());
+    for config in
+        [general().with_server_name("spiffe://prod/ledger"), bound("prod").with_server_name("spiffe://prod/*")]
+    {
+        connect(&server, config).await.expect("the server's ID");
+    }
+    for (config, expected) in [
+        (general(), "its SPIFFE ID to `with_server_name`"),
+        (general().with_server_name("spiffe://prod/orders"), "is not for `spiffe://prod/orders`"),
+        (bound("test").with_server_name("spiffe://prod/ledger"), "is not trusted"),
+        (
+            general().with_trust_domain("prod", test.certificate()).with_server_name("spiffe://prod/ledger"),
+            "trust domain",
+        ),
+    ] {
+        let error = connect(&server, config).await.map(drop).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn warns_before_an_issuer_or_a_trusted_authority_expires() {
+    let expiring = |name: &str| {
+        let mut params = testing::marked_as_authority();
+        params.distinguished_name.push(rcgen::DnType::CommonName, name);
+        params.not_after = (SystemTime::now() + Duration::from_secs(11 * 86_400 + 3_600)).into();
+        testing::self_signed(&params).certificate
+    };
+    let CertifiedKey { certificate, key } = testing::self_signed(&testing::localhost());
+    let config = ServerConfig::builder().with_cert_and_key(certificate + &expiring("Issuer"), key);
+    let _server = serve(config.with_client_ca_cert(expiring("Clients CA"))).await;
+    expect_log("the certificate of an issuer in the chain expires in 11 days").await;
+    expect_log("a trusted certificate expires in 11 days").await;
 }
 
 #[tokio::test]

@@ -148,7 +148,7 @@ impl fmt::Display for BreakingChanges {
             return f.write_str("compatible");
         }
         f.write_str("breaking changes:")?;
-        self.breaking_changes.iter().try_for_each(|change| write!(f, "\n  {change}"))
+        self.breaking_changes.iter().try_for_each(|change| write!(f, "\n  {}", output::cell(change)))
     }
 }
 

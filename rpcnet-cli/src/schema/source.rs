@@ -1,8 +1,11 @@
 //! Reads descriptions of services from a server, from a file, or from git.
 
-use std::{convert::Infallible, error::Error, fs, path::Path, process, str::FromStr};
+use std::{convert::Infallible, error::Error, io, path::Path, process, str::FromStr};
 
-use rpcnet::reflection::ServiceDescription;
+use rpcnet::{
+    __channel::{read_text, text_of},
+    reflection::ServiceDescription,
+};
 
 use crate::{
     connection::{Connection, ConnectionOptions},
@@ -39,8 +42,13 @@ impl Source {
         let (name, text) = match self {
             Self::Server(target) => return of_server(&options.connect(target).await?).await,
             Self::File(path) => {
-                let text = fs::read_to_string(path).map_err(|error| {
-                    format!("cannot read `{path}`: {error}; create it with `rpcnet schema lock`, or with `cargo test`")
+                let text = read_text(Path::new(path)).map_err(|error| match error.kind() {
+                    io::ErrorKind::NotFound => {
+                        format!(
+                            "cannot read `{path}`: {error}; create it with `rpcnet schema lock`, or with `cargo test`"
+                        )
+                    }
+                    _ => format!("cannot read `{path}`: {error}"),
                 })?;
                 (path, text)
             }
@@ -74,7 +82,7 @@ fn git_show(object: &str) -> Result<String, Box<dyn Error>> {
     if !shown.status.success() {
         return Err(format!("cannot read `{object}`: {}", String::from_utf8_lossy(&shown.stderr).trim()).into());
     }
-    Ok(String::from_utf8(shown.stdout)?)
+    Ok(text_of(&*shown.stdout).map_err(|error| format!("cannot read `{object}`: {error}"))?)
 }
 
 #[cfg(test)]

@@ -61,7 +61,7 @@ impl fmt::Display for Calls {
         for MethodUsage { method, calls, schema, last_call_seconds_ago, .. } in &self.methods {
             let last = last_call_seconds_ago.map_or_else(|| "never".to_owned(), |seconds| age(seconds) + " ago");
             let schema = if *calls == 0 && *schema == CallerSchema::Matches { "" } else { schema.as_str() };
-            write!(f, "\n{method:width$}  {calls:12}  {schema:9}  {last}")?;
+            write!(f, "\n{:width$}  {calls:12}  {schema:9}  {last}", crate::output::cell(method))?;
         }
         Ok(())
     }

@@ -163,3 +163,14 @@ async fn token_is_also_sent_with_the_request_for_the_description() -> TestResult
     assert_eq!((code, text.trim()), (Some(0), r#"{"authorization":"Bearer secret"}"#));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn arguments_are_read_from_a_file() -> TestResult {
+    let (server, folder) = (start().await?, tempfile::tempdir()?);
+    let (addr, file) = (server.local_addr().to_string(), folder.path().join("arguments.json"));
+    let sum = ["call", &addr, "Echo.sum", &format!("@{}", file.display())];
+    check(&sum, 1, "arguments.json`: ")?;
+    std::fs::write(&file, "\u{feff}{\"start\": 3}\r\n")?;
+    assert_eq!(run_with_stdin(&sum, "\u{feff}{\"Circle\": 1}")?, (Some(0), "4\n".to_owned()));
+    Ok(())
+}

@@ -92,3 +92,11 @@ async fn works_with_the_environment_of_a_running_node() -> TestResult {
     assert!(code == Some(0) && text.contains(r#""id":"one""#), "{text}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tag_cannot_forge_a_row() -> TestResult {
+    let config = ClusterConfig::builder().with_tag("note", "a\nforged  alive").with_gossip_port(0).build()?;
+    let server = Server::builder(ServerConfig::development().build()?).enable_cluster(config).start().await?;
+    let addr = server.local_addr().to_string();
+    check(&["cluster", "members", &addr, "--format", "text", PATIENT], 0, "note=a\\nforged  alive\n")
+}

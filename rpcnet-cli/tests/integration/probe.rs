@@ -108,3 +108,46 @@ async fn sends_the_token_that_the_server_requires() -> TestResult {
     assert_eq!(code, Some(0), "{text}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn accepts_the_variables_of_the_library() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let ([ca, key], [other, _]) = (identity(&folder, "127.0.0.1")?, identity(&folder, "other")?);
+    let server = start(ServerConfig::builder().with_cert_and_key(&ca, &key)).await?;
+    let probe = |variables: &[_]| common::run_with_env(&["probe", &server.local_addr().to_string()], variables);
+    let (list, text) = (format!("{other},{ca}"), std::fs::read_to_string(&ca)?);
+    for (value, expected) in [(&*list, 0), (&text, 0), (&other, 1), ("", 1)] {
+        let (code, output) = probe(&[("RPCNET_CLIENT_CA_CERT", value)])?;
+        assert_eq!(code, Some(expected), "{value}: {output}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn trusts_the_authorities_of_the_system_on_request() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let ([ca, key], [other, _]) = (identity(&folder, "127.0.0.1")?, identity(&folder, "other")?);
+    let server = start(ServerConfig::builder().with_cert_and_key(&ca, &key)).await?;
+    let addr = server.local_addr().to_string();
+    for (option, system, expected) in [("--system-roots", &ca, 0), ("--system-roots", &other, 1), ("--ready", &ca, 1)] {
+        let variables = [("SSL_CERT_FILE", system.as_str()), ("RPCNET_CLIENT_CA_CERT", &other)];
+        let (code, output) = common::run_with_env(&["probe", &addr, option], &variables)?;
+        assert_eq!(code, Some(expected), "{option} {system}: {output}");
+    }
+    Ok(())
+}
+
+#[test]
+fn help_and_errors_contain_no_secret() -> TestResult {
+    let key = rcgen::KeyPair::generate()?.serialize_pem();
+    let secret = key.lines().nth(1).ok_or("no second line")?;
+    let header = format!("authorization: Bearer {secret}==");
+    let variables = [("RPCNET_CLIENT_CERT", &*key), ("RPCNET_CLIENT_KEY", &key)];
+    let options: [&[&str]; 6] =
+        [&[], &["--help"], &["--key", &key], &["--cert", secret], &["--token-file", secret], &["--metadata", &header]];
+    for options in options {
+        let (_, output) = common::run_with_env(&[&["probe", "127.0.0.1:1"], options].concat(), &variables)?;
+        assert!(!output.is_empty() && !output.contains(secret), "{output}");
+    }
+    Ok(())
+}

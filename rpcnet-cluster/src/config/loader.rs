@@ -1,8 +1,11 @@
 //! Loads the section `[cluster]` of configuration files. Requires the feature `config`.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
-use rpcnet::__config::{Input, Section, Value};
+use rpcnet::{
+    __channel::{read_bytes, read_text, secret_file_name},
+    __config::{Input, Section, Value},
+};
 
 use super::{ClusterConfig, ClusterConfigBuilder, ConfigError, Profile};
 use crate::{ClusterKey, Keyring};
@@ -58,12 +61,9 @@ const SECTION: Section<ClusterConfigBuilder> = Section {
         ("key", |builder, value| Ok(builder.with_key(read_key(value)?))),
         ("keyring", |builder, value| Ok(builder.with_keyring(read_keyring(value)?))),
         ("identity_key", |builder, value| Ok(builder.with_identity_key(read_secret(value)?))),
-        ("seeds", |builder, value| Ok(builder.with_seeds(value.strings()))),
+        ("seeds", |builder, value| Ok(builder.with_seeds(value.words()?))),
         ("tags", |builder, value| {
-            value.strings().into_iter().try_fold(builder, |builder, tag| {
-                let (name, value) = tag.split_once('=').ok_or("expected tags such as `role=worker`")?;
-                Ok(builder.with_tag(name.trim(), value.trim()))
-            })
+            Ok(value.table()?.into_iter().fold(builder, |builder, (name, value)| builder.with_tag(name, value)))
         }),
         ("profile", |builder, value| Ok(builder.with_profile(value.one_of(PROFILES)?))),
         ("partition_majority_of", |builder, value| Ok(builder.with_partition_majority_of(value.parse()?))),
@@ -106,21 +106,21 @@ const SECTION: Section<ClusterConfigBuilder> = Section {
 /// Reads 64 hexadecimal digits, or a file that contains them.
 fn read_key(value: &Value) -> Result<ClusterKey, String> {
     let text = value.string()?;
-    // The text may be a secret key, so errors must not contain it unless it is clearly a path.
-    if !text.contains('/') {
+    if !text.contains(std::path::is_separator) {
         return text.parse().map_err(|error| {
             format!("{error}; to read the key from a file, write its path with a `/`, such as `./cluster.key`")
         });
     }
     let path = value.path()?;
-    let text = fs::read_to_string(&path).map_err(|error| format!("cannot read `{}`: {error}", path.display()))?;
+    let text =
+        read_text(&path).map_err(|error| format!("cannot read the file {}: {error}", secret_file_name(&path)))?;
     text.parse().map_err(|error| format!("`{}`: {error}", path.display()))
 }
 
 /// Reads the file with the secret of an identity key.
 fn read_secret(value: &Value) -> Result<Vec<u8>, String> {
     let path = value.path()?;
-    fs::read(&path).map_err(|error| format!("cannot read `{}`: {error}", path.display()))
+    read_bytes(&path).map_err(|error| format!("cannot read the file {}: {error}", secret_file_name(&path)))
 }
 
 /// Reads several keys. The first one encrypts outgoing messages.
@@ -142,6 +142,8 @@ const PROFILES: &[(&str, Profile)] = &[
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn load_text(name: &str, text: &str) -> Result<ClusterConfig, ConfigError> {
@@ -183,5 +185,44 @@ mod tests {
         assert!(error.contains("seed.toml:2: with_seeds: `::`"), "{error}");
         let error = load_text("key", "[cluster]\n\nkey = 'secret'").expect_err("no key").to_string();
         assert!(error.contains("key.toml:3: `key`: invalid cluster key") && !error.contains("secret"), "{error}");
+    }
+
+    #[test]
+    fn a_secret_in_place_of_a_path_is_not_printed() {
+        let (digits, base64) = ("5a".repeat(32), "q83v/Ej4kPq83vEj4kPq83vEj4kPq83vEj4kPq83vEj=");
+        for (key, secret) in [("identity_key", &*digits), ("key", base64), ("keyring", base64)] {
+            let error = load_text("pasted", &format!("[cluster]\n{key} = '{secret}'")).expect_err(key).to_string();
+            assert!(error.contains(&format!("pasted.toml:2: `{key}`")) && !error.contains(secret), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_empty_key_is_an_error() {
+        for setting in ["key = ''", "keyring = []", "keyring = ''", "identity_key = ''"] {
+            assert!(load_text("empty", &format!("[cluster]\n{setting}")).is_err(), "{setting}");
+        }
+    }
+
+    #[test]
+    fn files_may_start_with_a_byte_order_mark() {
+        let path = std::env::temp_dir().join(format!("rpcnet-{}-marked.key", std::process::id()));
+        fs::write(&path, format!("\u{feff}{}\r\n", "5a".repeat(32))).expect("written");
+        let config = load_text("marked", &format!("\u{feff}[cluster]\nkey = '{}'", path.display()));
+        fs::remove_file(&path).expect("removed");
+        assert!(config.expect("valid").settings().keyring.is_some());
+    }
+
+    #[test]
+    fn tags_may_have_dotted_names_but_no_lists() {
+        let config = load_text("dotted", "[cluster]\ntags = { app.version = 1.10 }").expect("valid");
+        assert_eq!(config.settings().tags.get("app.version"), Some("1.10"));
+        let error = load_text("list", "[cluster]\ntags = { gpus = ['a', 'b'] }").expect_err("a list").to_string();
+        assert!(error.contains("list.toml:2: `tags`: the value of `gpus` is a list"), "{error}");
+    }
+
+    #[test]
+    fn seeds_may_be_separated_by_spaces() {
+        let config = load_text("spaces", "[cluster]\nseeds = '127.0.0.1:1 127.0.0.1:2'").expect("valid");
+        assert_eq!(config.settings().seeds.len(), 2);
     }
 }

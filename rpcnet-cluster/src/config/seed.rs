@@ -2,6 +2,8 @@
 
 use std::{fmt, net::SocketAddr, str::FromStr};
 
+use rpcnet::__channel::split_host_and_port;
+
 use super::ConfigError;
 
 /// A member through which a node joins the cluster: a host name or IP address, and a port.
@@ -62,16 +64,10 @@ impl FromStr for Seed {
             Some(rest) => (SeedKind::Gossip, rest),
             None => (SeedKind::Rpc, trimmed),
         };
-        let (host, port) = rest.rsplit_once(':').ok_or_else(|| error("has no port"))?;
-        let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(|| error("has no port from 1 to 65535"))?;
-        let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-        let host = match bare {
-            Some(ip) if ip.parse::<std::net::Ipv6Addr>().is_ok() => ip,
-            Some(_) => return Err(error("has no IPv6 address between its brackets")),
-            None if host.contains(':') => return Err(error("has an IPv6 address without brackets")),
-            None if host.is_empty() || host.contains(['/', ' ', '@']) => return Err(error("has no host name")),
-            None => host,
-        };
+        let (host, port) = split_host_and_port(rest).map_err(error)?;
+        if port == 0 {
+            return Err(error("has no port from 1 to 65535"));
+        }
         Ok(Self { host: host.to_owned(), port, kind })
     }
 }

@@ -19,7 +19,7 @@ impl Value {
     /// Parses a document. Returns `None` if it is invalid.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut parser = Parser(text.chars().peekable());
-        let value = parser.value()?;
+        let value = parser.value(0)?;
         parser.peek().is_none().then_some(value)
     }
 
@@ -52,11 +52,12 @@ impl Parser<'_> {
         (self.peek()? == expected).then(|| self.0.next()).map(drop)
     }
 
-    fn value(&mut self) -> Option<Value> {
+    fn value(&mut self, depth: usize) -> Option<Value> {
         match self.peek()? {
+            _ if depth > DEPTH_MAX => None,
             '"' => self.string().map(Value::Text),
-            '[' => self.sequence('[', ']', Self::value).map(Value::List),
-            '{' => self.sequence('{', '}', Self::field).map(Value::Map),
+            '[' => self.sequence('[', ']', |parser| parser.value(depth + 1)).map(Value::List),
+            '{' => self.sequence('{', '}', |parser| parser.field(depth + 1)).map(Value::Map),
             _ => {
                 let mut word = String::new();
                 while let Some(character) = self.0.next_if(|c| c.is_ascii_alphanumeric() || "+-.".contains(*c)) {
@@ -72,11 +73,11 @@ impl Parser<'_> {
         }
     }
 
-    fn field(&mut self) -> Option<(String, Value)> {
+    fn field(&mut self, depth: usize) -> Option<(String, Value)> {
         self.peek()?;
         let name = self.string()?;
         self.expect(':')?;
-        Some((name, self.value()?))
+        Some((name, self.value(depth)?))
     }
 
     fn sequence<T>(&mut self, open: char, close: char, item: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
@@ -120,6 +121,9 @@ impl Parser<'_> {
     }
 }
 
+/// The limit of `serde_json`, with which the generated test reads the same file.
+const DEPTH_MAX: usize = 128;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -136,6 +140,7 @@ mod tests {
 
     #[test]
     fn refuses_invalid_json() {
+        assert_eq!(Value::parse(&"[".repeat(100_000)), None);
         for text in ["", "[", "[1 2]", "[1] 2", "{\"a\"}", "{a: 1}", "\"a", "yes", "[,]"] {
             assert_eq!(Value::parse(text), None, "{text}");
         }

@@ -52,7 +52,9 @@ impl ResolvesClientCert for Identity {
 
 fn read(cert: &Pem, key: &Pem) -> Result<Arc<CertifiedKey>, ConfigError> {
     let (cert, key) = (read_pem(cert, PemRole::Certificate)?, read_pem(key, PemRole::PrivateKey)?);
-    let private_key = PrivateKeyDer::from_pem_slice(&key.bytes).map_err(|error| unusable(&key, &error))?;
+    // The error of the parser may contain a line of the key.
+    let private_key =
+        PrivateKeyDer::from_pem_slice(&key.bytes).map_err(|_| unusable(&key, &"it contains no valid private key"))?;
     let identity = CertifiedKey::from_der(certificates(&cert)?, private_key, &aws_lc_rs::default_provider());
     identity.map(Arc::new).map_err(|error| unusable(&cert, &error))
 }

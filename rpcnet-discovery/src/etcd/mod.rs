@@ -100,6 +100,9 @@ impl EtcdBuilder {
 
 /// Parses the URL of a member. A URL with a path is invalid.
 fn member(url: &str) -> Result<Uri, ConfigError> {
+    if url.contains('@') {
+        return Err(invalid("the URL of an etcd member contains a user: remove it, and use `with_cert_and_key`"));
+    }
     let is_member = |uri: &Uri| {
         matches!(uri.scheme_str(), Some("http" | "https"))
             && uri.host().is_some()
@@ -118,7 +121,7 @@ fn certificates(text: &PemText) -> Result<Vec<CertificateDer<'static>>, ConfigEr
     let certs: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text.bytes).collect();
     match certs {
         Ok(certs) if certs.is_empty() => Err(unusable(text, &"it contains no certificate")),
-        certs => certs.map_err(|error| unusable(text, &error)),
+        certs => certs.map_err(|_| unusable(text, &"a section is damaged")),
     }
 }
 
@@ -135,6 +138,7 @@ mod tests {
         let build = |urls: &[&str]| Etcd::builder(urls.iter().copied()).build().map(drop);
         assert!(build(&["http://10.0.0.1:2379", "https://etcd.internal:2379/"]).is_ok());
         let error = |urls: &[&str]| build(urls).expect_err("invalid").to_string();
+        assert!(!error(&["https://root:hunter2@etcd"]).contains("hunter2"));
         assert!(error(&[]).contains("no etcd member is configured"));
         for url in ["10.0.0.1:2379", "/etcd", "ftp://etcd", "http://etcd/v3"] {
             assert!(error(&["http://etcd", url]).contains(&format!("invalid URL of an etcd member: {url:?}")), "{url}");

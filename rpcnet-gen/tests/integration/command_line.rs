@@ -268,3 +268,26 @@ fn refuses_two_services_with_the_same_name() {
     );
     assert!(!Path::new(&greeting.path("src/generated")).exists());
 }
+
+#[test]
+fn a_lock_file_in_another_encoding_is_not_ignored() {
+    let greeting = Crate::new(&GREETING.replace("service]", "service(lock = \"schema.lock\")]"));
+    greeting.write("Cargo.toml", "");
+    let lock = "\u{feff}[{\"name\": \"Greeting\", \"methods\": [{\"name\": \"removed\"}]}]";
+    let utf16 = lock.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (bytes, expected) in [(lock.as_bytes().to_vec(), "existing clients call `removed`"), (utf16, "UTF-16")] {
+        fs::write(greeting.path("schema.lock"), bytes).expect("a file");
+        let error = String::from_utf8(greeting.generate(&[]).stderr).expect("text");
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn oversized_and_deeply_nested_definitions_are_refused() {
+    let deep = format!("pub struct Deep({}u8{});\n{GREETING}", "Vec<".repeat(500), ">".repeat(500));
+    for (definition, expected) in [(deep, "more than 64 levels deep"), (" ".repeat(17 << 20), "larger than 16 MiB")] {
+        let output = Crate::new(&definition).generate(&[]);
+        assert_eq!(output.status.code(), Some(1));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{expected}");
+    }
+}

@@ -100,7 +100,7 @@ impl FromStr for ClusterKey {
     type Err = ParseKeyError;
 
     fn from_str(text: &str) -> Result<Self, ParseKeyError> {
-        let text = text.trim();
+        let text = text.trim_start_matches('\u{feff}').trim();
         let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
         match digits {
             Some(digits) if digits.len() == 2 * KEY_BYTES => {

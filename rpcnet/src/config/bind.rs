@@ -3,12 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::error::ConfigError;
+use crate::target::{socket_addr, split_host_and_port};
 
 /// An IP address and a port. If a socket is bound to port 0, the system chooses a free port.
 ///
 /// It is created from a [`SocketAddr`], an `(IpAddr, u16)`, or a string such as `"0.0.0.0:8080"`, `"[::1]:8080"` or
-/// `"localhost:0"`. `localhost` means 127.0.0.1; other host names are not resolved. The builder's `build()` returns an
-/// error for an invalid string.
+/// `"localhost:0"`. `localhost` means 127.0.0.1; other host names are not resolved. An IPv4 address may be in brackets
+/// too. The builder's `build()` returns an error for an invalid string.
 #[derive(Debug, Clone)]
 pub struct IpAndPort(Result<SocketAddr, String>);
 
@@ -33,11 +34,11 @@ impl IpAndPort {
 
     fn parse(text: &str) -> Self {
         let text = text.trim();
-        let localhost = text.strip_prefix("localhost:").and_then(|port| port.parse::<u16>().ok());
-        Self(match localhost {
-            Some(port) => Ok((Ipv4Addr::LOCALHOST, port).into()),
-            None => text.parse().map_err(|_| text.to_owned()),
-        })
+        let addr = split_host_and_port(text).ok().and_then(|(host, port)| match host {
+            "localhost" => Some((Ipv4Addr::LOCALHOST, port).into()),
+            host => socket_addr(host, port),
+        });
+        Self(addr.ok_or_else(|| text.to_owned()))
     }
 }
 
@@ -90,6 +91,7 @@ mod tests {
         check("0.0.0.0:8080", Some("0.0.0.0:8080"));
         check(" [::1]:0 ", Some("[::1]:0"));
         check("localhost:81", Some("127.0.0.1:81"));
+        check("[10.0.0.7]:81", Some("10.0.0.7:81"));
         check("localhost", None);
         check("example.com:80", None);
         check(":8080", None);

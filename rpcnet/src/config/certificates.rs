@@ -1,5 +1,6 @@
 //! The certificates of a server or client, which can be replaced while it runs.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use super::expiry::ExpiryWarning;
 use super::identity::Identity;
 use super::pem::{Pem, PemRole};
 #[cfg(feature = "metrics")]
-use crate::metrics::CertificateExpiry;
-use crate::transport::tls::TrustedCertificates;
+use crate::metrics::{CLIENT_AUTHORITY_EXPIRY, CLIENT_CERTIFICATE_EXPIRY, CertificateExpiry};
+use crate::transport::tls::{TrustedCertificates, Validity};
 
 /// A validated set of certificates.
 #[derive(Debug)]
@@ -21,6 +22,8 @@ pub(crate) struct Certificates {
     /// The certificate and key of this server or client. Clients have them only if they authenticate themselves.
     pub(crate) identity: Option<Identity>,
     pub(crate) trust: Trust,
+    /// The validity of the trusted certificates, ordered by expiry.
+    pub(crate) authorities: Vec<Validity>,
     sources: Sources,
 }
 
@@ -59,7 +62,32 @@ pub(super) enum IdentitySource {
 pub(super) struct Sources {
     pub(super) peer: Peer,
     pub(super) identity: Option<IdentitySource>,
-    pub(super) trusted: Vec<Pem>,
+    pub(super) trusted: TrustSources,
+}
+
+/// The sources of the trusted certificates.
+#[derive(Debug, Clone, Default)]
+pub(super) struct TrustSources {
+    pub(super) general: Vec<Pem>,
+    /// SPIFFE trust domains, each with its authorities.
+    pub(super) domains: Vec<(String, Pem)>,
+    #[cfg(feature = "system-roots")]
+    pub(super) system_roots: bool,
+}
+
+impl TrustSources {
+    pub(super) fn is_empty(&self) -> bool {
+        self.has_only_domains() && self.domains.is_empty()
+    }
+
+    /// Returns whether no authority is trusted for DNS names and IP addresses.
+    pub(super) fn has_only_domains(&self) -> bool {
+        #[cfg(feature = "system-roots")]
+        if self.system_roots {
+            return false;
+        }
+        self.general.is_empty()
+    }
 }
 
 /// The kind of peer: clients in a server's configuration, servers in a client's configuration.
@@ -85,7 +113,12 @@ impl Sources {
                 _ => identity.key_pair().check_for_client()?,
             }
         }
-        Ok(Certificates { identity, trust: self.load_trust()?, sources: self })
+        let (trust, mut authorities) = (self.load_trust()?, Vec::new());
+        if let Trust::Certificates(trusted) = &trust {
+            authorities.extend(trusted.validities());
+            authorities.sort();
+        }
+        Ok(Certificates { identity, trust, authorities, sources: self })
     }
 
     fn load_trust(&self) -> Result<Trust, ConfigError> {
@@ -96,14 +129,24 @@ impl Sources {
             Peer::Client | Peer::Server => {}
         }
         let mut trusted = TrustedCertificates::new();
-        for pem in &self.trusted {
-            trusted.add(pem.clone().read(PemRole::CaCertificate)?)?;
+        let domains = self.trusted.domains.iter().map(|(domain, pem)| (Some(domain.as_str()), pem));
+        for (domain, pem) in self.trusted.general.iter().map(|pem| (None, pem)).chain(domains) {
+            trusted.add(domain, pem.clone().read(PemRole::CaCertificate)?)?;
+        }
+        #[cfg(feature = "system-roots")]
+        if self.trusted.system_roots {
+            trusted.add_system_roots()?;
         }
         Ok(Trust::Certificates(Arc::new(trusted)))
     }
 }
 
 impl Certificates {
+    /// Returns the validity of the certificates of the own chain.
+    fn chain(&self) -> &[Validity] {
+        self.identity.as_ref().map_or(&[], |identity| identity.key_pair().validities())
+    }
+
     /// Returns whether both sets contain the same certificates.
     fn is_same(&self, other: &Self) -> bool {
         let is_same_identity = match (&self.identity, &other.identity) {
@@ -134,12 +177,13 @@ struct Checks {
     last: Instant,
     /// The time at which invalid files were last logged. `None` if the last check has succeeded.
     failure_logged: Option<Instant>,
-    expiry: ExpiryWarning,
+    /// The certificates that expire soon. Each has its own schedule, so that an expired one hides no other.
+    expiring: BTreeMap<Validity, ExpiryWarning>,
     /// For clients, the time of the next check. All connections of a client share it, so that only one of them makes
     /// the check.
     next: Instant,
     #[cfg(feature = "metrics")]
-    metric: CertificateExpiry,
+    metrics: [CertificateExpiry; 2],
 }
 
 impl CurrentCertificates {
@@ -147,10 +191,10 @@ impl CurrentCertificates {
         let checks = Checks {
             last: Instant::now(),
             failure_logged: None,
-            expiry: ExpiryWarning::default(),
+            expiring: BTreeMap::new(),
             next: Instant::now(),
             #[cfg(feature = "metrics")]
-            metric: CertificateExpiry::default(),
+            metrics: [CLIENT_CERTIFICATE_EXPIRY, CLIENT_AUTHORITY_EXPIRY].map(CertificateExpiry::new),
         };
         Self { current: ArcSwap::from_pointee(certificates), check_interval, checks: Mutex::new(checks) }
     }
@@ -189,7 +233,9 @@ impl CurrentCertificates {
 
     /// Returns the time to wait until the next check of the certificates.
     pub(crate) fn next_check(&self) -> Duration {
-        let left = self.load().identity.as_ref().and_then(Identity::time_until_expiry).unwrap_or(CHECK_INTERVAL_MAX);
+        let current = self.load();
+        let left = current.chain().iter().chain(&current.authorities).map(Validity::left);
+        let left = left.filter(|left| !left.is_zero()).min().unwrap_or(CHECK_INTERVAL_MAX);
         let for_expiry = (left / 8).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX);
         self.check_interval.map_or(for_expiry, |interval| interval.min(for_expiry))
     }
@@ -236,36 +282,56 @@ impl CurrentCertificates {
         }
     }
 
-    /// Records the expiry of a client's own certificate as a metric. Servers do this in
+    /// Records the expiry of a client's certificates as metrics. Servers do this in
     /// [`ServerMonitor::record_metrics`](crate::ServerMonitor::record_metrics).
     fn record_expiry(&self) {
         #[cfg(feature = "metrics")]
         {
             let current = self.load();
-            if let Some(identity) = current.identity.as_ref().filter(|_| current.sources.peer != Peer::Client)
-                && let Some(expiry) = identity.expires_at()
+            if current.sources.peer == Peer::Client {
+                return;
+            }
+            let [own, authority] = &mut self.checks.lock().metrics;
+            if let Some(identity) = &current.identity
+                && let Some(expiry) = identity.chain_expires_at()
             {
-                let name = identity.key_pair().name().unwrap_or_default();
-                self.checks.lock().metric.set(&name, expiry);
+                own.set(&identity.key_pair().name().unwrap_or_default(), expiry);
+            }
+            if let Some(first) = current.authorities.first() {
+                authority.set(&first.subject.replace('`', ""), first.expires_at);
             }
         }
     }
 
-    /// Logs a warning if the server's or client's own certificate expires soon.
+    /// Logs a warning for each certificate of the own chain, and each trusted one, that expires soon.
     pub(crate) fn check_expiry(&self) {
         self.record_expiry();
         let current = self.load();
-        let Some(identity) = &current.identity else { return };
-        let (Some(left), Some(lifetime)) = (identity.time_until_expiry(), identity.key_pair().lifetime()) else {
-            return;
-        };
-        if !self.checks.lock().expiry.is_due(left, lifetime) {
-            return;
+        let own_expiry = current.identity.as_ref().and_then(Identity::expires_at);
+        let chain = current.chain().iter().enumerate();
+        let chain = chain.map(|(index, validity)| match index == 0 && own_expiry.is_some() {
+            true => (validity, "the certificate"),
+            false => (validity, "the certificate of an issuer in the chain"),
+        });
+        // A self-signed certificate is often trusted as well.
+        let trusted = current.authorities.iter().filter(|validity| !current.chain().contains(validity));
+        let all = chain.chain(trusted.map(|validity| (validity, "a trusted certificate")));
+        let mut due = Vec::new();
+        {
+            let expiring = &mut self.checks.lock().expiring;
+            let mut before = std::mem::take(expiring);
+            for (validity, what) in all.filter(|(soon, _)| ExpiryWarning::is_soon(soon.left(), soon.lifetime)) {
+                let warning = expiring.entry(validity.clone()).or_insert(before.remove(validity).unwrap_or_default());
+                due.extend(warning.is_due(validity.left(), validity.lifetime).then_some((validity, what)));
+            }
         }
-        if left.is_zero() {
-            tracing::error!(?identity, "the certificate has expired and peers reject it: replace it");
-        } else {
-            tracing::warn!(?identity, "the certificate expires in {}: replace it", super::expiry::text(left));
+        for (validity, what) in due {
+            let (left, subject, identity) = (validity.left(), &validity.subject, &current.identity);
+            if left.is_zero() {
+                tracing::error!(subject, ?identity, "{what} has expired and handshakes that need it fail: replace it");
+            } else {
+                tracing::warn!(subject, ?identity, "{what} expires in {}: replace it", super::expiry::text(left));
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bind::{IpAndPort, is_loopback};
-use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources};
+use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, TrustSources};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
 use super::error::ConfigError;
 use super::identity::Identity;
@@ -28,6 +28,8 @@ pub(crate) struct ClientSettings {
     pub(crate) certificates: Arc<CurrentCertificates>,
     /// The name that the server's certificate must have, or `None` for the target's name or address.
     pub(crate) server_name: Option<String>,
+    /// The SPIFFE ID that the server's certificate must have instead of a name.
+    pub(crate) server_spiffe_id: Option<String>,
     /// The local address, or `None` for any free port of the target's address family.
     pub(crate) bind_addr: Option<SocketAddr>,
     pub(crate) timeout: Duration,
@@ -152,7 +154,7 @@ impl ClientConfig {
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ClientConfigBuilder {
     identity: Option<IdentitySource>,
-    pub(super) ca_certificates: Vec<Pem>,
+    pub(super) trusted: TrustSources,
     #[cfg(feature = "development")]
     trust_any_on_loopback: bool,
     server_name: Option<String>,
@@ -172,7 +174,7 @@ impl ClientConfigBuilder {
     fn new() -> Self {
         Self {
             identity: None,
-            ca_certificates: Vec::new(),
+            trusted: TrustSources::default(),
             #[cfg(feature = "development")]
             trust_any_on_loopback: false,
             server_name: None,
@@ -194,11 +196,32 @@ impl ClientConfigBuilder {
     /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the authority
     /// (CA) that issued the server's certificate. For a self-signed server, it is the server's own certificate. To
     /// replace an authority, trust the old and the new one for a while: a file may contain several certificates, and
-    /// this method may be called several times. The system's trusted authorities are not used.
+    /// this method may be called several times. The system's authorities are trusted only on request
+    /// (`with_system_roots`).
     #[doc(alias = "with_server_cert")]
     pub fn with_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {
-        self.places.override_list("ca_cert", &mut self.ca_certificates);
-        self.ca_certificates.push(certificates.into());
+        self.places.override_list("ca_cert", &mut self.trusted.general);
+        self.trusted.general.push(certificates.into());
+        self
+    }
+
+    /// Trusts the authorities in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else.
+    ///
+    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/ledger`. No other authority can then issue an
+    /// ID of this domain. Pass the server's ID to [`with_server_name`](Self::with_server_name).
+    pub fn with_trust_domain(mut self, domain: impl Into<String>, certificates: impl Into<Pem>) -> Self {
+        self.places.override_list("trust_domains", &mut self.trusted.domains);
+        self.trusted.domains.push((domain.into(), certificates.into()));
+        self
+    }
+
+    /// Sets whether the authorities of the operating system are trusted as well (default: `false`).
+    ///
+    /// Enable it for servers with a certificate of a public authority. The variables `SSL_CERT_FILE` and `SSL_CERT_DIR`
+    /// replace the system's authorities. Requires the feature `system-roots`.
+    #[cfg(feature = "system-roots")]
+    pub fn with_system_roots(mut self, trusted: bool) -> Self {
+        self.trusted.system_roots = trusted;
         self
     }
 
@@ -228,10 +251,11 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Sets the DNS name or IP address that the server's certificate must have (default: the name or address to which
-    /// the client connects).
+    /// Sets the DNS name, IP address or SPIFFE ID that the server's certificate must have (default: the name or address
+    /// to which the client connects).
     ///
-    /// Use this to connect to an address that the certificate does not contain.
+    /// Use this to connect to an address that the certificate does not contain. `spiffe://prod/*` accepts all IDs below
+    /// a path.
     pub fn with_server_name(mut self, name: impl Into<String>) -> Self {
         self.server_name = Some(name.into());
         self
@@ -357,7 +381,8 @@ impl ClientConfigBuilder {
         self.validate().map_err(|error| places.locate(error))
     }
 
-    fn validate(self) -> Result<ClientConfig, ConfigError> {
+    fn validate(mut self) -> Result<ClientConfig, ConfigError> {
+        let server_spiffe_id = self.server_name.take_if(|name| tls::spiffe::is_id(name));
         if let Some(name) = &self.server_name {
             tls::check_server_name(name)?;
         }
@@ -375,12 +400,17 @@ impl ClientConfigBuilder {
         }
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
         let peer = self.peer()?;
+        if server_spiffe_id.is_none() && !self.trusted.domains.is_empty() && self.trusted.has_only_domains() {
+            let reason = "a trust domain only has SPIFFE IDs: pass the ID of the server to `with_server_name`";
+            return Err(ConfigError::setting("with_trust_domain", reason));
+        }
         let connection = self.connection.check(Some(KEEP_ALIVE_DEFAULT))?;
-        let sources = Sources { peer, identity: self.identity, trusted: self.ca_certificates };
+        let sources = Sources { peer, identity: self.identity, trusted: self.trusted };
         let certificates = CurrentCertificates::new(sources.load()?, connection.certificate_reload_interval);
         Ok(ClientConfig(Arc::new(ClientSettings {
             certificates: Arc::new(certificates),
             server_name: self.server_name,
+            server_spiffe_id,
             bind_addr,
             timeout: self.timeout,
             connect_timeout: self.connect_timeout,
@@ -397,14 +427,14 @@ impl ClientConfigBuilder {
     fn peer(&self) -> Result<Peer, ConfigError> {
         #[cfg(feature = "development")]
         if self.trust_any_on_loopback {
-            if self.ca_certificates.is_empty() {
+            if self.trusted.is_empty() {
                 return Ok(Peer::ServerOnLoopback);
             }
             let reason = "`ClientConfig::development()` trusts any certificate: use `ClientConfig::builder()` to verify \
                           certificates";
             return Err(ConfigError::setting("with_ca_cert", reason));
         }
-        if self.ca_certificates.is_empty() {
+        if self.trusted.is_empty() {
             return Err(ConfigError::certificate(
                 "a client needs a trusted certificate: call `with_ca_cert` with the certificate of the CA that issued \
                  the server's certificate, or with the server's own certificate if it is self-signed, or use \

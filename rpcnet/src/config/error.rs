@@ -14,12 +14,12 @@ use crate::{ErrorKind, Executed, RpcError};
 #[non_exhaustive]
 pub enum ConfigError {
     /// A file with a certificate or key cannot be read.
-    #[error("cannot read the {role} file `{}`: {error}; check the path{} and the permissions", path.display(), from_where(path))]
+    #[error("{}", unreadable(role, path, error))]
     #[non_exhaustive]
     Unreadable {
         /// The expected content: "certificate", "private key" or "CA certificate".
         role: &'static str,
-        /// The file's path.
+        /// The file's path. It is empty if it may be a private key instead of a path: see [`Pem`](crate::Pem).
         path: PathBuf,
         /// The error of the operating system.
         #[source]
@@ -67,6 +67,17 @@ impl From<ConfigError> for RpcError {
     fn from(error: ConfigError) -> Self {
         Self::new(ErrorKind::Configuration, Executed::No, error.to_string())
     }
+}
+
+fn unreadable(role: &str, path: &Path, error: &std::io::Error) -> String {
+    if path.as_os_str().is_empty() {
+        return format!(
+            "cannot read the {role} file: {error}; pass the path of a file, or PEM text with its `-----BEGIN` line (the \
+             value is not shown, because it may be a secret)"
+        );
+    }
+    let note = from_where(path);
+    format!("cannot read the {role} file `{}`: {error}; check the path{note} and the permissions", path.display())
 }
 
 /// Returns a note that names the working directory if `path` is relative, for use in an error message.

@@ -13,9 +13,14 @@ pub(super) struct ExpiryWarning {
 }
 
 impl ExpiryWarning {
+    /// Returns whether the time of the first warning has come.
+    pub(super) fn is_soon(left: Duration, lifetime: Duration) -> bool {
+        left <= (lifetime / 5).min(TWO_WEEKS)
+    }
+
     /// Returns whether a warning should be logged now.
     pub(super) fn is_due(&mut self, left: Duration, lifetime: Duration) -> bool {
-        if left > (lifetime / 5).min(TWO_WEEKS) {
+        if !Self::is_soon(left, lifetime) {
             // The certificate was replaced, or is still new.
             self.warned_at = None;
             return false;

@@ -97,6 +97,13 @@ impl Identity {
         self.0.expires_at()
     }
 
+    /// Returns the earliest time at which a certificate of the chain expires, or `None` if none ever does.
+    ///
+    /// Peers that need an issuer in the chain reject the identity when that issuer has expired.
+    pub fn chain_expires_at(&self) -> Option<SystemTime> {
+        self.0.validities().iter().map(|validity| validity.expires_at).min()
+    }
+
     /// Returns the time until the certificate expires: zero if it has expired, and `None` if it never expires.
     ///
     /// To export it as a metric, read it from [`ServerConfig::identity`](crate::ServerConfig::identity), which returns

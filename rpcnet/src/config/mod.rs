@@ -14,6 +14,7 @@ mod limits;
 #[cfg(feature = "config")]
 pub mod loader;
 mod pem;
+mod pem_layout;
 mod places;
 mod server;
 #[cfg(all(test, feature = "development"))]

@@ -1,12 +1,12 @@
 //! Reads PEM text from files or memory.
 
 use std::fmt;
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::ConfigError;
+use super::pem_layout::{self, BEGIN};
+use crate::input_file::{self, harmless_path};
 
 /// A PEM file or PEM text with certificates or a private key.
 ///
@@ -21,7 +21,10 @@ use super::error::ConfigError;
 /// A file is read once, when the identity or configuration is built. DER is not supported: convert it with
 /// `openssl x509 -inform der -in FILE -out FILE.pem`.
 ///
-/// The `Debug` output contains the path or the length, but never the text, which may be a private key.
+/// Line breaks may be missing or written as `\n`, and comments are ignored. A file may have up to 16 MiB.
+///
+/// Errors and the `Debug` output never contain the text, which may be a private key. They contain a path only if the
+/// file exists or has an extension such as `.pem`, because a key without its `-----BEGIN` line is taken for a path.
 ///
 /// ```
 /// use std::path::Path;
@@ -74,30 +77,44 @@ pub struct PemText {
 }
 
 impl Pem {
-    /// Reads the text without decoding it.
+    /// Reads the text and restores its layout, without decoding it.
     pub(crate) fn read(self, role: PemRole) -> Result<PemText, ConfigError> {
-        match self.0 {
-            Source::Memory(bytes) => Ok(PemText { role, origin: FROM_MEMORY.to_owned(), bytes }),
-            Source::File(path) => match read_bounded(&path) {
-                Ok(bytes) => Ok(PemText { role, origin: format!("`{}`", path.display()), bytes }),
-                Err(error) => Err(ConfigError::Unreadable { role: role.name(), path, error: Arc::new(error) }),
+        let (origin, bytes) = match self.0 {
+            Source::Memory(bytes) => (FROM_MEMORY.to_owned(), bytes),
+            Source::File(path) => match input_file::read_bytes(&path) {
+                Ok(bytes) => (format!("`{}`", path.display()), bytes),
+                Err(error) => {
+                    let path = harmless_path(&path).map(Path::to_owned).unwrap_or_default();
+                    return Err(ConfigError::Unreadable { role: role.name(), path, error: Arc::new(error) });
+                }
             },
+        };
+        let not_pem =
+            |reason: &str| ConfigError::certificate(format!("{origin} is not a PEM {}: {reason}", role.name()));
+        if input_file::is_utf16(&bytes) {
+            return Err(not_pem(input_file::UTF16));
         }
+        let restored = pem_layout::restore(&String::from_utf8_lossy(&bytes)).map_err(|reason| not_pem(&reason))?;
+        // Without any section, the caller explains what the file contains instead.
+        let bytes = if restored.is_empty() { bytes } else { restored.into_bytes() };
+        Ok(PemText { role, origin, bytes })
+    }
+
+    /// Returns whether a string is PEM text instead of a path.
+    pub(super) fn is_text(text: &str) -> bool {
+        text.contains(BEGIN)
     }
 
     fn text_or_path(text: String) -> Self {
-        if text.contains("-----BEGIN ") {
-            Self(Source::Memory(text.into_bytes()))
-        } else {
-            Self(Source::File(text.into()))
-        }
+        if Self::is_text(&text) { Self(Source::Memory(text.into_bytes())) } else { Self(Source::File(text.into())) }
     }
 }
 
 impl fmt::Debug for Pem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Source::File(path) => write!(f, "Pem(file {path:?})"),
+            Source::File(path) if harmless_path(path).is_some() => write!(f, "Pem(file {path:?})"),
+            Source::File(_) => f.write_str("Pem(missing file)"),
             Source::Memory(bytes) => write!(f, "Pem({} bytes)", bytes.len()),
         }
     }
@@ -161,20 +178,7 @@ impl From<&String> for Pem {
     }
 }
 
-fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(PEM_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > PEM_BYTES_MAX {
-        return Err(io::Error::other(format!("it is larger than {PEM_BYTES_MAX} bytes")));
-    }
-    Ok(bytes)
-}
-
 const FROM_MEMORY: &str = "the PEM given as bytes";
-
-/// The maximum size of a PEM file in bytes. The certificates of all public authorities need about 250 KiB. The limit
-/// prevents endless reads from special files such as devices.
-const PEM_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests {

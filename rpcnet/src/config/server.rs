@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bind::{IpAndPort, is_loopback};
-use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, Trust};
+use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
 use super::error::ConfigError;
 use super::identity::Identity;
@@ -14,6 +14,7 @@ use super::limits::{self, ServerLimits, in_range};
 use super::pem::Pem;
 use super::places::Places;
 use crate::call::is_pattern;
+use crate::transport::tls::spiffe;
 
 /// A validated server configuration.
 ///
@@ -170,7 +171,7 @@ impl ServerConfig {
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ServerConfigBuilder {
     identity: Option<IdentitySource>,
-    client_ca_certificates: Vec<Pem>,
+    trusted: TrustSources,
     client_auth: ClientAuth,
     bind_addr: IpAndPort,
     /// Whether the server only binds to loopback addresses, and generates an identity if none is set.
@@ -189,7 +190,7 @@ impl ServerConfigBuilder {
     fn new() -> Self {
         Self {
             identity: None,
-            client_ca_certificates: Vec::new(),
+            trusted: TrustSources::default(),
             client_auth: ClientAuth::default(),
             bind_addr: IpAndPort::loopback(),
             development: false,
@@ -247,8 +248,20 @@ impl ServerConfigBuilder {
     /// # let _ = (client, server); Ok(()) }
     /// ```
     pub fn with_client_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {
-        self.places.override_list("client_ca_cert", &mut self.client_ca_certificates);
-        self.client_ca_certificates.push(certificates.into());
+        self.places.override_list("client_ca_cert", &mut self.trusted.general);
+        self.trusted.general.push(certificates.into());
+        self
+    }
+
+    /// Requires client certificates, and trusts the authorities in `certificates` for the SPIFFE IDs of one trust domain.
+    ///
+    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/billing`. No other authority can then issue an
+    /// ID of this domain. These authorities are trusted for nothing else, so DNS names in their certificates are
+    /// ignored. This method may be called several times, and be combined with
+    /// [`with_client_ca_cert`](Self::with_client_ca_cert).
+    pub fn with_client_trust_domain(mut self, domain: impl Into<String>, certificates: impl Into<Pem>) -> Self {
+        self.places.override_list("client_trust_domains", &mut self.trusted.domains);
+        self.trusted.domains.push((domain.into(), certificates.into()));
         self
     }
 
@@ -488,7 +501,7 @@ impl ServerConfigBuilder {
             self.limits.handshakes_in_flight_max = self.limits.handshakes_in_flight_max.saturating_mul(self.io_threads);
         }
         self.check_client_auth()?;
-        let verifies_clients = !self.client_ca_certificates.is_empty();
+        let verifies_clients = !self.trusted.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CONNECTION_AGE_DEFAULT));
         let connection = self.connection.check(None)?;
         let identity = match self.identity {
@@ -498,8 +511,12 @@ impl ServerConfigBuilder {
             }
             identity => identity.ok_or_else(no_identity)?,
         };
-        let sources = Sources { peer: Peer::Client, identity: Some(identity), trusted: self.client_ca_certificates };
+        let sources = Sources { peer: Peer::Client, identity: Some(identity), trusted: self.trusted };
         let certificates = sources.load()?;
+        let has_spiffe_ids = self.client_auth.allowed.iter().flatten().any(|name| spiffe::is_id(name));
+        if let (Trust::Certificates(trusted), true) = (&certificates.trust, has_spiffe_ids) {
+            trusted.warn_if_ambiguous();
+        }
         let first_identity = certificates.identity.clone().ok_or_else(no_identity)?;
         Ok(ServerConfig(Arc::new(ServerSettings {
             first_identity,
@@ -525,7 +542,7 @@ impl ServerConfigBuilder {
             ClientAuth { allowed: Some(_), .. } => "with_allowed_clients",
             ClientAuth { .. } => return Ok(()),
         };
-        if self.client_ca_certificates.is_empty() {
+        if self.trusted.is_empty() {
             let reason = "the server does not verify client certificates: call `with_client_ca_cert` as well";
             return Err(ConfigError::setting(setting, reason));
         }

@@ -4,59 +4,61 @@ use std::{collections::BTreeMap, time::SystemTime};
 
 use parking_lot::Mutex;
 
-use super::CLIENT_CERTIFICATE_EXPIRY;
+use super::MetricDefinition;
 
-/// Reports when the certificate of a client's configuration expires, in the metric `rpcnet.client.certificate.expiry`.
+/// Reports when a certificate of a client's configuration expires.
 ///
 /// For certificates with the same name, the metric contains the earliest expiry. It becomes infinite when no
 /// configuration uses such a certificate any more, because time series cannot be removed.
-#[derive(Debug, Default)]
-pub(crate) struct CertificateExpiry(Option<(String, SystemTime)>);
+#[derive(Debug)]
+pub(crate) struct CertificateExpiry {
+    metric: MetricDefinition,
+    current: Option<(String, SystemTime)>,
+}
 
-/// The expiry of all certificates in use, by name.
-static IN_USE: Mutex<BTreeMap<String, Vec<SystemTime>>> = Mutex::new(BTreeMap::new());
+/// The expiry of all certificates in use, by the names of metric and certificate.
+static IN_USE: Mutex<BTreeMap<(&str, String), Vec<SystemTime>>> = Mutex::new(BTreeMap::new());
 
 impl CertificateExpiry {
+    pub(crate) fn new(metric: MetricDefinition) -> Self {
+        Self { metric, current: None }
+    }
+
     /// Replaces the previous certificate.
     pub(crate) fn set(&mut self, name: &str, expiry: SystemTime) {
-        IN_USE.lock().entry(name.to_owned()).or_default().push(expiry);
-        let before = self.0.replace((name.to_owned(), expiry));
-        if let Some((before, expiry)) = before {
-            remove(&before, expiry);
+        self.update(name, |all| all.push(expiry));
+        self.remove();
+        self.current = Some((name.to_owned(), expiry));
+    }
+
+    fn remove(&mut self) {
+        let Some((name, expiry)) = self.current.take() else { return };
+        self.update(&name, |all| {
+            if let Some(index) = all.iter().position(|other| *other == expiry) {
+                all.swap_remove(index);
+            }
+        });
+    }
+
+    fn update(&self, name: &str, change: impl FnOnce(&mut Vec<SystemTime>)) {
+        // The lock is held, so that values are reported in order.
+        let mut in_use = IN_USE.lock();
+        let (key, labels) = ((self.metric.name(), name.to_owned()), [name.to_owned().into()]);
+        let all = in_use.entry(key.clone()).or_default();
+        change(all);
+        match all.iter().min() {
+            Some(earliest) => self.metric.record_time(&labels, *earliest),
+            None => {
+                in_use.remove(&key);
+                self.metric.to_gauge(&labels).set(f64::INFINITY);
+            }
         }
-        report(name);
     }
 }
 
 impl Drop for CertificateExpiry {
     fn drop(&mut self) {
-        if let Some((name, expiry)) = self.0.take() {
-            remove(&name, expiry);
-        }
-    }
-}
-
-fn remove(name: &str, expiry: SystemTime) {
-    let mut in_use = IN_USE.lock();
-    if let Some(all) = in_use.get_mut(name)
-        && let Some(index) = all.iter().position(|other| *other == expiry)
-    {
-        all.swap_remove(index);
-    }
-    drop(in_use);
-    report(name);
-}
-
-fn report(name: &str) {
-    // The lock is held, so that values are reported in order.
-    let mut in_use = IN_USE.lock();
-    let labels = [name.to_owned().into()];
-    match in_use.get(name).and_then(|all| all.iter().min()) {
-        Some(earliest) => CLIENT_CERTIFICATE_EXPIRY.record_time(&labels, *earliest),
-        None => {
-            in_use.remove(name);
-            CLIENT_CERTIFICATE_EXPIRY.to_gauge(&labels).set(f64::INFINITY);
-        }
+        self.remove();
     }
 }
 
@@ -64,7 +66,7 @@ fn report(name: &str) {
 mod tests {
     use metrics_exporter_prometheus::PrometheusBuilder;
 
-    use crate::{ClientConfig, Identity};
+    use crate::{ClientConfig, Identity, Server, ServerConfig, config::testing};
 
     fn config(name: &str) -> ClientConfig {
         let identity = Identity::self_signed([name]).expect("a valid name");
@@ -91,5 +93,26 @@ mod tests {
             drop(configs);
             assert_eq!([value("first"), value("second")], [Some(f64::INFINITY); 2]);
         });
+    }
+
+    #[tokio::test]
+    async fn reports_the_first_expiry_in_the_chain_and_among_the_authorities() {
+        let (own, mut params) = (testing::self_signed(&testing::localhost()), testing::until_2100());
+        params.distinguished_name.push(rcgen::DnType::CommonName, "Issuer");
+        let issuer = testing::self_signed(&params).certificate;
+        let identity = Identity::from_pem(own.certificate + &issuer, own.key).expect("valid");
+        let client = ClientConfig::builder().with_identity(identity.clone()).with_ca_cert(&issuer).build();
+        let server = ServerConfig::builder().with_identity(identity).with_client_ca_cert(&issuer).build();
+        let server = Server::builder(server.expect("valid")).start().await.expect("a free port");
+        let (client, recorder) = (client.expect("valid"), PrometheusBuilder::new().build_recorder());
+        metrics::with_local_recorder(&recorder, || {
+            client.settings().certificates.check_expiry();
+            server.monitor().record_metrics();
+        });
+        let text = recorder.handle().render();
+        for metric in ["client_certificate", "client_authority", "server_certificate", "server_authority"] {
+            let line = text.lines().find(|line| line.starts_with(&format!("rpcnet_{metric}_expiry")));
+            assert!(line.is_some_and(|line| line.ends_with(" 4102444800")), "{metric}: {text}");
+        }
     }
 }

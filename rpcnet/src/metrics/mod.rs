@@ -55,6 +55,7 @@ pub const METRICS: &[MetricDefinition] = &[
     CLIENT_ATTEMPT_DURATION,
     CLIENT_CONNECTIONS,
     CLIENT_CERTIFICATE_EXPIRY,
+    CLIENT_AUTHORITY_EXPIRY,
     SERVER_CONNECTIONS,
     SERVER_STREAMS,
     SERVER_CALLS,
@@ -64,6 +65,7 @@ pub const METRICS: &[MetricDefinition] = &[
     SERVER_REFUSALS,
     SERVER_SCHEMA_CALLS,
     SERVER_CERTIFICATE_EXPIRY,
+    SERVER_AUTHORITY_EXPIRY,
 ];
 
 /// The upper bounds of the buckets for durations, in seconds, from 10 µs to 100 s. Recorders that need buckets should
@@ -98,11 +100,16 @@ const CLIENT_ATTEMPT_DURATION: MetricDefinition = MetricDefinition::seconds(
 );
 pub(crate) const CLIENT_CONNECTIONS: MetricDefinition =
     MetricDefinition::gauge("rpcnet.client.connections", &[], "Open connections of all clients");
-const CLIENT_CERTIFICATE_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
+pub(crate) const CLIENT_CERTIFICATE_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
     "rpcnet.client.certificate.expiry",
     &["certificate"],
-    "When the certificate of a client expires, as seconds since 1970, or infinity after its last use. `certificate` is \
-     the first name in the certificate",
+    "When the first certificate in the chain of a client expires, as seconds since 1970, or infinity after its last \
+     use. `certificate` is the first name of the client",
+);
+pub(crate) const CLIENT_AUTHORITY_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
+    "rpcnet.client.authority.expiry",
+    &["authority"],
+    "When the first certificate that a client trusts expires, as seconds since 1970, or infinity after its last use",
 );
 pub(crate) const SERVER_CONNECTIONS: MetricDefinition =
     MetricDefinition::gauge("rpcnet.server.connections", &["server.port"], "Open connections of a server");
@@ -142,7 +149,12 @@ pub(crate) const SERVER_SCHEMA_CALLS: MetricDefinition = MetricDefinition::count
 pub(crate) const SERVER_CERTIFICATE_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
     "rpcnet.server.certificate.expiry",
     &["server.port"],
-    "When the certificate of a server expires, as seconds since 1970",
+    "When the first certificate in the chain of a server expires, as seconds since 1970",
+);
+pub(crate) const SERVER_AUTHORITY_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
+    "rpcnet.server.authority.expiry",
+    &["server.port"],
+    "When the first certificate that a server trusts for its clients expires, as seconds since 1970",
 );
 
 /// Passes the descriptions and units of all metrics to the recorder. Prometheus needs them for the `HELP` lines and the

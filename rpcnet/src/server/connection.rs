@@ -62,7 +62,7 @@ pub(crate) async fn serve(
         // Several IO threads may each have admitted a client when there was room for only one more.
         return quic::close(&handle, CloseCode::Done);
     }
-    let certificate = ClientCertificate::new(quic::take_certificates(&handle));
+    let certificate = ClientCertificate::new(&server.config, quic::take_certificates(&handle));
     let shared = Arc::new(ConnectionShared::new(server, handle, peer, certificate, message_bytes));
     shared.server.connections.add(&shared);
     let code = tokio::select! {

@@ -4,13 +4,13 @@ use super::ServerMonitor;
 #[cfg(feature = "reflection")]
 use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
-    SERVER_CALLS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS, SERVER_MEMORY, SERVER_RECEIVED, SERVER_REFUSALS,
-    SERVER_SENT, SERVER_STREAMS,
+    SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS, SERVER_MEMORY,
+    SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
 };
 
 impl ServerMonitor {
     /// Passes the current numbers of connections, streams, calls, bytes and refusals, and the expiry of the
-    /// certificate, to the recorder of the [`metrics`](crate::metrics) crate.
+    /// certificates, to the recorder of the [`metrics`](crate::metrics) crate.
     ///
     /// Call this before each export, or every few seconds. `rpcnet-admin` does it for the servers that it shows.
     pub fn record_metrics(&self) {
@@ -27,8 +27,11 @@ impl ServerMonitor {
         }
         SERVER_RECEIVED.to_counter(&[port.clone().into()]).absolute(self.total_request_bytes());
         SERVER_SENT.to_counter(&[port.clone().into()]).absolute(self.total_response_bytes());
-        if let Some(expiry) = self.shared.config.identity().expires_at() {
+        if let Some(expiry) = self.shared.config.identity().chain_expires_at() {
             SERVER_CERTIFICATE_EXPIRY.record_time(&[port.clone().into()], expiry);
+        }
+        if let Some(first) = self.shared.config.settings().certificates.load().authorities.first() {
+            SERVER_AUTHORITY_EXPIRY.record_time(&[port.clone().into()], first.expires_at);
         }
         for (reason, count) in self.refusals() {
             SERVER_REFUSALS.to_counter(&[port.clone().into(), reason.into()]).absolute(count);

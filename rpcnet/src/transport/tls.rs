@@ -12,14 +12,17 @@ use crate::proto::ALPN;
 mod certificate;
 mod client_auth;
 mod names;
+pub(crate) mod spiffe;
+mod trusted;
 mod utc;
 mod verification_error;
 mod verifier;
 
 use certificate::CurrentIdentity;
-pub(crate) use certificate::{KeyPair, TrustedCertificates};
+pub(crate) use certificate::{KeyPair, Validity};
 use client_auth::ClientVerifier;
 pub(crate) use client_auth::{ClientCertificate, Rejection, explain_alert};
+pub(crate) use trusted::TrustedCertificates;
 pub(crate) use verification_error::VerificationLog;
 pub(crate) use verifier::ServerCertificate;
 
@@ -54,16 +57,13 @@ pub(crate) fn server_tls(config: &ServerConfig) -> Result<(Arc<rustls::ServerCon
 pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let settings = config.settings();
     let provider = provider(&settings.connection.cipher_suites);
-    let log = VerificationLog::default();
+    let verifier = verifier::ServerVerifier::new(settings);
+    let log = verifier.log.clone();
     let certificates = Arc::clone(&settings.certificates);
     let verifier: Arc<dyn ServerCertVerifier> = match &certificates.load().trust {
         #[cfg(feature = "development")]
         crate::config::Trust::AnyOnLoopback => Arc::new(verifier::AnyCertificate { provider: Arc::clone(&provider) }),
-        _ => Arc::new(verifier::Recording {
-            certificates: Arc::clone(&certificates),
-            provider: Arc::clone(&provider),
-            log: log.clone(),
-        }),
+        _ => Arc::new(verifier),
     };
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -83,7 +83,8 @@ pub(crate) fn check_server_name(name: &str) -> Result<(), ConfigError> {
     match ServerName::try_from(name) {
         Ok(_) => Ok(()),
         Err(_) => {
-            let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port";
+            let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port, or a \
+                          SPIFFE ID such as `spiffe://prod/ledger`";
             Err(ConfigError::setting("with_server_name", format!("`{name}` is not a valid server name: {advice}")))
         }
     }

@@ -59,8 +59,17 @@ pub(super) fn load(input: &Input) -> Result<ClientConfigBuilder, ConfigError> {
 pub(super) const SECTION: Section<ClientConfigBuilder> = Section {
     name: "client",
     keys: connection_keys![
-        ("ca_cert", |builder, value| {
-            value.elements().iter().try_fold(builder, |builder, file| Ok(builder.with_ca_cert(file.pem()?)))
+        ("ca_cert", |builder, value| Ok(value.pems()?.into_iter().fold(builder, ClientConfigBuilder::with_ca_cert))),
+        ("trust_domains", |builder, value| {
+            let domains = value.named_pems()?.into_iter();
+            Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_trust_domain(domain, pem)))
+        }),
+        #[cfg(feature = "system-roots")]
+        ("system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
+        #[cfg(not(feature = "system-roots"))]
+        ("system_roots", |builder, value| match value.parse()? {
+            false => Ok(builder),
+            true => Err("enable the feature `system-roots` of the crate `rpcnet`".to_owned()),
         }),
         ("server_name", |builder, value| Ok(builder.with_server_name(value.string()?))),
         ("timeout", |builder, value| Ok(builder.with_timeout(value.duration()?))),

@@ -29,38 +29,54 @@ pub(super) fn entries(file: &File, section: &str) -> Result<Vec<Entry>, ConfigEr
         let DeValue::Table(table) = table.get_ref() else {
             return Err(error(format!("`{name}` is not a table: write `[{name}]`")));
         };
-        if name == section {
-            entries.extend(table.iter().map(|(key, value)| Entry {
-                key: key.get_ref().to_string(),
-                value: to_value(value.get_ref()).relative_to(file.path.parent()),
-                place: place(key.span().start),
-                is_variable: false,
-            }));
+        for (key, value) in table.iter().filter(|_| name == section) {
+            let (place, key) = (place(key.span().start), key.get_ref().to_string());
+            let value = to_value(value.get_ref())
+                .map_err(|reason| ConfigError::setting(&place, format!("`{key}`: {reason}")))?
+                .relative_to(file.path.parent());
+            entries.push(Entry { key, value, place, is_variable: false });
         }
     }
     Ok(entries)
 }
 
-fn to_value(value: &DeValue<'_>) -> Value {
+fn to_value(value: &DeValue<'_>) -> Result<Value, String> {
     match value {
-        DeValue::Array(items) => Value::list(items.iter().map(|item| text(item.get_ref())).collect()),
-        DeValue::Table(table) => {
-            let pairs = table.iter().map(|(name, value)| format!("{}={}", name.get_ref(), text(value.get_ref())));
-            Value::list(pairs.collect())
+        DeValue::Array(items) => {
+            let texts: Option<_> = items.iter().map(|item| text(item.get_ref())).collect();
+            texts.map(Value::list).ok_or_else(|| "a list can't contain lists or tables".to_owned())
         }
-        scalar => Value::text(text(scalar)),
+        DeValue::Table(table) => pairs("", table).map(Value::list),
+        single => Ok(Value::text(text(single).unwrap_or_default())),
     }
 }
 
-/// Formats a value as it would be written in an environment variable.
-fn text(value: &DeValue<'_>) -> String {
-    match value {
+/// Formats the entries of a table as `name=value`. TOML reads the key `app.version` as a nested table, so the names of
+/// nested tables are joined again.
+fn pairs(prefix: &str, table: &DeTable<'_>) -> Result<Vec<String>, String> {
+    let mut found = Vec::new();
+    for (name, value) in table {
+        let name = format!("{prefix}{}", name.get_ref());
+        match value.get_ref() {
+            DeValue::Table(nested) => found.extend(pairs(&format!("{name}."), nested)?),
+            value => {
+                let text =
+                    text(value).ok_or_else(|| format!("the value of `{name}` is a list: write a single value"))?;
+                found.push(format!("{name}={text}"));
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Formats a single value as it would be written in an environment variable. Returns `None` for a list or table.
+fn text(value: &DeValue<'_>) -> Option<String> {
+    Some(match value {
         DeValue::String(text) => text.to_string(),
         DeValue::Integer(number) => number.to_string(),
         DeValue::Float(number) => number.to_string(),
         DeValue::Boolean(value) => value.to_string(),
         DeValue::Datetime(time) => time.to_string(),
-        // No setting accepts such a value, so this text only appears in the error message.
-        DeValue::Array(_) | DeValue::Table(_) => "a nested list".to_owned(),
-    }
+        DeValue::Array(_) | DeValue::Table(_) => return None,
+    })
 }

@@ -1,22 +1,24 @@
 //! Reads the configuration file and the environment.
 
 use std::{
-    env, fs,
+    env, fmt,
     path::{Path, PathBuf},
 };
 
-use super::variables::PREFIX;
-use crate::ConfigError;
+use super::{
+    Value,
+    variables::{PREFIX, misspelled},
+};
+use crate::{ConfigError, input_file};
 
 /// The text of a configuration file, and the variables that start with `RPCNET_`.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Input {
     pub(super) file: Option<File>,
     /// The names and values of the environment variables.
     pub(super) variables: Vec<(String, String)>,
 }
 
-#[derive(Debug)]
 pub(super) struct File {
     pub(super) path: PathBuf,
     pub(super) text: String,
@@ -30,7 +32,9 @@ impl Input {
     /// Returns an error if the file can't be read, or if a variable is not valid Unicode.
     pub fn from_env() -> Result<Self, ConfigError> {
         let variables = variables()?;
-        let path = variables.iter().find(|(name, _)| name == FILE_VARIABLE).map(|(_, path)| PathBuf::from(path));
+        let path =
+            variables.iter().find(|(name, _)| name == FILE_VARIABLE).map(|(_, path)| Value::from_variable(path).path());
+        let path = path.transpose().map_err(|reason| ConfigError::setting(FILE_VARIABLE, reason))?;
         let file = path.map(File::read).transpose()?;
         Ok(Self { file, variables })
     }
@@ -45,9 +49,16 @@ impl Input {
     }
 }
 
+/// Omits the content, which may contain secrets.
+impl fmt::Debug for Input {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Input").field("file", &self.file.as_ref().map(|file| &file.path)).finish_non_exhaustive()
+    }
+}
+
 impl File {
     fn read(path: PathBuf) -> Result<Self, ConfigError> {
-        match fs::read_to_string(&path) {
+        match input_file::read_text(&path) {
             Ok(text) => Ok(Self { path, text }),
             Err(error) => {
                 let reason = format!("cannot read the configuration file: {error}");
@@ -60,6 +71,12 @@ impl File {
 fn variables() -> Result<Vec<(String, String)>, ConfigError> {
     let mut found = Vec::new();
     for (name, value) in env::vars_os() {
+        if let Some(meant) = name.to_str().and_then(misspelled) {
+            return Err(ConfigError::setting(
+                format!("{name:?}"),
+                format!("unknown variable: did you mean `{meant}`?"),
+            ));
+        }
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         match value.into_string() {
             Ok(value) => found.push((name.to_owned(), value)),

@@ -63,10 +63,14 @@ pub(super) const SECTION: Section<ServerConfigBuilder> = Section {
     name: "server",
     keys: connection_keys![
         ("client_ca_cert", |builder, value| {
-            value.elements().iter().try_fold(builder, |builder, file| Ok(builder.with_client_ca_cert(file.pem()?)))
+            Ok(value.pems()?.into_iter().fold(builder, ServerConfigBuilder::with_client_ca_cert))
+        }),
+        ("client_trust_domains", |builder, value| {
+            let domains = value.named_pems()?.into_iter();
+            Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_client_trust_domain(domain, pem)))
         }),
         ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
-        ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.strings()))),
+        ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
         ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
         ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
         ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),

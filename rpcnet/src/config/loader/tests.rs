@@ -2,8 +2,8 @@
 
 use std::{path::Path, time::Duration};
 
-use super::{Input, Section, client, input::File, server};
-use crate::{ClientConfigBuilder, ServerConfig};
+use super::{Input, Section, Value, client, input::File, server, variables};
+use crate::{ClientConfigBuilder, Identity, ServerConfig, ServerConfigBuilder};
 
 fn input(file: &str, variables: &[(&str, &str)]) -> Input {
     let file = File { path: "etc/rpcnet.toml".into(), text: file.to_owned() };
@@ -34,8 +34,8 @@ fn variables_override_files_and_code_overrides_both() {
 #[test]
 fn lists_set_in_code_replace_lists_from_the_file() {
     let loaded = || client("[client]\nca_cert = ['file.pem', 'other.pem']", &[]);
-    assert_eq!(loaded().ca_certificates.len(), 2);
-    assert_eq!(loaded().with_ca_cert("a.pem").with_ca_cert("b.pem").ca_certificates.len(), 2);
+    assert_eq!(loaded().trusted.general.len(), 2);
+    assert_eq!(loaded().with_ca_cert("a.pem").with_ca_cert("b.pem").trusted.general.len(), 2);
 }
 
 #[test]
@@ -154,4 +154,78 @@ fn variables_of_other_tools_are_ignored() {
     client("[client]\ndevelopment = true", &[("RPCNET_TOKEN", "secret"), ("RPCNET_LOCK", "write")])
         .build()
         .expect("valid");
+}
+
+#[test]
+fn no_empty_setting_turns_a_protection_off() {
+    let authority = Identity::self_signed(["a.example"]).expect("a valid name").certificate_pem();
+    let file = format!("[server]\ndevelopment = true\nclient_ca_cert = '''{authority}'''");
+    let build =
+        |file: &str, variables: &[_]| server::load(&input(file, variables)).and_then(ServerConfigBuilder::build);
+    assert!(build(&file, &[]).expect("valid").settings().verifies_clients());
+    for empty in ["", " ", ",", "\"\"", "''"] {
+        for (key, _) in server::SECTION.keys {
+            let name = variables::name("server", key);
+            let error = server::load(&input(&file, &[(&name, empty)])).and_then(ServerConfigBuilder::build);
+            assert!(error.is_err(), "{name}={empty}");
+        }
+        for (key, _) in client::SECTION.keys {
+            let name = variables::name("client", key);
+            let loaded = client::load(&input("[client]\ndevelopment = true", &[(&name, empty)]));
+            assert!(loaded.and_then(ClientConfigBuilder::build).is_err(), "{name}={empty}");
+        }
+    }
+    for setting in ["client_ca_cert = []", "client_ca_cert = ['']", "client_trust_domains = {}"] {
+        let error = build(&format!("[server]\ndevelopment = true\n{setting}"), &[]).expect_err(setting).to_string();
+        assert!(error.starts_with("etc/rpcnet.toml:3: ") && error.contains("is empty"), "{error}");
+    }
+}
+
+#[test]
+fn a_misspelled_prefix_is_not_ignored() {
+    for given in
+        ["rpcnet_server_client_ca_cert", "\u{feff}RPCNET_SERVER_CLIENT_CA_CERT", " RPCNET_SERVER_CLIENT_CA_CERT"]
+    {
+        assert_eq!(variables::misspelled(given).as_deref(), Some("RPCNET_SERVER_CLIENT_CA_CERT"));
+    }
+    assert_eq!([variables::misspelled("rpcnet_home"), variables::misspelled("RPCNET_SERVER_KEY")], [None, None]);
+}
+
+#[test]
+fn pem_text_in_a_variable_may_have_comments_and_escaped_line_breaks() {
+    let pem = Identity::self_signed(["a.example"]).expect("a valid name").certificate_pem();
+    for text in [format!("# C=DE, O=Example\n{pem}"), format!("\"{}\"", pem.replace('\n', "\\n"))] {
+        client("", &[("RPCNET_CLIENT_CA_CERT", &text)]).build().expect("valid");
+    }
+}
+
+#[test]
+fn errors_and_debug_output_contain_no_private_key() {
+    let pair = crate::config::testing::self_signed(&crate::config::testing::localhost());
+    let lines: Vec<_> = pair.key.lines().collect();
+    let body = &lines[1..lines.len() - 1];
+    let as_numbers = format!("{:?}", &body[0].as_bytes()[..16]).replace(['[', ']'], "");
+    for key in [body.concat(), lines[1..].join("\n"), lines[..3].join(" "), pair.key.replacen("KEY-----\n", "KEY ", 1)]
+    {
+        let input = input("", &[("RPCNET_SERVER_CERT", &pair.certificate), ("RPCNET_SERVER_KEY", &key)]);
+        let builder = server::load(&input).expect("the key is read later");
+        let error = builder.clone().build().expect_err("a damaged key");
+        let shown = format!("{input:?} {builder:?} {error} {error:?}");
+        assert!(!shown.contains(body[0]) && !shown.contains(&as_numbers), "{shown}");
+    }
+}
+
+#[test]
+fn lists_with_other_separators_are_read_or_refused() {
+    for text in ["a:1,[::1]:2", "a:1 [::1]:2", "a:1, [::1]:2,", "a:1\r\n[::1]:2", "'a:1,[::1]:2'"] {
+        assert_eq!(Value::from_variable(text).words(), Ok(vec!["a:1", "[::1]:2"]), "{text}");
+    }
+    for text in ["a;b", "[a, b]", "[\"a\",\"b\"]"] {
+        assert!(Value::from_variable(text).words().is_err_and(|error| error.contains("commas")), "{text}");
+    }
+    let pairs = vec![("city", "New York"), ("key", "YQ==")];
+    assert_eq!(Value::from_variable("city = New York, key=YQ==").table(), Ok(pairs));
+    for text in ["role=worker zone=eu", "role=worker;zone=eu", "{role=worker}"] {
+        assert!(Value::from_variable(text).table().is_err_and(|error| error.contains("commas")), "{text}");
+    }
 }

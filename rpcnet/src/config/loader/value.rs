@@ -1,6 +1,7 @@
 //! Converts values to the types of settings.
 
 use std::{
+    fmt,
     path::{Path, PathBuf},
     str::FromStr,
     time::Duration,
@@ -12,7 +13,7 @@ use crate::Pem;
 
 /// A value in a file or variable, as text. Its methods convert it, and return an error message if the value has the
 /// wrong type.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Value {
     /// The text, or the elements of a list.
     texts: Vec<String>,
@@ -24,6 +25,14 @@ pub struct Value {
 type Parsed<T> = Result<T, String>;
 
 impl Value {
+    /// Creates a value from the text of an environment variable or a command line option. Removes quotes around it,
+    /// which Docker's `--env-file` passes on.
+    pub fn from_variable(text: &str) -> Self {
+        let text = text.trim_start_matches('\u{feff}').trim();
+        let unquoted = |quote| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner| !inner.contains(quote));
+        Self::text(unquoted('"').or_else(|| unquoted('\'')).unwrap_or(text).to_owned())
+    }
+
     pub(super) fn text(text: String) -> Self {
         Self { texts: vec![text], is_list: false, directory: None }
     }
@@ -44,15 +53,37 @@ impl Value {
         }
     }
 
-    /// Returns the elements of a list. If the value is text, its elements are separated by commas.
+    /// Returns the elements of a list. If the value is text, its elements are separated by commas or line breaks.
     pub fn strings(&self) -> Vec<&str> {
-        let separator = |next: char| next == ',' && !self.is_list;
-        self.texts
-            .iter()
-            .flat_map(|text| text.split(separator))
-            .map(str::trim)
-            .filter(|text| !text.is_empty())
-            .collect()
+        let separator = |next: char| matches!(next, ',' | '\n') && !self.is_list;
+        let elements = self.texts.iter().flat_map(|text| text.split(separator));
+        elements.map(str::trim).filter(|text| !text.is_empty()).collect()
+    }
+
+    /// Returns the elements of a list of names or addresses. In text, spaces separate them as well.
+    pub fn words(&self) -> Parsed<Vec<&str>> {
+        if self.is_list {
+            return Ok(self.strings());
+        }
+        let words: Vec<_> = self.strings().into_iter().flat_map(str::split_whitespace).collect();
+        // Brackets are part of an IPv6 address only if a port follows them.
+        match words.iter().any(|word| word.contains([';', '"', '\'']) || word.ends_with(']')) {
+            true => Err("separate the elements by commas, without semicolons, brackets or quotes".to_owned()),
+            false => Ok(words),
+        }
+    }
+
+    /// Returns the names and values of a table, which is written as `name=value,name=value` in text.
+    pub fn table(&self) -> Parsed<Vec<(&str, &str)>> {
+        let pair = |element| {
+            let (name, value) = str::split_once(element, '=').ok_or("expected pairs such as `role=worker`")?;
+            let has_another_pair = value.trim().rsplit_once('=').is_some_and(|(start, _)| start.contains([' ', ';']));
+            if !self.is_list && (has_another_pair || name.contains(['{', '[', '"', '\''])) {
+                return Err("separate the pairs by commas, without brackets or quotes, as in `role=worker,zone=eu`");
+            }
+            Ok((name.trim(), value.trim()))
+        };
+        Ok(self.strings().into_iter().map(pair).collect::<Result<_, _>>()?)
     }
 
     /// Returns the elements of a list as values.
@@ -63,7 +94,7 @@ impl Value {
 
     /// Returns the two elements of a list. Returns an error if the list has a different length.
     pub fn pair(&self) -> Parsed<[Self; 2]> {
-        self.elements().try_into().map_err(|_| "expected two values".to_owned())
+        self.elements().try_into().map_err(|_| "expected two values, separated by a comma".to_owned())
     }
 
     /// Parses a number or a boolean.
@@ -102,20 +133,53 @@ impl Value {
 
     /// Returns the elements of `values` whose names this list contains.
     pub fn some_of<T: Copy>(&self, values: &[(&str, T)]) -> Parsed<Vec<T>> {
-        self.strings().into_iter().map(|name| find(name, values)).collect()
+        self.words()?.into_iter().map(|name| find(name, values)).collect()
     }
 
     /// Returns a path. A relative path in a configuration file is resolved against the directory of that file.
     pub fn path(&self) -> Parsed<PathBuf> {
-        self.string().map(|path| self.directory.as_deref().unwrap_or(Path::new("")).join(path))
+        match self.string()? {
+            "" => Err(EMPTY.to_owned()),
+            path => Ok(self.directory.as_deref().unwrap_or(Path::new("")).join(path)),
+        }
     }
 
     /// Returns a PEM file or PEM text.
     pub fn pem(&self) -> Parsed<Pem> {
         let text = self.string()?;
-        if text.contains("-----BEGIN ") { Ok(text.into()) } else { Ok(self.path()?.into()) }
+        if Pem::is_text(text) { Ok(text.into()) } else { Ok(self.path()?.into()) }
+    }
+
+    /// Returns one or more PEM files or texts. An empty list is an error, because it would turn verification off.
+    pub fn pems(&self) -> Parsed<Vec<Pem>> {
+        // PEM text and the name of a file may contain commas.
+        if self.string().is_ok_and(Pem::is_text) || self.path().is_ok_and(|path| path.exists()) {
+            return Ok(vec![self.pem()?]);
+        }
+        match &*self.elements() {
+            [] => Err(EMPTY.to_owned()),
+            elements => elements.iter().map(Self::pem).collect(),
+        }
+    }
+
+    /// Returns the names in a table, each with its PEM file or text. An empty table is an error.
+    pub fn named_pems(&self) -> Parsed<Vec<(&str, Pem)>> {
+        let pem = |text: &str| Self::text(text.to_owned()).relative_to(self.directory.as_deref()).pem();
+        match &*self.table()? {
+            [] => Err(EMPTY.to_owned()),
+            pairs => pairs.iter().map(|(name, text)| Ok((*name, pem(text)?))).collect(),
+        }
     }
 }
+
+/// Omits the text, which may be a secret.
+impl fmt::Debug for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Value").finish_non_exhaustive()
+    }
+}
+
+const EMPTY: &str = "the value is empty: set it, or remove the setting";
 
 fn find<T: Copy>(given: &str, values: &[(&str, T)]) -> Parsed<T> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();

@@ -16,7 +16,7 @@ pub(super) fn entries(variables: &[(String, String)], section: &str) -> Result<V
         }
         match split(variable) {
             Some((found, key)) if found == section => {
-                let value = Value::text(value.clone());
+                let value = Value::from_variable(value);
                 entries.push(Entry { key, value, place: variable.clone(), is_variable: true });
             }
             Some(_) => {}
@@ -28,6 +28,12 @@ pub(super) fn entries(variables: &[(String, String)], section: &str) -> Result<V
         }
     }
     Ok(entries)
+}
+
+/// Returns the variable that `given` would be without lower case, spaces or a byte order mark, if that is a setting.
+pub(super) fn misspelled(given: &str) -> Option<String> {
+    let meant = given.trim_start_matches('\u{feff}').trim().to_uppercase();
+    (!given.starts_with(PREFIX) && (split(&meant).is_some() || meant == FILE_VARIABLE)).then_some(meant)
 }
 
 /// Returns the name of the environment variable for a key.

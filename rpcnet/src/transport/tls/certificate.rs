@@ -4,15 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SigningKey};
-use rustls::{RootCertStore, SignatureScheme};
 
-use super::{utc, verification_error};
+use super::{spiffe, utc, verification_error};
 use crate::config::{ConfigError, CurrentCertificates, PemRole, PemText};
 use crate::transport::quic::ResetSecret;
 
@@ -20,6 +20,7 @@ use crate::transport::quic::ResetSecret;
 pub(crate) struct KeyPair {
     certified: Arc<CertifiedKey>,
     chain_pem: String,
+    validities: Vec<Validity>,
     origin: String,
     reset_secret: ResetSecret,
 }
@@ -46,7 +47,8 @@ impl KeyPair {
             Err(error) => return Err(unusable(&certificate.origin, error)),
         }
         let chain_pem = certificate_sections(&certificate.bytes);
-        Ok(Self { certified: Arc::new(certified), chain_pem, origin: certificate.origin, reset_secret })
+        let validities = certified.cert.iter().filter_map(Validity::of).collect();
+        Ok(Self { certified: Arc::new(certified), chain_pem, validities, origin: certificate.origin, reset_secret })
     }
 
     /// Returns the chain in its original PEM encoding.
@@ -63,11 +65,16 @@ impl KeyPair {
                 "it is not meant for servers (its extended key usage lacks serverAuth) and every client would refuse \
                  it: issue one with `extendedKeyUsage=serverAuth`",
             ),
-            _ if !verification_error::has_names(own) => unusable(
-                "it names no server (only subjectAltName counts, not the common name) and every client would refuse \
-                 it: issue one with `subjectAltName=DNS:` and the name by which clients connect",
-            ),
-            _ => Ok(()),
+            _ if verification_error::has_host_names(own) => Ok(()),
+            _ => match spiffe::id(own) {
+                Ok(Some(_)) => Ok(()),
+                Ok(None) => unusable(
+                    "it names no server (only a DNS name, an IP address or a SPIFFE ID in subjectAltName counts) and \
+                     every client would refuse it: issue one with `subjectAltName=DNS:` and the name by which clients \
+                     connect",
+                ),
+                Err(reason) => unusable(&reason.to_string()),
+            },
         }
     }
 
@@ -102,16 +109,9 @@ impl KeyPair {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(expiry.as_secs()))
     }
 
-    /// Returns the total validity period of the first certificate of the chain, or `None` if it never expires.
-    pub(crate) fn lifetime(&self) -> Option<Duration> {
-        let own = self.certified.cert.first()?;
-        // webpki returns the start date only for certificates that are not valid yet, so this checks the certificate
-        // for a time in the distant past.
-        let begin = match check_end_entity(own, UnixTime::since_unix_epoch(Duration::ZERO)) {
-            Err(webpki::Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
-            _ => 0,
-        };
-        Some(Duration::from_secs(expiry(own)?.as_secs().saturating_sub(begin)))
+    /// Returns the validity of each certificate of the chain that expires.
+    pub(crate) fn validities(&self) -> &[Validity] {
+        &self.validities
     }
 
     /// Returns the secret for stateless resets.
@@ -128,6 +128,38 @@ impl fmt::Debug for KeyPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = self.certified.cert.first().map(verification_error::describe).unwrap_or_default();
         f.debug_struct("KeyPair").field("origin", &self.origin).field("certificate", &names).finish_non_exhaustive()
+    }
+}
+
+/// The period in which a certificate is valid.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Validity {
+    pub(crate) expires_at: SystemTime,
+    pub(crate) lifetime: Duration,
+    /// The common names of the certificate's subject and issuer.
+    pub(crate) subject: String,
+}
+
+impl Validity {
+    /// Returns `None` if the certificate never expires.
+    pub(super) fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
+        // webpki returns the start date only for certificates that are not valid yet, so this checks the certificate
+        // for a time in the distant past.
+        let begin = match check_end_entity(certificate, UnixTime::since_unix_epoch(Duration::ZERO)) {
+            Err(webpki::Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
+            _ => 0,
+        };
+        let end = expiry(certificate)?.as_secs();
+        Some(Self {
+            expires_at: SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(end))?,
+            lifetime: Duration::from_secs(end.saturating_sub(begin)),
+            subject: verification_error::subject(certificate),
+        })
+    }
+
+    /// Returns the time until the certificate expires, which is zero if it has expired.
+    pub(crate) fn left(&self) -> Duration {
+        self.expires_at.duration_since(SystemTime::now()).unwrap_or_default()
     }
 }
 
@@ -154,86 +186,6 @@ impl ResolvesClientCert for CurrentIdentity {
 
     fn has_certs(&self) -> bool {
         self.certified().is_some()
-    }
-}
-
-/// The certificates that a client or server trusts. A peer may present one of them, or a certificate that one of them
-/// has issued.
-pub(crate) struct TrustedCertificates {
-    roots: Arc<RootCertStore>,
-    certificates: Vec<CertificateDer<'static>>,
-    /// The earliest time at which one of the certificates expires. This is checked here, because rustls does not check
-    /// the validity of trust anchors (RFC 5280, section 6.1).
-    first_expiry: Option<UnixTime>,
-}
-
-impl TrustedCertificates {
-    /// Creates an empty set.
-    pub(crate) fn new() -> Self {
-        Self { roots: Arc::new(RootCertStore::empty()), certificates: Vec::new(), first_expiry: None }
-    }
-
-    /// Adds the certificates in `pem` that are valid now.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if a certificate cannot be read, or if none of them is valid.
-    pub(crate) fn add(&mut self, pem: PemText) -> Result<(), ConfigError> {
-        let roots = Arc::make_mut(&mut self.roots);
-        let now = UnixTime::now();
-        let (mut outdated, mut added) = (None, false);
-        for (index, certificate) in certificates(&pem)?.into_iter().enumerate() {
-            if let Ok(Some(reason)) = check_certificate(&certificate, &pem.origin, now) {
-                let subject = verification_error::subject(&certificate);
-                let error = format!("the certificate in {} {reason}", pem.origin);
-                tracing::warn!("ignoring trusted certificate {subject}: {error}");
-                outdated.get_or_insert(error);
-                continue;
-            }
-            roots.add(certificate.clone()).map_err(|error| {
-                let reason = format!("certificate number {} cannot be read ({error}): export it again", index + 1);
-                unusable(&pem.origin, reason)
-            })?;
-            self.first_expiry = self.first_expiry.into_iter().chain(expiry(&certificate)).min();
-            self.certificates.push(certificate);
-            added = true;
-        }
-        match outdated {
-            Some(error) if !added => Err(ConfigError::certificate(error)),
-            _ => Ok(()),
-        }
-    }
-
-    /// Returns the certificates that are valid at the time `now`.
-    pub(super) fn roots_at(&self, now: UnixTime) -> Arc<RootCertStore> {
-        self.roots_left(now).map_or_else(|| Arc::clone(&self.roots), Arc::new)
-    }
-
-    /// Returns whether both sets contain the same certificates.
-    pub(crate) fn has_same_certificates(&self, other: &Self) -> bool {
-        self.certificates == other.certificates
-    }
-
-    /// Returns the remaining certificates if some have expired, or `None` if all are still valid.
-    pub(super) fn roots_left(&self, now: UnixTime) -> Option<RootCertStore> {
-        if self.first_expiry.is_none_or(|first| now <= first) {
-            return None;
-        }
-        let mut roots = RootCertStore::empty();
-        let is_valid = |certificate: &&CertificateDer<'_>| expiry(certificate).is_none_or(|expiry| now <= expiry);
-        roots.add_parsable_certificates(self.certificates.iter().filter(is_valid).cloned());
-        Some(roots)
-    }
-
-    /// Returns whether the set contains this certificate itself.
-    pub(super) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.certificates.contains(certificate)
-    }
-}
-
-impl fmt::Debug for TrustedCertificates {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.certificates.iter().map(verification_error::describe)).finish()
     }
 }
 
@@ -273,7 +225,7 @@ pub(super) fn first_issuers<'a>(issuers: &[CertificateDer<'a>]) -> Vec<Certifica
 const ISSUERS_MAX: usize = 4;
 
 /// Returns the time at which a certificate expires, or `None` if it never does.
-fn expiry(certificate: &CertificateDer<'_>) -> Option<UnixTime> {
+pub(super) fn expiry(certificate: &CertificateDer<'_>) -> Option<UnixTime> {
     // webpki returns the date only for expired certificates, so this checks for a time at which all have expired.
     match check_end_entity(certificate, END_OF_9999) {
         Err(webpki::Error::CertExpired { not_after, .. }) => Some(not_after),
@@ -308,7 +260,7 @@ fn check_chain(chain: &[CertificateDer<'static>], origin: &str) -> Result<(), Co
 }
 
 /// Checks the encoding of a certificate. If it has expired or is not valid yet, returns the reason and a suggestion.
-fn check_certificate(
+pub(super) fn check_certificate(
     certificate: &CertificateDer<'_>,
     origin: &str,
     now: UnixTime,
@@ -338,12 +290,12 @@ fn check_certificate(
 }
 
 /// Returns the error for a certificate that is damaged, has an unsupported type, or must not be used for this purpose.
-fn unusable(origin: &str, reason: impl fmt::Display) -> ConfigError {
+pub(super) fn unusable(origin: &str, reason: impl fmt::Display) -> ConfigError {
     ConfigError::certificate(format!("the certificate in {origin} cannot be used: {reason}"))
 }
 
 /// Returns the certificates in `pem`. Fails if there are none.
-fn certificates(pem: &PemText) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+pub(super) fn certificates(pem: &PemText) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let sections = sections(pem)?;
     let certificates: Vec<_> = sections
         .iter()
@@ -412,7 +364,8 @@ fn sections(pem: &PemText) -> Result<Vec<(SectionKind, Vec<u8>)>, ConfigError> {
     }
     <(SectionKind, Vec<u8>)>::pem_slice_iter(&pem.bytes)
         .collect::<Result<_, _>>()
-        .map_err(|error| not_pem(format!("a section is damaged ({error}): copy the file again")))
+        // The error of the parser may contain a line of a private key.
+        .map_err(|_| not_pem("a section is damaged (it is not valid Base64): copy the file again".to_owned()))
 }
 
 fn explain_not_pem(bytes: &[u8], role: PemRole) -> String {

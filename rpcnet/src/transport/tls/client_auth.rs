@@ -10,7 +10,9 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{AlertDescription, CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::certificate::{TrustedCertificates, first_issuers};
+use super::certificate::first_issuers;
+use super::spiffe::{self, InvalidSvid};
+use super::trusted::TrustedCertificates;
 use super::verifier::{signature_methods, verify_directly_trusted};
 use super::{names, utc, verification_error};
 use crate::call::PeerIdentity;
@@ -26,9 +28,11 @@ pub(crate) struct ClientCertificate {
 
 impl ClientCertificate {
     /// Takes a verified chain of DER-encoded certificates. Returns `None` if it is empty.
-    pub(crate) fn new(chain: Vec<Vec<u8>>) -> Option<Self> {
+    pub(crate) fn new(config: &ServerConfig, chain: Vec<Vec<u8>>) -> Option<Self> {
+        let certificates = config.settings().certificates.load();
+        let Trust::Certificates(trusted) = &certificates.trust else { return None };
         let chain: Vec<_> = chain.into_iter().map(CertificateDer::from).collect();
-        Some(Self { identity: names::identity(chain.first()?), chain })
+        Some(Self { identity: identity(trusted, chain.first()?), chain })
     }
 
     /// Returns the reason why the server would reject the certificate now, or `None` if it would accept it. Authorities
@@ -118,29 +122,28 @@ fn verify(
     let Trust::Certificates(trusted) = &certificates.trust else {
         return Err(Error::General("no client CA certificates are configured; use `with_client_ca_cert`".to_owned()));
     };
-    if trusted.contains(end_entity) {
-        verify_directly_trusted(end_entity, webpki::KeyUsage::client_auth(), now)?;
-    } else {
-        verify_issued(trusted, provider, end_entity, intermediates, now)?;
-    }
-    if PeerIdentity::is_allowed(Some(&names::identity(end_entity)), auth.allowed.as_deref().unwrap_or_default()) {
+    trusted.verify(spiffe::id(end_entity)?.as_deref(), |authorities| {
+        if authorities.contains(end_entity) {
+            return verify_directly_trusted(end_entity, webpki::KeyUsage::client_auth(), now);
+        }
+        let verifier = WebPkiClientVerifier::builder_with_provider(authorities.roots_at(now)?, Arc::clone(provider));
+        let verifier = verifier.build().map_err(|error| Error::General(error.to_string()))?;
+        verifier.verify_client_cert(end_entity, &first_issuers(intermediates), now).map(drop)
+    })?;
+    if PeerIdentity::is_allowed(Some(&identity(trusted, end_entity)), auth.allowed.as_deref().unwrap_or_default()) {
         Ok(())
     } else {
         Err(CertificateError::ApplicationVerificationFailure.into())
     }
 }
 
-fn verify_issued(
-    trusted: &TrustedCertificates,
-    provider: &Arc<CryptoProvider>,
-    end_entity: &CertificateDer<'_>,
-    intermediates: &[CertificateDer<'_>],
-    now: UnixTime,
-) -> Result<(), Error> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(trusted.roots_at(now), Arc::clone(provider))
-        .build()
-        .map_err(|_| Error::General("all trusted certificates have expired; configure current ones".to_owned()))?;
-    verifier.verify_client_cert(end_entity, &first_issuers(intermediates), now).map(drop)
+/// Returns the names of a verified certificate. The authority of a trust domain is not trusted for DNS names.
+fn identity(trusted: &TrustedCertificates, certificate: &CertificateDer<'_>) -> PeerIdentity {
+    let names = names::identity(certificate);
+    match names.spiffe_id() {
+        Some(id) if trusted.is_bound(id) => PeerIdentity::new([id]),
+        _ => names,
+    }
 }
 
 /// Describes the problem, the certificate and the solution, for the server's log.
@@ -168,7 +171,7 @@ fn explain(error: &Error, end_entity: &CertificateDer<'_>, now: UnixTime) -> Str
         Error::InvalidCertificate(
             CertificateError::InvalidPurposeContext { .. } | CertificateError::InvalidPurpose,
         ) => "it is not meant for clients (its extended key usage lacks clientAuth)".to_owned(),
-        other => other.to_string(),
+        other => InvalidSvid::of(other).map_or_else(|| other.to_string(), InvalidSvid::to_string),
     };
     format!("its certificate ({certificate}) was rejected: {reason}")
 }

@@ -1,83 +1,17 @@
 //! Reads the DNS names and URIs in a certificate.
-//!
-//! webpki has no function for URIs. It validates a certificate before its names are read here, so this code only has to
-//! handle correct DER, and stops at anything unexpected.
 
 use rustls::pki_types::CertificateDer;
+use webpki::EndEntityCert;
 
 use crate::call::{PeerIdentity, is_uri};
 
-/// Returns the names of a verified certificate.
+/// Returns the names of a verified certificate: its DNS names, and then its URIs.
 pub(crate) fn identity(certificate: &CertificateDer<'_>) -> PeerIdentity {
-    let names = alternative_names(certificate).into_iter().flat_map(|names| Elements(names.content));
-    PeerIdentity::new(names.filter_map(|name| {
-        let text = str::from_utf8(name.content).ok()?;
-        // This check rejects a URI in a field for a DNS name.
-        let is_valid = match name.tag {
-            DNS_NAME => text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.*".contains(&byte)),
-            URI => is_uri(text) && text.bytes().all(|byte| byte.is_ascii_graphic()),
-            _ => false,
-        };
-        (is_valid && !text.is_empty()).then_some(text)
-    }))
+    let Ok(parsed) = EndEntityCert::try_from(certificate) else { return PeerIdentity::new::<String>([]) };
+    // Without this check, a field for a URI could contain a DNS name.
+    let is_valid = |uri: &&str| is_uri(uri) && uri.bytes().all(|byte| byte.is_ascii_graphic());
+    PeerIdentity::new(parsed.valid_dns_names().chain(parsed.valid_uri_names().filter(is_valid)))
 }
-
-/// Returns the `GeneralNames` of the extension `subjectAltName` (RFC 5280, section 4.2.1.6).
-fn alternative_names<'a>(certificate: &'a CertificateDer<'_>) -> Option<Element<'a>> {
-    let certificate = Elements(certificate).find_tag(SEQUENCE)?;
-    let to_be_signed = Elements(certificate.content).find_tag(SEQUENCE)?;
-    let extensions = Elements(to_be_signed.content).find_tag(EXTENSIONS)?;
-    let extensions = Elements(extensions.content).find_tag(SEQUENCE)?;
-    for extension in Elements(extensions.content) {
-        let mut parts = Elements(extension.content);
-        if parts.next()?.content == SUBJECT_ALT_NAME {
-            let value = parts.find_tag(OCTET_STRING)?;
-            return Elements(value.content).find_tag(SEQUENCE);
-        }
-    }
-    None
-}
-
-/// A DER element.
-struct Element<'a> {
-    tag: u8,
-    content: &'a [u8],
-}
-
-/// Splits DER into elements. Ends at the first invalid one.
-struct Elements<'a>(&'a [u8]);
-
-impl<'a> Elements<'a> {
-    fn find_tag(&mut self, tag: u8) -> Option<Element<'a>> {
-        self.find(|element| element.tag == tag)
-    }
-}
-
-impl<'a> Iterator for Elements<'a> {
-    type Item = Element<'a>;
-
-    fn next(&mut self) -> Option<Element<'a>> {
-        let (tag, length, rest) = match *std::mem::take(&mut self.0) {
-            [tag, length @ ..=0x7f, ref rest @ ..] => (tag, usize::from(length), rest),
-            [tag, 0x81, length, ref rest @ ..] => (tag, usize::from(length), rest),
-            [tag, 0x82, high, low, ref rest @ ..] => (tag, usize::from(u16::from_be_bytes([high, low])), rest),
-            _ => return None,
-        };
-        let (content, rest) = rest.split_at_checked(length)?;
-        self.0 = rest;
-        Some(Element { tag, content })
-    }
-}
-
-const OCTET_STRING: u8 = 0x04;
-const SEQUENCE: u8 = 0x30;
-/// The DER tag of the extensions: `[3]` in `TBSCertificate`.
-const EXTENSIONS: u8 = 0xa3;
-/// The DER tags of DNS names and URIs: `[2]` and `[6]` in `GeneralName`.
-const DNS_NAME: u8 = 0x82;
-const URI: u8 = 0x86;
-/// The object identifier of the extension `subjectAltName`: 2.5.29.17.
-const SUBJECT_ALT_NAME: [u8; 3] = [0x55, 0x1d, 0x11];
 
 #[cfg(all(test, feature = "development"))]
 mod tests {

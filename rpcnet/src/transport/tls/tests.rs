@@ -121,11 +121,7 @@ fn searches_only_the_first_four_issuers_of_a_chain() {
     let client = trusting(root.certificate()).build().expect("valid");
     let server = ServerConfig::development().with_client_ca_cert(root.certificate()).build().expect("valid");
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let for_servers = verifier::Recording {
-        certificates: Arc::clone(&client.settings().certificates),
-        provider: Arc::clone(&provider),
-        log: VerificationLog::default(),
-    };
+    let for_servers = verifier::ServerVerifier::new(client.settings());
     let for_clients = ClientVerifier::new(&server, provider, Rejection::default());
     let name = ServerName::try_from("localhost").expect("a name");
     for (others, is_accepted) in [(3, true), (4, false)] {
@@ -200,14 +196,14 @@ fn loading_fails_if_all_trusted_certificates_have_expired() {
 
 #[test]
 fn stops_trusting_certificates_when_they_expire() {
-    let mut trusted = TrustedCertificates::new();
+    let mut trusted = trusted::Authorities::default();
     for params in [testing::localhost(), testing::until_2100()] {
         let bytes = testing::self_signed(&params).certificate.into_bytes();
         trusted.add(PemText { role: PemRole::CaCertificate, origin: String::new(), bytes }).expect("it is valid");
     }
-    assert!(trusted.roots_left(UnixTime::now()).is_none(), "all are valid");
+    assert_eq!(trusted.roots_at(UnixTime::now()).map(|roots| roots.len()), Ok(2));
     let in_2101 = UnixTime::since_unix_epoch(Duration::from_secs(4_133_980_800));
-    assert_eq!(trusted.roots_left(in_2101).map(|roots| roots.len()), Some(1));
+    assert_eq!(trusted.roots_at(in_2101).map(|roots| roots.len()), Ok(1));
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, Error};
 
-use super::utc;
+use super::{spiffe::InvalidSvid, utc};
 
 /// Records why certificates were rejected: the latest reason for each server name.
 ///
@@ -51,13 +51,11 @@ fn key(server_name: &ServerName<'_>) -> String {
 }
 
 /// Describes the problem, the certificate and the solution.
-pub(super) fn explain(
-    error: &Error,
-    end_entity: &CertificateDer<'_>,
-    server_name: &ServerName<'_>,
-    now: UnixTime,
-) -> String {
+pub(super) fn explain(error: &Error, end_entity: &CertificateDer<'_>, server_name: &str, now: UnixTime) -> String {
     let certificate = describe(end_entity);
+    if let Some(reason) = InvalidSvid::of(error) {
+        return format!("the server's certificate ({certificate}) was refused: {reason}");
+    }
     let Error::InvalidCertificate(reason) = error else {
         return format!("the server's certificate ({certificate}) was refused: {error}");
     };
@@ -85,9 +83,8 @@ pub(super) fn explain(
             utc::text(now)
         ),
         CertificateError::NotValidForNameContext { .. } | CertificateError::NotValidForName => format!(
-            "the server's certificate ({certificate}) is not for `{}`; connect to one of its names, set one with \
-             `with_server_name`, or issue a certificate with this name in its subjectAltName",
-            server_name.to_str()
+            "the server's certificate ({certificate}) is not for `{server_name}`; pass one of its names or its SPIFFE \
+             ID to `with_server_name`, or issue a certificate with this name in its subjectAltName"
         ),
         CertificateError::InvalidPurposeContext { .. } | CertificateError::InvalidPurpose => format!(
             "the server's certificate ({certificate}) is not meant for servers; issue one with \
@@ -139,20 +136,24 @@ pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
     format!("{}, issued by {}", name(parsed.subject()), name(parsed.issuer()))
 }
 
-/// Returns whether a certificate contains any server names.
-pub(super) fn has_names(certificate: &CertificateDer<'_>) -> bool {
-    webpki::EndEntityCert::try_from(certificate).is_ok_and(|parsed| !names(&parsed).is_empty())
+/// Returns whether a certificate contains a DNS name or an IP address.
+pub(super) fn has_host_names(certificate: &CertificateDer<'_>) -> bool {
+    let is_host = |name: &String| name.starts_with("DnsName") || name.starts_with("IpAddress");
+    webpki::EndEntityCert::try_from(certificate).is_ok_and(|parsed| presented(&parsed).iter().any(is_host))
 }
 
 /// Returns the names for which the certificate is valid.
 fn names(certificate: &webpki::EndEntityCert<'_>) -> Vec<String> {
+    presented(certificate).iter().map(|name| quoted(&bare(name))).collect()
+}
+
+/// Returns all names of a certificate with their kinds, such as `DnsName("localhost")`.
+fn presented(certificate: &webpki::EndEntityCert<'_>) -> Vec<String> {
     // webpki lists all kinds of names only in its error for a name that does not match.
     let Ok(nobody) = ServerName::try_from("nobody.invalid") else { return Vec::new() };
     match certificate.verify_is_valid_for_subject_name(&nobody) {
-        Err(webpki::Error::CertNotValidForName(context)) => {
-            context.presented.iter().map(|name| quoted(&bare(name))).collect()
-        }
-        _ => certificate.valid_dns_names().map(quoted).collect(),
+        Err(webpki::Error::CertNotValidForName(context)) => context.presented,
+        _ => certificate.valid_dns_names().map(|name| format!("DnsName({name:?})")).collect(),
     }
 }
 

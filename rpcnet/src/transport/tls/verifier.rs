@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -11,6 +11,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, Signatu
 
 use super::certificate::{check_usage, first_issuers};
 use super::verification_error::{self, VerificationLog};
+use super::{names, spiffe};
 use crate::config::{ClientSettings, CurrentCertificates, Trust};
 
 /// Implements the verification of handshake signatures for a type with the field `provider`.
@@ -43,16 +44,62 @@ macro_rules! signature_methods {
 }
 pub(super) use signature_methods;
 
-/// Verifies servers with rustls's verifier and the current trusted certificates. Also accepts a server whose own
-/// certificate is trusted, and logs why it rejects others.
+/// Verifies servers against the trusted certificates that are current and have not expired.
 #[derive(Debug)]
-pub(super) struct Recording {
-    pub(super) certificates: Arc<CurrentCertificates>,
-    pub(super) provider: Arc<CryptoProvider>,
+pub(super) struct ServerVerifier {
+    certificates: Arc<CurrentCertificates>,
+    provider: Arc<CryptoProvider>,
+    /// The SPIFFE ID that the server must have, instead of the name to which the client connects.
+    spiffe_id: Option<String>,
+    /// Records why certificates were rejected.
     pub(super) log: VerificationLog,
 }
 
-impl ServerCertVerifier for Recording {
+impl ServerVerifier {
+    pub(super) fn new(settings: &ClientSettings) -> Self {
+        Self {
+            certificates: Arc::clone(&settings.certificates),
+            provider: super::provider(&settings.connection.cipher_suites),
+            spiffe_id: settings.server_spiffe_id.clone(),
+            log: VerificationLog::default(),
+        }
+    }
+
+    fn verify(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        server_name: &ServerName<'_>,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let certificates = self.certificates.load();
+        let Trust::Certificates(trusted) = &certificates.trust else {
+            return Err(Error::General("the client has no trusted certificates".to_owned()));
+        };
+        let parsed = ParsedCertificate::try_from(end_entity)?;
+        trusted.verify(self.spiffe_id.as_deref(), |authorities| {
+            // rustls would reject a directly trusted certificate if its issuer is not trusted, or if it is marked as an
+            // authority, as certificates created by `openssl req -x509` are.
+            if authorities.contains(end_entity) {
+                return verify_directly_trusted(end_entity, webpki::KeyUsage::server_auth(), now);
+            }
+            let (roots, issuers) = (authorities.roots_at(now)?, first_issuers(intermediates));
+            let algorithms = self.provider.signature_verification_algorithms.all;
+            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &issuers, now, algorithms)
+        })?;
+        match &self.spiffe_id {
+            None => verify_server_name(&parsed, server_name),
+            Some(id) if spiffe::id(end_entity)?.is_some() && names::identity(end_entity).has_name(id) => Ok(()),
+            Some(_) => Err(CertificateError::NotValidForName.into()),
+        }
+    }
+
+    fn explain(&self, error: &Error, end_entity: &CertificateDer<'_>, name: &ServerName<'_>, now: UnixTime) -> String {
+        verification_error::explain(error, end_entity, self.spiffe_id.as_deref().unwrap_or(&name.to_str()), now)
+    }
+}
+
+impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -61,47 +108,21 @@ impl ServerCertVerifier for Recording {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verdict = verify(&self.certificates, &self.provider, end_entity, intermediates, server_name, now);
+        let verdict = self.verify(end_entity, intermediates, server_name, now);
         match &verdict {
-            Ok(_) => self.log.clear(server_name),
-            Err(error) => {
-                self.log.record(server_name, verification_error::explain(error, end_entity, server_name, now))
-            }
+            Ok(()) => self.log.clear(server_name),
+            Err(error) => self.log.record(server_name, self.explain(error, end_entity, server_name, now)),
         }
-        verdict
+        verdict.map(|()| ServerCertVerified::assertion())
     }
 
     signature_methods!();
 }
 
-/// Verifies a server against the currently trusted certificates that have not expired.
-fn verify(
-    certificates: &CurrentCertificates,
-    provider: &Arc<CryptoProvider>,
-    end_entity: &CertificateDer<'_>,
-    intermediates: &[CertificateDer<'_>],
-    server_name: &ServerName<'_>,
-    now: UnixTime,
-) -> Result<ServerCertVerified, Error> {
-    let certificates = certificates.load();
-    let Trust::Certificates(trusted) = &certificates.trust else {
-        return Err(Error::General("the client has no trusted certificates".to_owned()));
-    };
-    if trusted.contains(end_entity) {
-        return verify_trusted(end_entity, server_name, now);
-    }
-    let verifier = WebPkiServerVerifier::builder_with_provider(trusted.roots_at(now), Arc::clone(provider))
-        .build()
-        .map_err(|_| Error::General("all trusted certificates have expired; configure current ones".to_owned()))?;
-    // The OCSP response is left empty, because rustls's verifier ignores it.
-    verifier.verify_server_cert(end_entity, &first_issuers(intermediates), server_name, &[], now)
-}
-
 /// The certificate chain of a connected server.
 #[derive(Debug)]
 pub(crate) struct ServerCertificate {
-    certificates: Arc<CurrentCertificates>,
-    provider: Arc<CryptoProvider>,
+    verifier: ServerVerifier,
     name: ServerName<'static>,
     /// The server's own certificate, and the certificates of issuers that it has sent.
     chain: Vec<CertificateDer<'static>>,
@@ -110,13 +131,12 @@ pub(crate) struct ServerCertificate {
 impl ServerCertificate {
     /// Takes a verified chain of DER-encoded certificates. Returns `None` if the client accepts any certificate.
     pub(crate) fn new(settings: &ClientSettings, name: &str, chain: Vec<Vec<u8>>) -> Option<Self> {
-        let certificates = Arc::clone(&settings.certificates);
-        if !matches!(certificates.load().trust, Trust::Certificates(_)) {
+        if !matches!(settings.certificates.load().trust, Trust::Certificates(_)) {
             return None;
         }
         let name = ServerName::try_from(name).ok()?.to_owned();
         let chain = chain.into_iter().map(CertificateDer::from).collect();
-        Some(Self { certificates, provider: super::provider(&settings.connection.cipher_suites), name, chain })
+        Some(Self { verifier: ServerVerifier::new(settings), name, chain })
     }
 
     /// Returns the reason why the client would reject the certificate now, or `None` if it would accept it. Authorities
@@ -124,23 +144,9 @@ impl ServerCertificate {
     pub(crate) fn rejection(&self) -> Option<String> {
         let (own, issuers) = self.chain.split_first()?;
         let now = UnixTime::now();
-        let error = verify(&self.certificates, &self.provider, own, issuers, &self.name, now).err()?;
-        Some(verification_error::explain(&error, own, &self.name, now))
+        let error = self.verifier.verify(own, issuers, &self.name, now).err()?;
+        Some(self.verifier.explain(&error, own, &self.name, now))
     }
-}
-
-/// Verifies a server certificate that the client trusts directly: its validity, purpose and name, but not its issuer.
-///
-/// rustls's verifier would reject it if its issuer is not trusted, or if it is marked as an authority, as certificates
-/// created by `openssl req -x509` are.
-fn verify_trusted(
-    end_entity: &CertificateDer<'_>,
-    server_name: &ServerName<'_>,
-    now: UnixTime,
-) -> Result<ServerCertVerified, Error> {
-    verify_directly_trusted(end_entity, webpki::KeyUsage::server_auth(), now)?;
-    verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-    Ok(ServerCertVerified::assertion())
 }
 
 /// Verifies the validity and purpose of a certificate that is trusted directly.

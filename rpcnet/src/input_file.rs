@@ -1,0 +1,111 @@
+//! Reads the files that people write: settings, certificates, keys, tokens and lock files.
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
+
+/// Reads a file without changing its content.
+///
+/// # Errors
+///
+/// Fails if the file can't be read, or is larger than 16 MiB.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    bounded(File::open(path)?)
+}
+
+/// Reads a text file, and removes its byte order mark.
+///
+/// # Errors
+///
+/// Fails like [`read_bytes`], and if the file is not encoded as UTF-8.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    text_of(File::open(path)?)
+}
+
+/// Reads text like [`read_text`], from an open file or from memory.
+///
+/// # Errors
+///
+/// Fails like [`read_text`].
+pub fn text_of(reader: impl Read) -> io::Result<String> {
+    let bytes = bounded(reader)?;
+    if is_utf16(&bytes) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, UTF16));
+    }
+    let text = str::from_utf8(&bytes).map_err(|error| {
+        let line = 1 + bytes.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count();
+        io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not valid UTF-8: save the file as UTF-8"))
+    })?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// Returns the path of a file with a secret, unless the path may be the secret itself, pasted into the wrong setting.
+/// Only the path of an existing file, or one with a usual extension, is certain to be a path.
+pub(crate) fn harmless_path(path: &Path) -> Option<&Path> {
+    let is_usual =
+        |extension| ["pem", "key", "crt", "cer", "cert", "der", "txt"].iter().any(|usual| extension == *usual);
+    (path.extension().is_some_and(is_usual) || path.exists()).then_some(path)
+}
+
+/// Names a file with a secret in an error message. The path is hidden if it may be the secret itself.
+pub fn secret_file_name(path: &Path) -> String {
+    harmless_path(path).map_or_else(|| HIDDEN_PATH.to_owned(), |path| format!("`{}`", path.display()))
+}
+
+/// Returns whether text starts like UTF-16: with its byte order mark, or with an ASCII character.
+pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
+    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..0x80, 0, _, 0, ..] | [0, 1..0x80, 0, _, ..])
+}
+
+fn bounded(reader: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    reader.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > BYTES_MAX {
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, "it is larger than 16 MiB"));
+    }
+    Ok(bytes)
+}
+
+pub(crate) const UTF16: &str = "it is encoded as UTF-16: save the file as UTF-8";
+const HIDDEN_PATH: &str = "(its path is not shown, because it may be the secret itself)";
+
+/// The maximum size of a file. The limit ends reads from devices such as `/dev/zero`.
+const BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(bytes: &[u8]) -> String {
+        text_of(bytes).expect_err("not UTF-8").to_string()
+    }
+
+    #[test]
+    fn removes_the_byte_order_mark() {
+        assert_eq!(text_of(&b"\xef\xbb\xbfa\r\n"[..]).expect("UTF-8"), "a\r\n");
+    }
+
+    #[test]
+    fn errors_name_the_encoding() {
+        for bytes in [&b"\xff\xfe[\0"[..], b"\xfe\xff\0[", b"[\0]\0", b"\0[\0]"] {
+            assert_eq!(error(bytes), UTF16);
+        }
+        assert!(error(b"a\nZ\xfcrich").starts_with("line 2 is not valid UTF-8"));
+    }
+
+    #[test]
+    fn endless_input_is_refused() {
+        assert_eq!(text_of(io::repeat(b' ')).expect_err("endless").to_string(), "it is larger than 16 MiB");
+    }
+
+    #[test]
+    fn a_path_that_may_be_a_secret_is_hidden() {
+        assert_eq!(secret_file_name(Path::new("missing/server.key")), "`missing/server.key`");
+        assert_eq!(secret_file_name(Path::new("src")), "`src`");
+        for secret in ["/MC4CAQAwBQYDK2Vw/BCIEI+=", "correct horse battery", "eyJhbGci.eyJzdWIi.SflKxwRJ"] {
+            assert_eq!(secret_file_name(Path::new(secret)), HIDDEN_PATH);
+        }
+    }
+}
