@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use super::{
+    simulation::Setup,
     system::{OwnCounts, System},
     workers::SimulatedWorker,
 };
@@ -17,6 +18,7 @@ pub(crate) struct Caller {
     infos: Vec<WorkerInfo>,
     workers: Arc<[Worker]>,
     candidates: Candidates,
+    options: CandidateOptions,
     system: System,
     pub(crate) budget: RetryBudget,
     pub(crate) hedging: Hedging,
@@ -25,13 +27,15 @@ pub(crate) struct Caller {
 }
 
 impl Caller {
-    pub(crate) fn new(system: System, workers: usize, seed: u64) -> Self {
+    pub(crate) fn new(system: System, setup: &Setup, seed: u64) -> Self {
         let mut roster = WorkerTracker::new(seed);
-        let info = |index: usize| WorkerInfo::at(SocketAddr::from(([10, 0, (index >> 8) as u8, index as u8], 8948)));
-        let infos: Vec<_> = (0..workers).map(info).collect();
+        let infos: Vec<_> = (0..setup.speeds.len()).map(|index| info(setup, index)).collect();
+        let mut options = CandidateOptions::default();
+        options.local_zone = setup.local_workers.map(|_| "near".to_owned());
         let workers = roster.set_workers(Time::ZERO, infos.iter().cloned());
         Self {
-            candidates: Candidates::new(workers.iter().cloned(), &CandidateOptions::default()),
+            candidates: Candidates::new(workers.iter().cloned(), &options),
+            options,
             roster,
             infos,
             workers,
@@ -47,7 +51,7 @@ impl Caller {
     pub(crate) fn renew(&mut self, now: Time, worker: usize) {
         self.infos[worker].generation += 1;
         self.workers = self.roster.set_workers(now, self.infos.iter().cloned());
-        self.candidates = Candidates::new(self.workers.iter().cloned(), &CandidateOptions::default());
+        self.candidates = Candidates::new(self.workers.iter().cloned(), &self.options);
     }
 
     pub(crate) fn worker(&self, index: usize) -> &Worker {
@@ -115,4 +119,14 @@ fn least_work(
     let at = now.as_micros() as f64 / 1e6;
     let finish = |index: &usize| simulation[*index].would_finish(at, work);
     indices.min_by(|one, other| finish(one).total_cmp(&finish(other)))
+}
+
+fn info(setup: &Setup, index: usize) -> WorkerInfo {
+    let mut info = WorkerInfo::at(SocketAddr::from(([10, 0, (index >> 8) as u8, index as u8], 8948)));
+    let zone = setup.local_workers.map(|local| ("zone", if index < local { "near" } else { "far" }.to_owned()));
+    let capacity = setup.capacities.get(index).map(|capacity| ("capacity", capacity.to_string()));
+    for (name, value) in zone.into_iter().chain(capacity) {
+        info.tags = info.tags.with(name, &value).expect("a short tag");
+    }
+    info
 }

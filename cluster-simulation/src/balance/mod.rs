@@ -6,6 +6,7 @@
 
 mod caller;
 mod figures;
+mod ordinary;
 mod scenarios;
 mod service;
 mod simulation;

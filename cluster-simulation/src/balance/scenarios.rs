@@ -2,6 +2,7 @@
 
 use super::{
     figures::{Bar, Figure, Figures},
+    ordinary,
     service::Service,
     simulation::{Outcomes, Setup, Simulation, Traffic},
     system::System,
@@ -33,7 +34,7 @@ pub struct RunOptions<'a> {
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 15] = [
         Self::new("exponential", "50 equal workers, 20 callers, load 0.8, exponential service times", |options| {
             latencies(options, &fifty(Service::Exponential(MEAN)))
         }),
@@ -53,6 +54,11 @@ impl Scenario {
         Self::new("restarts", "Ten workers restart one after the other, and lose their calls in flight", restarts),
         Self::new("rolling", "Four workers are replaced one after the other, at load 0.5 and 0.7", rolling),
         Self::new("return", "One of four workers returns; callers have a fixed number of calls in flight", returning),
+        Self::new("errors", "One of four workers answers at once with an error that has no class", ordinary::errors),
+        Self::new("slow-calls", "Two of three workers serve one call of 3 s each", ordinary::slow_calls),
+        Self::new("slow-worker", "One of four workers is ten times slower", ordinary::slow_worker),
+        Self::new("zones", "Two workers in the callers' zone, and six that are 40 ms away", ordinary::zones),
+        Self::new("weights", "Two workers with the capacities 2 and 1", ordinary::weights),
     ];
 
     const fn new(name: &'static str, about: &'static str, run: fn(&RunOptions<'_>) -> Vec<Figure>) -> Self {
@@ -65,10 +71,10 @@ impl Scenario {
     }
 }
 
-const MEAN: f64 = 0.01;
-const DEFAULT: System = System::Strategy(LoadBalancingStrategy::PeakEwma);
+pub(super) const MEAN: f64 = 0.01;
+pub(super) const DEFAULT: System = System::Strategy(LoadBalancingStrategy::PeakEwma);
 
-fn fifty(service: Service) -> Setup {
+pub(super) fn fifty(service: Service) -> Setup {
     Setup {
         speeds: vec![1.0; 50],
         callers: 20,
@@ -80,10 +86,12 @@ fn fifty(service: Service) -> Setup {
         attempts: 1,
         hedged: false,
         faults: Vec::new(),
+        capacities: Vec::new(),
+        local_workers: None,
     }
 }
 
-fn each(options: &RunOptions<'_>, runs: usize, mut run: impl FnMut(u64, &mut dyn FnMut())) {
+pub(super) fn each(options: &RunOptions<'_>, runs: usize, mut run: impl FnMut(u64, &mut dyn FnMut())) {
     let mut done = 0;
     for seed in options.first_seed..options.first_seed + options.seeds {
         run(seed, &mut || {
@@ -359,6 +367,6 @@ fn run_all(options: &RunOptions<'_>, runs: &[(&str, &Setup, Option<f64>)]) -> Ve
     figures.finish()
 }
 
-fn succeeded(outcomes: &Outcomes) -> f64 {
+pub(super) fn succeeded(outcomes: &Outcomes) -> f64 {
     100.0 * (outcomes.calls - outcomes.failed) as f64 / outcomes.calls as f64
 }

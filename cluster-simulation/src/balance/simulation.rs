@@ -37,6 +37,10 @@ pub struct Setup {
     pub hedged: bool,
     /// The faults: the start time in seconds, the affected worker, and the fault.
     pub faults: Vec<(f64, usize, Fault)>,
+    /// The tag `capacity` of each worker, or nothing.
+    pub capacities: Vec<u32>,
+    /// The number of workers in the zone of the callers. Calls to the others take 40 ms longer. `None` without zones.
+    pub local_workers: Option<usize>,
 }
 
 /// The arrival pattern of calls.
@@ -136,7 +140,7 @@ impl Simulation {
     pub fn new(setup: &Setup, system: System, seed: u64) -> Self {
         let workers: Vec<_> = setup.speeds.iter().map(|&speed| SimulatedWorker::new(speed)).collect();
         let mut random = Random::new(seed ^ 0x5eed);
-        let callers = (0..setup.callers).map(|_| Caller::new(system, workers.len(), random.next_u64())).collect();
+        let callers = (0..setup.callers).map(|_| Caller::new(system, setup, random.next_u64())).collect();
         let mut simulation = Self {
             lives: vec![0; workers.len()],
             calls: trace(setup, seed).into_iter().map(Call::new).collect(),
@@ -274,6 +278,11 @@ impl Simulation {
         match self.workers[worker].fault {
             Fault::Down => self.answer(attempt, false, ONE_WAY_US),
             Fault::Slow(micros) => self.answer(attempt, true, micros),
+            Fault::Erring => self.answer(attempt, false, ONE_WAY_US),
+            Fault::SlowCall(micros) => {
+                self.workers[worker].fault = Fault::None;
+                self.answer(attempt, true, micros);
+            }
             Fault::Failing(share) if self.random.chance(share) => self.answer(attempt, false, ONE_WAY_US),
             Fault::Failing(_) | Fault::None | Fault::Renewed => {
                 if let Some(takes) = self.workers[worker].arrive(attempt, work) {
@@ -310,6 +319,8 @@ impl Simulation {
             self.outcomes.answers.push((self.now_us as f64 / 1e6, self.attempts[attempt].worker));
         }
         let others = self.others(attempt);
+        let is_far = self.setup.local_workers.is_some_and(|local| self.attempts[attempt].worker >= local);
+        let after_us = after_us + if is_far { FAR_US } else { 0 };
         self.at(self.now_us + after_us, Event::Answer { attempt, succeeded, others });
     }
 
@@ -321,10 +332,14 @@ impl Simulation {
         if given_up {
             return;
         }
-        if succeeded {
+        let outcome = match self.workers[worker].fault {
+            _ if succeeded => CallOutcome::Success,
+            Fault::Erring => CallOutcome::ErrorResponse,
+            _ => CallOutcome::Failure,
+        };
+        if outcome != CallOutcome::Failure {
             caller.on_answer(now, worker, others);
         }
-        let outcome = if succeeded { CallOutcome::Success } else { CallOutcome::Failure };
         if let Some(timed) = self.attempts[attempt].timed.take() {
             timed.end(now, outcome);
         }
@@ -405,6 +420,10 @@ impl Simulation {
 
     fn on_fault(&mut self, index: usize) {
         let (_, worker, fault) = self.setup.faults[index];
+        if let Fault::SlowCall(_) = fault {
+            self.workers[worker].fault = fault;
+            return;
+        }
         self.lives[worker] += 1;
         let lost = self.workers[worker].die();
         self.workers[worker].fault = fault;
@@ -441,5 +460,7 @@ impl Simulation {
 
 /// The network latency between any two machines, in one direction.
 const ONE_WAY_US: u64 = 250;
+/// The additional round-trip time to another zone.
+const FAR_US: u64 = 40_000;
 /// The backoff before the second attempt. It doubles with each further attempt.
 const BACKOFF_US: u64 = 10_000;

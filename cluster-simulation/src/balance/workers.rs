@@ -15,6 +15,10 @@ pub enum Fault {
     Down,
     /// The worker fails this fraction of its calls immediately.
     Failing(f64),
+    /// The worker answers each call immediately with an application error that has no class.
+    Erring,
+    /// The next call takes this many microseconds, without keeping the worker busy.
+    SlowCall(u64),
 }
 
 #[derive(Debug)]

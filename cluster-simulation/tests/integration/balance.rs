@@ -46,3 +46,28 @@ fn rolling_restarts_do_not_overload_the_remaining_workers() {
 fn returning_workers_get_their_share_of_calls() {
     check("return");
 }
+
+#[test]
+fn a_worker_attracts_no_calls_by_failing_quickly() {
+    check("errors");
+}
+
+#[test]
+fn slow_calls_do_not_reduce_the_throughput_afterwards() {
+    check("slow-calls");
+}
+
+#[test]
+fn a_slow_worker_gets_few_calls() {
+    check("slow-worker");
+}
+
+#[test]
+fn calls_stay_in_their_zone_while_it_has_capacity() {
+    check("zones");
+}
+
+#[test]
+fn calls_are_distributed_like_the_capacities() {
+    check("weights");
+}

@@ -12,8 +12,8 @@ pub enum CallOutcome {
     /// The worker returned a response.
     Success,
     /// The worker returned an error that is not its fault, such as an application error or a refusal of the caller's
-    /// token. This counts as a success, but does not lower the worker's measured latency, because rejecting a call is
-    /// faster than processing it.
+    /// token. This counts as a success. Rejecting a call is faster than processing it, so the call does not lower the
+    /// worker's measured latency, and counts towards its load for the usual duration of a call.
     ErrorResponse,
     /// The worker failed: it was unreachable, closed the stream, panicked, or timed out.
     Failure,

@@ -54,8 +54,8 @@ pub struct CandidateOptions {
     /// The zone of this process, for [`LoadBalancingStrategy::ZoneAware`](super::LoadBalancingStrategy::ZoneAware).
     /// Without it, that strategy ignores zones.
     pub local_zone: Option<String>,
-    /// How the callers are distributed over the zones, as pairs of a zone and a weight. If empty, all zones that have
-    /// workers are assumed to have the same number of callers.
+    /// How the callers are distributed over the zones, as pairs of a zone and a weight. A zone with more callers
+    /// than capacity then sends a fixed share of its calls to others. If empty, calls leave a zone only when they queue.
     pub callers_by_zone: Vec<(String, f64)>,
     /// The subset of the workers to use, or `None` to use all. A subset saves connections if thousands of clients call
     /// thousands of workers.
@@ -77,7 +77,7 @@ impl Candidates {
         Self {
             cursor: Cursor::new(pool.random.next_u64()),
             zones: Zones::new(&workers, &capacities, options),
-            weights: Weights::new(capacities.into_iter()),
+            weights: Weights::new(&capacities),
             pool_health: PoolHealth::default(),
             all_warm_at: entries.iter().map(|candidate| candidate.warm_at).max().unwrap_or_default(),
             workers: workers.into(),

@@ -18,7 +18,25 @@ use crate::membership::Time;
 pub(crate) struct LatencyEwma(AtomicU64);
 
 impl LatencyEwma {
-    /// Records the latency of a call in microseconds.
+    /// Records the latency of a successful call in microseconds. `expected` is the average latency of the pool.
+    ///
+    /// A slow response may be due to the call instead of the worker. So one response raises the average only by a
+    /// limited factor, and a quick response halves a high average. A slow worker confirms its latency with each call.
+    pub(crate) fn observe_response(&self, now: Time, micros: f32, expected: f32, median: f32) {
+        let next = |average, age, seen| {
+            if micros > average {
+                let known = if seen { decayed(average, age, expected).max(expected) } else { expected };
+                return Some(if known > 0.0 { micros.min(RISE_MAX * known) } else { micros });
+            }
+            if micros <= QUICK * median && average > HIGH * median {
+                return Some((average / 2.0).max(HIGH * median));
+            }
+            decay_towards(average, micros, age)
+        };
+        self.update(next, now);
+    }
+
+    /// Records a latency in microseconds. A peak becomes the average at once.
     pub(crate) fn observe(&self, now: Time, micros: f32) {
         self.update(
             |average, age, _| if micros > average { Some(micros) } else { decay_towards(average, micros, age) },
@@ -87,6 +105,11 @@ fn age(word: u64, now: Time) -> f32 {
     wrapping_age(ticks(now), word as u32, SKEW_TICKS) as f32 * (16.0e-6 / TAU.as_secs_f32())
 }
 
+/// Returns the microseconds since a time in [ticks].
+pub(crate) fn micros_since(then: u32, now: Time) -> f32 {
+    wrapping_age(ticks(now), then, SKEW_TICKS) as f32 * 16.0
+}
+
 /// Returns the time from `then` to `now`, which both wrap around. The result is 0 if `then` is later by up to
 /// `skew_max`, because another thread may have stored it.
 pub(crate) fn wrapping_age(now: u32, then: u32, skew_max: u32) -> u32 {
@@ -94,12 +117,19 @@ pub(crate) fn wrapping_age(now: u32, then: u32, skew_max: u32) -> u32 {
     if age > u32::MAX - skew_max { 0 } else { age }
 }
 
-fn ticks(now: Time) -> u32 {
+pub(crate) fn ticks(now: Time) -> u32 {
     (now.as_micros() >> 4) as u32
 }
 
 /// The maximum difference between the clock readings of two threads: one second.
 const SKEW_TICKS: u32 = 62_500;
+
+/// The factor by which one response can raise the average.
+pub(crate) const RISE_MAX: f32 = 4.0;
+/// A response is quick if it takes at most this many times the median latency.
+const QUICK: f32 = 2.0;
+/// An average is high above this many times the median latency.
+const HIGH: f32 = 4.0;
 
 /// The time constant of the decay, as in Finagle and Linkerd.
 const TAU: Duration = Duration::from_secs(10);

@@ -40,6 +40,7 @@ mod load_tag;
 mod outlier;
 mod pool_health;
 mod pool_state;
+mod quick_errors;
 mod random;
 mod retry_budget;
 mod strategy;

@@ -37,7 +37,7 @@ pub enum LoadBalancingStrategy {
     /// multiplied by the calls in flight, relative to the worker's `capacity`. This is the default.
     ///
     /// Reacts to busy workers immediately, and to slow ones after a single call. Compares all workers if there are up
-    /// to 64. Beyond that, it compares two random workers ("power of two choices", Mitzenmacher 2001). Clients have
+    /// to 64, or if their capacities differ. Otherwise, it compares two random workers ("power of two choices", Mitzenmacher 2001). Clients have
     /// different latency samples, so they don't all pick the same worker. The calls of other clients count if the
     /// worker reported them recently, and a worker without a recent report counts as slightly busier than average. Load
     /// reports received by gossip are ignored, because they are too old.
@@ -47,8 +47,8 @@ pub enum LoadBalancingStrategy {
     /// Distributes calls in proportion to the tag `capacity`. The distribution is accurate even for a small number of
     /// calls. Suitable for workers with a known capacity.
     Weighted,
-    /// Prefers workers in the local zone, and sends calls that exceed its capacity to other zones. Within a zone, it
-    /// works like [`Self::PeakEwma`].
+    /// Prefers workers in the local zone, and sends calls to other zones when they queue there or are refused. Within a
+    /// zone, it works like [`Self::PeakEwma`].
     ///
     /// Requires [`CandidateOptions::local_zone`](super::CandidateOptions::local_zone). Without it, this is the same as
     /// [`Self::PeakEwma`].
@@ -110,30 +110,26 @@ fn zone_aware(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usiz
     let near = lowest_cost(candidates, members.len(), |position| members[position] as usize, request)
         .filter(has_capacity)
         .or_else(|| peak_ewma(candidates, request))?;
-    if candidates.entries()[near].stats.load(request.now) < ZONE_PREFERENCE {
+    if candidates.entries()[near].stats.load(request.now) < ZONE_LOAD_FACTOR {
         return Some(near);
     }
     let load = |index| least_loaded::load(candidates, index, request);
+    // The latency of a worker that gets no calls decays to zero, so that another zone is tried from time to time.
     let latency = |index: usize| {
         let stats = &candidates.entries()[index].stats;
         stats.latency.get(request.now, 0.0).max(stats.stalled_us(request.now))
     };
-    // Idle streams count as load, but do not delay other calls. So unless the calls that wait for a response make up
-    // the high load, the latency must be high as well.
-    let waiting = (candidates.entries()[near].stats.timed() as f32 + 1.0) / candidates.entries()[near].weight();
     let is_better = |other: &usize| {
-        let load_max = ZONE_PREFERENCE * load(*other);
-        load(near) > load_max && (waiting > load_max || latency(near) > ZONE_LATENCY_FACTOR * latency(*other))
+        load(near) > ZONE_LOAD_FACTOR * load(*other) && latency(near) > ZONE_LATENCY_FACTOR * latency(*other)
     };
     least_loaded::pick(candidates, request).filter(is_better).or(Some(near))
 }
 
-/// A call leaves its zone if the worker there has more than this many times the load of another worker. Otherwise,
-/// calls would queue in one zone while the others are idle.
-const ZONE_PREFERENCE: f32 = 32.0;
-/// If a part of the load may be idle streams, a call leaves its zone only if the worker there also has more than this
-/// many times the latency of the other one.
-const ZONE_LATENCY_FACTOR: f32 = 4.0;
+/// A call leaves its zone only if the worker there has more than this many times the load of another worker.
+const ZONE_LOAD_FACTOR: f32 = 3.0;
+/// The worker must also have more than this many times the latency of the other one, which shows that its calls queue.
+/// Load alone does not: many calls can run at the same time, and streams may be idle.
+const ZONE_LATENCY_FACTOR: f32 = 1.5;
 
 fn lowest_cost(
     candidates: &Candidates,
@@ -146,13 +142,15 @@ fn lowest_cost(
         return Some(index_of(0)).filter(|&index| candidates.admits(index, request));
     }
     let averages = candidates.averages();
-    let cost = |index: usize| {
-        let candidate = &candidates.entries()[index];
-        candidate.stats.cost(request.now, &averages) / candidate.weight()
-    };
-    if count <= SCANNED_MAX {
-        return least_loaded::cheapest_admitted(candidates, (0..count).map(index_of), request, cost);
+    let factors = |index: usize| candidates.entries()[index].stats.latency_and_load(request.now, &averages);
+    // Two random workers would not get calls in proportion to their capacities.
+    if count <= SCANNED_MAX || candidates.weights.largest_of_unequal().is_some() {
+        return least_loaded::cheapest_admitted(candidates, (0..count).map(index_of), request, factors);
     }
+    let cost = |index: usize| {
+        let (latency, load) = factors(index);
+        latency * (load + 1.0) / candidates.entries()[index].weight()
+    };
     least_loaded::cheaper(candidates, candidates.draw_two(count, index_of, request), request, cost)
 }
 

@@ -4,15 +4,24 @@
 #[derive(Debug, Default)]
 pub(crate) struct Weights {
     sums: Box<[u64]>,
+    /// The largest weight, or `None` if all are equal.
+    largest_of_unequal: Option<u32>,
 }
 
 impl Weights {
-    pub(crate) fn new(weights: impl Iterator<Item = u32>) -> Self {
+    pub(crate) fn new(weights: &[u32]) -> Self {
         let running = |sum: &mut u64, weight: u32| {
             *sum += u64::from(weight);
             Some(*sum)
         };
-        Self { sums: weights.scan(0, running).collect() }
+        let largest = weights.iter().copied().max();
+        let largest_of_unequal = largest.filter(|largest| weights.iter().any(|weight| weight != largest));
+        Self { sums: weights.iter().copied().scan(0, running).collect(), largest_of_unequal }
+    }
+
+    /// Returns the largest weight, or `None` if all are equal.
+    pub(crate) fn largest_of_unequal(&self) -> Option<f32> {
+        self.largest_of_unequal.map(|largest| largest as f32)
     }
 
     /// Divides the range of `u64` in proportion to the weights, and returns the index whose part contains `point`.

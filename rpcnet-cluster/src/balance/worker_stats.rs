@@ -12,9 +12,10 @@ use std::{
 use super::{
     breaker::Breaker,
     call::CallOutcome,
-    latency::{LatencyEwma, wrapping_age},
+    latency::{LatencyEwma, RISE_MAX, wrapping_age},
     load::{AverageLoad, LoadReport, ReportedLoad},
     pool_state::{PoolAverages, PoolState},
+    quick_errors::QuickErrors,
 };
 use crate::membership::Time;
 
@@ -40,7 +41,7 @@ pub(crate) struct WorkerStats {
     pub(crate) successes: AtomicU32,
     pub(crate) failures: AtomicU32,
     pub(crate) reported: ReportedLoad,
-    pub(crate) pool: Arc<PoolState>,
+    quick_errors: QuickErrors,
     pub(crate) breaker: Breaker,
     pub(crate) ejection: Ejection,
     /// When the effect of [`Worker::avoid_briefly`](super::Worker::avoid_briefly) ends.
@@ -51,6 +52,7 @@ pub(crate) struct WorkerStats {
     draining: AtomicBool,
     /// Whether the client has lost its connection to the worker, or cannot connect.
     unreachable: AtomicBool,
+    pub(crate) pool: Arc<PoolState>,
     /// The time at which slow start ends, or zero for workers that were present from the beginning.
     pub(crate) warm_at: Time,
     /// The average of the worker's load reports, used for the pool's average. Picks read only the last report,
@@ -98,6 +100,7 @@ impl WorkerStats {
             successes: AtomicU32::new(0),
             failures: AtomicU32::new(0),
             reported: ReportedLoad::default(),
+            quick_errors: QuickErrors::default(),
             pool,
             breaker: Breaker::default(),
             ejection: Ejection::default(),
@@ -113,11 +116,6 @@ impl WorkerStats {
     /// Returns the number of calls in flight, including streams.
     pub(crate) fn in_flight(&self) -> u32 {
         self.timed.load(Ordering::Relaxed) + self.untimed.load(Ordering::Relaxed)
-    }
-
-    /// Returns the number of calls in flight whose latency is measured.
-    pub(crate) fn timed(&self) -> u32 {
-        self.timed.load(Ordering::Relaxed)
     }
 
     pub(crate) fn begin_untimed(&self) {
@@ -165,12 +163,16 @@ impl WorkerStats {
         match outcome {
             CallOutcome::Success => {
                 self.on_success(began, now);
-                self.latency.observe(now, micros);
+                self.latency.observe_response(now, micros, self.pool.typical_us(), self.pool.median.get());
                 self.pool.median.observe(micros);
+                self.quick_errors.on_success();
             }
             CallOutcome::ErrorResponse => {
                 self.on_success(began, now);
-                self.latency.observe_at_least(now, micros, self.pool.typical_us());
+                let typical = self.pool.typical_us();
+                let known = self.latency.get(now, typical).max(typical);
+                self.latency.observe_at_least(now, micros.min(RISE_MAX * known), typical);
+                self.quick_errors.on_error(now, micros, typical);
             }
             CallOutcome::Failure => self.on_failure(began, now, micros),
             CallOutcome::Overloaded => self.on_refusal(now, micros),
@@ -344,12 +346,22 @@ impl WorkerStats {
         self.in_flight() as f32 + self.reported.others(now)
     }
 
-    /// Returns the expected latency of a new call, in microseconds: the peak EWMA or the duration of the current stall,
-    /// whichever is longer, multiplied by the number of calls including the new one.
-    pub(crate) fn cost(&self, now: Time, averages: &PoolAverages) -> f32 {
+    /// Returns the [load](Self::load) with the calls that have ended quickly with an error.
+    pub(crate) fn load_with_errors(&self, now: Time, averages: impl FnOnce() -> PoolAverages) -> f32 {
+        let usual = || {
+            let averages = averages();
+            (averages.latency_us, averages.others_if_unreported)
+        };
+        self.in_flight() as f32 + self.quick_errors.add_to(self.reported.others(now), now, usual)
+    }
+
+    /// Returns the factors of the expected latency of a new call. The first is the peak EWMA or the duration of the
+    /// current stall in microseconds, whichever is longer. The second is the number of calls at the worker.
+    pub(crate) fn latency_and_load(&self, now: Time, averages: &PoolAverages) -> (f32, f32) {
         let latency = damp(self.latency.get(now, averages.latency_us), averages.latency_us);
         let others = self.reported.expected_others(now, averages);
-        latency.max(self.stalled_us(now)).max(1.0) * (self.in_flight() as f32 + others + 1.0)
+        let others = self.quick_errors.add_to(others, now, || (averages.latency_us, averages.others_if_unreported));
+        (latency.max(self.stalled_us(now)).max(1.0), self.in_flight() as f32 + others)
     }
 }
 

@@ -76,7 +76,8 @@ fn by_zone<'a>(workers: &'a [Worker], capacities: &[u32], callers: &'a [(String,
         }
     }
     if callers.is_empty() {
-        zones.values_mut().for_each(|zone| zone.callers = 1.0);
+        // Without a better guess, no zone has an excess of callers.
+        zones.values_mut().for_each(|zone| zone.callers = zone.capacity);
     }
     for (name, callers) in callers {
         zones.entry(name).or_default().callers = callers.max(0.0);

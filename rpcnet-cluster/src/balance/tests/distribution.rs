@@ -206,11 +206,15 @@ fn client_tries_other_workers_if_only_one_has_reported_its_load() {
 }
 
 fn zones(counts: [usize; 2]) -> Candidates {
+    zones_with_callers(counts, Vec::new())
+}
+
+fn zones_with_callers(counts: [usize; 2], callers_by_zone: Vec<(String, f64)>) -> Candidates {
     let zone = |zone: &'static str, count: usize, from: usize| {
         (0..count).map(move |index| info(from + index, &[("zone", zone)]))
     };
     let workers = workers(zone("near", counts[0], 0).chain(zone("far", counts[1], counts[0])));
-    let options = CandidateOptions { local_zone: Some("near".into()), ..CandidateOptions::default() };
+    let options = CandidateOptions { local_zone: Some("near".into()), callers_by_zone, ..CandidateOptions::default() };
     Candidates::new(workers.iter().cloned(), &options)
 }
 
@@ -237,13 +241,23 @@ fn gossiped_load_affects_least_request_but_not_peak_ewma() {
 #[test]
 fn zone_aware_leaves_the_local_zone_only_for_excess_calls() {
     let near = |counts: [usize; 2]| {
-        let shares = shares(&zones(counts), LoadBalancingStrategy::ZoneAware, 10_000);
+        let callers = vec![("near".to_owned(), 1.0), ("far".to_owned(), 1.0)];
+        let shares = shares(&zones_with_callers(counts, callers), LoadBalancingStrategy::ZoneAware, 10_000);
         shares[..counts[0]].iter().sum::<usize>() as f64 / 10_000.0
     };
     assert_eq!(near([5, 5]), 1.0);
     assert_eq!(near([6, 4]), 1.0);
     // The local zone has 20% of the capacity for half of the callers, so 40% of their calls stay.
     assert!((near([2, 8]) - 0.4).abs() < 0.02, "{}", near([2, 8]));
+}
+
+#[test]
+fn calls_stay_in_a_small_zone_whose_workers_keep_their_latency() {
+    let candidates = zones([2, 6]);
+    assert_eq!(shares(&candidates, LoadBalancingStrategy::ZoneAware, 1_000)[2..], [0; 6]);
+    candidates.all_workers().iter().for_each(|worker| succeed(worker, NOW, 10));
+    let _calls: Vec<_> = (0..200).map(|call| candidates.all_workers()[call % 2].begin_timed_call(NOW)).collect();
+    assert_eq!(shares(&candidates, LoadBalancingStrategy::ZoneAware, 1_000)[2..], [0; 6]);
 }
 
 #[test]
