@@ -18,20 +18,23 @@ groups:
 
   - name: rpcnet-calls
     rules:
-      # Errors of the application and cancelled calls are part of normal operation.
+      # Cancelled calls and errors of the application are part of normal operation, unless their class blames the server.
       - alert: RpcnetCallsFail
         expr: >
-          sum by (job, rpc_method) (rate(rpc_server_call_duration_seconds_count{error_type!~"|APPLICATION|CANCELLED"}[5m]))
+          sum by (job, rpc_method) (
+            rate(rpc_server_call_duration_seconds_count{error_type!~"|APPLICATION|CANCELLED"}[5m])
+              or rate(rpc_server_call_duration_seconds_count{error_class=~"UNAVAILABLE|INTERNAL"}[5m]))
             / sum by (job, rpc_method) (rate(rpc_server_call_duration_seconds_count[5m])) > 0.05
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.rpc_method }} fail in {{ $labels.job }}"
           runbook: RUNBOOK.md#rpcnetcallsfail
-      # Adjust the limit to what your callers need.
+      # Adjust the limit to what your callers need. Streams may last for any time.
       - alert: RpcnetCallsAreSlow
         expr: >
-          histogram_quantile(0.99, sum by (job, rpc_method, le) (rate(rpc_server_call_duration_seconds_bucket[5m]))) > 1
+          histogram_quantile(0.99, sum by (job, rpc_method, le) (
+            rate(rpc_server_call_duration_seconds_bucket{streaming=""}[5m]))) > 1
         for: 10m
         labels: { severity: warning }
         annotations:

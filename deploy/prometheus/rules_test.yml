@@ -15,10 +15,18 @@ tests:
         values: 0+10x60
       - series: 'rpc_server_call_duration_seconds_count{job="rpcnet", instance="a", rpc_method="Shop.price", error_type="APPLICATION"}'
         values: 0+90x60
+      - series: 'rpc_server_call_duration_seconds_count{job="rpcnet", instance="a", rpc_method="Shop.price", error_type="APPLICATION", error_class="NOT_FOUND"}'
+        values: 0+90x60
+      - series: 'rpc_server_call_duration_seconds_count{job="rpcnet", instance="a", rpc_method="Shop.stock", error_type="APPLICATION", error_class="UNAVAILABLE"}'
+        values: 0+90x60
     alert_rule_test:
       - alertname: RpcnetCallsFail
         eval_time: 15m
         exp_alerts:
+          - exp_labels: { severity: critical, job: rpcnet, rpc_method: Shop.stock }
+            exp_annotations:
+              summary: 100% of the calls of Shop.stock fail in rpcnet
+              runbook: RUNBOOK.md#rpcnetcallsfail
           - exp_labels: { severity: critical, job: rpcnet, rpc_method: Shop.order }
             exp_annotations:
               summary: 10% of the calls of Shop.order fail in rpcnet
@@ -38,6 +46,11 @@ tests:
   - name: slow calls
     interval: 30s
     input_series:
+      # Long streams are not slow calls.
+      - series: 'rpc_server_call_duration_seconds_bucket{job="rpcnet", rpc_method="Shop.watch", streaming="responses", le="2"}'
+        values: 0+0x60
+      - series: 'rpc_server_call_duration_seconds_bucket{job="rpcnet", rpc_method="Shop.watch", streaming="responses", le="+Inf"}'
+        values: 0+100x60
       - series: 'rpc_server_call_duration_seconds_bucket{job="rpcnet", rpc_method="Shop.order", le="1"}'
         values: 0+90x60
       - series: 'rpc_server_call_duration_seconds_bucket{job="rpcnet", rpc_method="Shop.order", le="2"}'

@@ -52,7 +52,7 @@ impl History {
         for side in [Side::Server, Side::Client] {
             let mut all = Calls::default();
             calls.iter().filter(|((of, _), _)| *of == side).for_each(|(_, calls)| all.add(calls));
-            if all.count() > 0 {
+            if all != Calls::default() {
                 calls.insert((side, String::new()), all);
             }
         }

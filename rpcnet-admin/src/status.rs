@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use rpcnet::{MethodKind, ServerMonitor, ServiceDescriptor};
+use rpcnet::{ConnectionLoad, MethodKind, PeerIdentity, ServerMonitor, ServiceDescriptor};
 use serde_json::{Value, json};
 
 use crate::{admin::State, history::Series};
@@ -32,10 +32,17 @@ pub(crate) fn history(state: &State) -> Value {
 
 fn server(server: &ServerMonitor) -> Value {
     let load = server.load();
-    let mut clients = server.connections();
-    clients.sort_by_key(|client| Reverse((client.calls_in_flight, client.memory_for_messages)));
+    let mut clients = server.connections_with_identities();
+    clients.sort_by_key(|(client, _)| Reverse((client.calls_in_flight, client.memory_for_messages)));
     clients.truncate(CLIENTS_MAX);
-    let client = |client: &rpcnet::ConnectionLoad| json!({ "address": client.address, "calls": client.calls_in_flight, "memory": client.memory_for_messages });
+    let client = |(client, identity): &(ConnectionLoad, Option<PeerIdentity>)| {
+        json!({
+            "address": client.address,
+            "name": identity.as_ref().and_then(|identity| identity.spiffe_id().or_else(|| identity.names().next())),
+            "calls": client.calls_in_flight,
+            "memory": client.memory_for_messages,
+        })
+    };
     json!({
         "address": server.local_addr(),
         "uptime_seconds": server.uptime().as_secs(),
@@ -75,7 +82,8 @@ fn cluster(state: &State) -> Value {
     use rpcnet_cluster::balance::LoadReport;
     let Some(cluster) = &state.cluster else { return Value::Null };
     let snapshot = cluster.snapshot();
-    let nodes = snapshot.nodes.iter().map(|node| {
+    // A node without a server that has left, such as `rpcnet cluster members`, is not missing.
+    let nodes = snapshot.nodes.iter().filter(|node| node.state != "left" || node.addr.port() != 0).map(|node| {
         let load = node.tags.get(LoadReport::TAG).and_then(|load| LoadReport::from_tag(load));
         json!({
             "id": node.id,

@@ -3,8 +3,10 @@
 use std::{collections::BTreeSet, error::Error, fmt::Write, fs, path::Path};
 
 use rpcnet::{
-    Channel, Client, ClientConfig, Identity, Server, ServerConfig,
+    Channel, ClassifiedError, Client, ClientConfig, ErrorClass, Identity, Server, ServerConfig,
     metrics::{CallMetrics, MetricDefinition},
+    prelude::{Stream, StreamExt},
+    stream,
 };
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{ClusterClient, ClusterConfig, ClusterMembership, ServerBuilderExt, metrics::MetricsObserver};
@@ -16,14 +18,34 @@ use tokio::{
 #[rpcnet::service]
 trait Greeting {
     #[rpc(idempotent)]
-    async fn greet(&self, name: String) -> Result<String, String>;
+    async fn greet(&self, name: String) -> Result<String, NoName>;
+    async fn watch(&self) -> Result<impl Stream<Item = Result<u8, NoName>>, NoName>;
+    #[rpc(allow = "admin")]
+    async fn erase(&self) -> Result<(), NoName>;
+}
+
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+struct NoName;
+
+impl ClassifiedError for NoName {
+    fn class(&self) -> ErrorClass {
+        ErrorClass::Invalid
+    }
 }
 
 struct MyGreeting;
 
 impl Greeting for MyGreeting {
-    async fn greet(&self, name: String) -> Result<String, String> {
-        if name.is_empty() { Err("no name".into()) } else { Ok(format!("Hello, {name}!")) }
+    async fn greet(&self, name: String) -> Result<String, NoName> {
+        if name.is_empty() { Err(NoName) } else { Ok(format!("Hello, {name}!")) }
+    }
+
+    async fn watch(&self) -> Result<impl Stream<Item = Result<u8, NoName>>, NoName> {
+        Ok(stream::iter([Ok(1)]).chain(stream::pending()))
+    }
+
+    async fn erase(&self) -> Result<(), NoName> {
+        Ok(())
     }
 }
 
@@ -70,7 +92,10 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     let metrics = Metrics::install()?;
     let node = ClusterMembership::new(ClusterConfig::builder().build()?).await?;
     let config = ClusterConfig::builder().with_tag("role", "worker").with_gossip_port(0).build()?;
-    let server = Server::builder(ServerConfig::development().build()?)
+    let (own, client) = (Identity::self_signed(["127.0.0.1"])?, Identity::self_signed(["client"])?);
+    let server_config =
+        ServerConfig::builder().with_identity(own.clone()).with_client_ca_cert(client.certificate_pem());
+    let server = Server::builder(server_config.build()?)
         .interceptor(CallMetrics::server())
         .service(GreetingServer::new(MyGreeting))
         .reflection()
@@ -78,7 +103,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
         .start()
         .await?;
     server.cluster().join([node.to_seed()]).await?;
-    let client_config = ClientConfig::development().with_identity(Identity::self_signed(["client"])?).build()?;
+    let client_config = ClientConfig::trusting(&own).with_identity(client).build()?;
     let cluster = ClusterClient::builder(node.clone(), client_config.clone()).with_observer(MetricsObserver::default());
     let cluster = cluster.start();
     let channel = cluster.channel("role=worker");
@@ -86,7 +111,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     let admin = Admin::builder()
         .with_metrics(metrics)
         .with_server(server.monitor())
-        .with_cluster(node)
+        .with_cluster(node.clone())
         .with_bind_addr(([127, 0, 0, 1], 0))
         .start()
         .await?;
@@ -95,6 +120,10 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
         let _ = GreetingClient::new(channel.clone().with_interceptor(CallMetrics::client())).greet(name.into()).await;
     }
     let connection = Client::connect(server.local_addr(), client_config).await?;
+    let client = GreetingClient::new(connection.clone().with_interceptor(CallMetrics::client()));
+    client.erase().await.expect_err("not allowed");
+    let mut endless = client.watch().await?;
+    endless.next().await.ok_or("no item")??;
     let attempts = connection.with_attempt_interceptor(CallMetrics::attempts());
     GreetingClient::new(attempts).greet("Ada".into()).await?;
 
@@ -111,6 +140,16 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
         count.and_then(|line| line.rsplit(' ').next()?.parse::<u32>().ok())
     };
     assert_eq!([served("OK"), served("APPLICATION"), served("INTERNAL")], [Some(3), Some(1), None], "{text}");
+    for parts in [
+        ["rpc_server_call_duration_seconds_count", r#"rpc_status_code="APPLICATION""#, r#"error_class="INVALID""#],
+        ["rpc_client_call_duration_seconds_count", r#""Greeting.greet""#, r#"error_class="INVALID""#],
+        ["rpc_client_call_duration_seconds_count", r#""Greeting.erase""#, r#"server_address="127.0.0.1""#],
+        ["rpcnet_server_method_refusals_total", r#""Greeting.erase""#, "} 1"],
+        ["rpcnet_server_first_item_duration_seconds_count", r#""Greeting.watch""#, "} 1"],
+        ["rpcnet_client_first_item_duration_seconds_count", r#""Greeting.watch""#, "} 1"],
+    ] {
+        assert!(text.lines().any(|line| parts.iter().all(|part| line.contains(part))), "{parts:?}: {text}");
+    }
     let mut counted = text.lines().filter(|line| line.starts_with("rpcnet_server_schema_calls_total{"));
     let is_current = |line: &str| line.contains(r#""Greeting.greet""#) && line.contains(r#""matches""#);
     assert!(counted.any(|line| is_current(line) && line.ends_with("} 4")), "{text}");
@@ -118,6 +157,13 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     assert!(get(&admin, "/readyz").await?.starts_with("HTTP/1.0 200"));
     let status = get(&admin, "/status").await?;
     assert!(status.contains(r#""name":"Greeting.greet""#) && status.contains(r#""state":"alive""#), "{status}");
+    assert!(status.contains(r#""name":"client""#), "{status}");
+    let tool = ClusterMembership::new(ClusterConfig::builder().with_node_id("tool").build()?).await?;
+    tool.join([node.to_seed()]).await?;
+    node.wait_until(|view| view.member_count() == 3).await?;
+    tool.leave().await?;
+    node.wait_until(|view| view.member_count() == 2).await?;
+    assert!(!get(&admin, "/status").await?.contains(r#""tool""#));
     server.start_draining();
     let unready = get(&admin, "/readyz").await?;
     assert!(unready.starts_with("HTTP/1.0 503") && unready.contains("server: shutting down"), "{unready}");

@@ -193,7 +193,9 @@ impl Members {
     fn of(cluster: &ClusterMembership) -> Self {
         let snapshot = cluster.snapshot();
         let own = snapshot.local_node_id;
-        Self(snapshot.nodes.into_iter().filter(|node| node.id != own).collect())
+        // Earlier runs of this command are nodes without a server that have left.
+        let is_shown = |node: &NodeSnapshot| node.id != own && (node.state != "left" || node.addr.port() != 0);
+        Self(snapshot.nodes.into_iter().filter(is_shown).collect())
     }
 }
 

@@ -71,7 +71,11 @@ impl Probe {
                 Ok(server) => {
                     Ok(Status::Alive { version: server.version, uptime_seconds: server.uptime.as_secs_f64() })
                 }
-                Err(CallError::Rpc(error)) if error.kind() == ErrorKind::Overloaded => Ok(Status::Full),
+                Err(CallError::Rpc(error))
+                    if matches!(error.kind(), ErrorKind::Overloaded | ErrorKind::ResourceExhausted) =>
+                {
+                    Ok(Status::Full)
+                }
                 Err(error) => Err(explain(error)),
             };
         }

@@ -244,7 +244,7 @@ impl<C: Channel> State<C> {
     pub(crate) fn new(channel: C, services: Vec<ServiceDescription>, streams_max: usize, settings: Settings) -> Self {
         let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
         Self {
-            client: JsonClient::new(channel),
+            client: JsonClient::new(channel).with_raw_errors(),
             openapi: openapi::document(&services).to_string().into(),
             services,
             streams: permits(streams_max),

@@ -62,13 +62,17 @@
 //! | 404 | `UNKNOWN_METHOD` |
 //! | 408 | the client did not complete its request in time |
 //! | 413 | `MESSAGE_TOO_LARGE` |
-//! | 422 | `APPLICATION`: the handler has returned an error |
+//! | 422 | `APPLICATION`: the handler has returned an error without a class |
 //! | 429 | `RESOURCE_EXHAUSTED` |
 //! | 501 | the method takes a stream of requests |
 //! | 502 | the connection was lost, and the call may have run |
 //! | 503 | the server is overloaded or cannot be reached, and the call has not run |
 //! | 504 | `DEADLINE_EXCEEDED` |
 //! | 500 | all others |
+//!
+//! An error of the handler that has a `class` gets the status of the class: 400 for `INVALID`, 403 for `DENIED`, 404
+//! for `NOT_FOUND`, 409 for `CONFLICT`, 500 for `INTERNAL` and 503 for `UNAVAILABLE`. The handler has run, but clients
+//! often repeat a request after 503.
 //!
 //! # Security
 //!

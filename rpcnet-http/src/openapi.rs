@@ -48,6 +48,7 @@ impl Types<'_> {
                 "kind": {"type": "string"},
                 "message": {"type": "string"},
                 "executed": {"enum": ["no", "maybe", "yes"]},
+                "class": {"type": "string"},
                 "details": self.schema(&method.error),
             },
             "required": ["kind", "message", "executed"],

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyper::{Response, StatusCode};
-use rpcnet::{CallError, ErrorKind, Executed, RpcError};
+use rpcnet::{CallError, ErrorClass, ErrorKind, Executed, RpcError};
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
 
@@ -22,12 +22,28 @@ pub(crate) struct Problem {
     executed: Executed,
     /// The error of the handler, as JSON.
     details: Option<String>,
+    class: Option<ErrorClass>,
 }
 
 impl Problem {
     /// Creates the error for a request whose method was not called.
     pub(crate) fn new(status: StatusCode, kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { status, kind, message: message.into(), executed: Executed::No, details: None }
+        Self { status, kind, message: message.into(), executed: Executed::No, details: None, class: None }
+    }
+
+    /// Creates the error for a call whose handler has returned `details`.
+    fn of_handler(details: Option<String>, class: Option<ErrorClass>) -> Self {
+        let status = match class {
+            Some(ErrorClass::Invalid) => StatusCode::BAD_REQUEST,
+            Some(ErrorClass::Denied) => StatusCode::FORBIDDEN,
+            Some(ErrorClass::NotFound) => StatusCode::NOT_FOUND,
+            Some(ErrorClass::Conflict) => StatusCode::CONFLICT,
+            Some(ErrorClass::Internal) => StatusCode::INTERNAL_SERVER_ERROR,
+            Some(ErrorClass::Unavailable) => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::UNPROCESSABLE_ENTITY,
+        };
+        let problem = Self::new(status, ErrorKind::Application, "the handler returned an error");
+        Self { executed: Executed::Yes, details, class, ..problem }
     }
 
     /// Creates the error for a call whose response does not fit into the gateway's memory.
@@ -59,7 +75,11 @@ impl Problem {
             Executed::Yes => "yes",
             _ => "maybe",
         };
-        let problem = json!({"kind": kind.as_str(), "message": message, "executed": executed}).to_string();
+        let mut problem = json!({"kind": kind.as_str(), "message": message, "executed": executed});
+        if let Some(class) = self.class {
+            problem["class"] = class.as_str().into();
+        }
+        let problem = problem.to_string();
         // The details are inserted as text, so that their numbers keep all digits.
         let details = details.as_deref().and_then(|details| RawValue::from_string(details.to_owned()).ok());
         match (problem.strip_suffix('}'), details) {
@@ -72,11 +92,10 @@ impl Problem {
 impl From<CallError<String>> for Problem {
     fn from(error: CallError<String>) -> Self {
         match error {
-            CallError::Application(details) => Self {
-                executed: Executed::Yes,
-                details: Some(details),
-                ..Self::new(StatusCode::UNPROCESSABLE_ENTITY, ErrorKind::Application, "the handler returned an error")
-            },
+            CallError::Application(details) => Self::of_handler(Some(details), None),
+            CallError::Rpc(error) if error.kind() == ErrorKind::Application => {
+                Self::of_handler(str::from_utf8(error.body()).ok().map(str::to_owned), error.class())
+            }
             CallError::Rpc(error) => {
                 let (status, message) = describe(&error);
                 let message = message.map_or_else(|| error.to_string(), str::to_owned);

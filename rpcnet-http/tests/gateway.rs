@@ -12,7 +12,7 @@ use std::{
 };
 
 use rpcnet::{
-    Client, ClientConfig, Context, Metadata, Server, ServerConfig, Service, Streaming,
+    ClassifiedError, Client, ClientConfig, Context, ErrorClass, Metadata, Server, ServerConfig, Service, Streaming,
     interceptors::RequireBearerToken, prelude::*, stream,
 };
 use rpcnet_http::{Gateway, GatewayBuilder};
@@ -470,5 +470,58 @@ async fn only_calls_that_did_not_run_return_service_unavailable() -> TestResult 
     assert!(status == 502 && text.contains(r#""executed":"maybe""#) && !text.contains(&peer), "{status} {text}");
     let (status, text) = post(addr, "trace", "", "").await?;
     assert!(status == 503 && text.contains(r#""executed":"no""#) && !text.contains(&peer), "{status} {text}");
+    Ok(())
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Classified(usize);
+
+const CLASSES: [(ErrorClass, u16); 6] = [
+    (ErrorClass::Invalid, 400),
+    (ErrorClass::Denied, 403),
+    (ErrorClass::NotFound, 404),
+    (ErrorClass::Conflict, 409),
+    (ErrorClass::Internal, 500),
+    (ErrorClass::Unavailable, 503),
+];
+
+impl ClassifiedError for Classified {
+    fn class(&self) -> ErrorClass {
+        CLASSES[self.0].0
+    }
+}
+
+#[rpcnet::service]
+trait Failing {
+    async fn fail(&self, index: u8) -> Result<(), Classified>;
+    async fn fail_later(&self, index: u8) -> Result<impl Stream<Item = Result<u8, Classified>>, Classified>;
+}
+
+struct MyFailing;
+
+impl Failing for MyFailing {
+    async fn fail(&self, index: u8) -> Result<(), Classified> {
+        Err(Classified(index.into()))
+    }
+
+    async fn fail_later(&self, index: u8) -> Result<impl Stream<Item = Result<u8, Classified>>, Classified> {
+        Ok(stream::iter([Ok(1), Err(Classified(index.into()))]))
+    }
+}
+
+#[tokio::test]
+async fn the_class_of_an_error_decides_the_status() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).service(FailingServer::new(MyFailing));
+    let server = server.reflection().start().await?;
+    let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
+    let gateway = Gateway::builder(client).with_bind_addr(([127, 0, 0, 1], 0)).start().await?;
+    for (index, (class, expected)) in CLASSES.into_iter().enumerate() {
+        let (arguments, class) = (format!(r#"{{"index":{index}}}"#), format!(r#""class":"{}""#, class.as_str()));
+        let (status, body) = post(gateway.local_addr(), "Failing.fail", &arguments, "").await?;
+        assert_eq!(status, expected, "{body}");
+        assert!(body.contains(&class) && body.contains(&format!(r#""details":{index}"#)), "{body}");
+        let (_, events) = post(gateway.local_addr(), "Failing.fail_later", &arguments, "").await?;
+        assert!(events.contains(&class), "{events}");
+    }
     Ok(())
 }

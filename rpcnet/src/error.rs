@@ -4,7 +4,10 @@ use std::{borrow::Cow, error::Error, fmt, sync::Arc};
 
 use bytes::Bytes;
 
-use crate::{peer_text::printable, proto::Status};
+use crate::{
+    peer_text::printable,
+    proto::{ErrorClass, Status},
+};
 
 /// An error of a call, a connection or a server.
 ///
@@ -121,6 +124,7 @@ pub enum Executed {
 struct Inner {
     kind: ErrorKind,
     executed: Executed,
+    class: Option<ErrorClass>,
     method: Option<Cow<'static, str>>,
     peer: Option<Arc<str>>,
     message: Cow<'static, str>,
@@ -184,6 +188,22 @@ impl RpcError {
         error
     }
 
+    /// Returns the class of the handler's error, if its type declares one. Returns `None` for all kinds other than
+    /// [`ErrorKind::Application`].
+    pub fn class(&self) -> Option<ErrorClass> {
+        self.inner.class
+    }
+
+    /// Sets the class of an [`application`](Self::application) error. Does nothing for other kinds.
+    #[must_use]
+    pub fn with_class(mut self, class: ErrorClass) -> Self {
+        self.inner.class = (self.inner.kind == ErrorKind::Application).then_some(class);
+        if let Some((Status::Application(sent), _)) = &mut self.inner.response {
+            *sent = Some(class);
+        }
+        self
+    }
+
     /// Creates the error with which an interceptor refuses a caller that has not proved who it is.
     ///
     /// This error is for [interceptors](crate::interceptors). The caller receives the kind and the message. Handlers
@@ -220,6 +240,7 @@ impl RpcError {
             inner: Box::new(Inner {
                 kind,
                 executed,
+                class: None,
                 method,
                 peer,
                 message,
@@ -325,12 +346,14 @@ impl RpcError {
     /// Creates the error for a response with this status. `detail` is the server's message, or the handler's error.
     pub(crate) fn from_status(status: Status, detail: Bytes) -> Self {
         use ErrorKind as Kind;
-        if status == Status::Application {
-            return Self::application(detail);
+        if let Status::Application(class) = status {
+            let mut error = Self::application(detail);
+            error.inner.class = class;
+            return error;
         }
         let executed = executed_by(status);
         let (kind, message) = match status {
-            Status::Ok | Status::Application => (Kind::Protocol, "the response contains no error"),
+            Status::Ok | Status::Application(_) => (Kind::Protocol, "the response contains no error"),
             Status::UnknownMethod => (
                 Kind::UnknownMethod,
                 "the server has no such method: check that it provides this version of the service",
@@ -343,6 +366,10 @@ impl RpcError {
             Status::PermissionDenied => (Kind::PermissionDenied, "the server does not permit this call"),
             Status::ResourceExhausted => {
                 (Kind::ResourceExhausted, "the caller has exceeded its quota or rate limit: retry later")
+            }
+            // The description names the limit, which may be that of the server's memory.
+            Status::RequestTooLarge if !detail.is_empty() => {
+                (Kind::MessageTooLarge, "the request is too large for the server")
             }
             Status::RequestTooLarge => (
                 Kind::MessageTooLarge,
@@ -397,7 +424,9 @@ impl RpcError {
     pub(crate) fn try_into_response(mut self) -> Result<(Status, Bytes), Self> {
         match self.inner.response.take() {
             Some(response) => Ok(response),
-            None if self.inner.kind == ErrorKind::Application => Ok((Status::Application, self.inner.body)),
+            None if self.inner.kind == ErrorKind::Application => {
+                Ok((Status::Application(self.inner.class), self.inner.body))
+            }
             None => Err(self),
         }
     }
@@ -465,6 +494,7 @@ impl fmt::Debug for RpcError {
         f.debug_struct("RpcError")
             .field("kind", &self.inner.kind)
             .field("executed", &self.inner.executed)
+            .field("class", &self.inner.class)
             .field("method", &self.inner.method)
             .field("peer", &self.inner.peer)
             .field("message", &self.inner.message)

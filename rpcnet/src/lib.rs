@@ -74,6 +74,7 @@ mod service;
 mod target;
 mod transport;
 
+pub use call::error_traits::ClassifiedError;
 pub use call::{
     CallError, CallResult, CapturedMetadata, Context, FallibleRequests, Metadata, Method, MethodKind, MethodResult,
     PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, fallible_requests,
@@ -98,6 +99,7 @@ pub use config::{
 pub use deprecated::*;
 pub use error::{ErrorKind, Executed, RpcError};
 pub use in_process::InProcess;
+pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
 ///
 /// For a trait `Greeting`, it generates these items:

@@ -66,7 +66,12 @@ pub(super) fn slow_worker(options: &RunOptions<'_>) -> Vec<Figure> {
             let setup = Setup { speeds: vec![0.1, 1.0, 1.0, 1.0], ..few(4, 1, Traffic::Closed(calls)) };
             let [default, round_robin] = [PeakEwma, RoundRobin].map(|strategy| run(&setup, strategy, seed));
             let ratio = default.calls as f64 / round_robin.calls as f64;
-            figures.add(format!("{calls} at a time: calls relative to RoundRobin"), "x", ratio, Some(Bar::AtLeast(gain)));
+            figures.add(
+                format!("{calls} at a time: calls relative to RoundRobin"),
+                "x",
+                ratio,
+                Some(Bar::AtLeast(gain)),
+            );
             figures.add(format!("{calls} at a time: share of the slow worker"), "%", share_of_first(&default, 1), None);
         }
     })
@@ -76,7 +81,8 @@ pub(super) fn slow_worker(options: &RunOptions<'_>) -> Vec<Figure> {
 pub(super) fn zones(options: &RunOptions<'_>) -> Vec<Figure> {
     let zoned = |callers, traffic| Setup { local_workers: Some(2), ..few(8, callers, traffic) };
     measure(options, |seed, figures| {
-        for (name, traffic) in [("one call at a time", Traffic::Closed(1)), ("zone half loaded", Traffic::Open(0.125))] {
+        for (name, traffic) in [("one call at a time", Traffic::Closed(1)), ("zone half loaded", Traffic::Open(0.125))]
+        {
             let local = share_of_first(&run(&zoned(1, traffic), ZoneAware, seed), 2);
             figures.add(format!("{name}: calls in the zone"), "%", local, Some(Bar::AtLeast(95.0)));
         }

@@ -100,3 +100,19 @@ async fn a_tag_cannot_forge_a_row() -> TestResult {
     let addr = server.local_addr().to_string();
     check(&["cluster", "members", &addr, "--format", "text", PATIENT], 0, "note=a\\nforged  alive\n")
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_causes_no_refusal_and_does_not_list_its_earlier_runs() -> TestResult {
+    // This server has no membership sync service, which the command asks for.
+    let server = Server::builder(ServerConfig::development().build()?).start().await?;
+    let addr = server.local_addr().to_string();
+    check(&["cluster", "members", &addr, "--timeout=2s"], 1, "no member of a cluster responds")?;
+    assert!(server.monitor().refusals().all(|(_, count)| count == 0));
+
+    let one = start("one", None).await?;
+    for _ in 0..2 {
+        let (code, text) = common::run(&["cluster", "members", &one.local_addr().to_string(), PATIENT])?;
+        assert_eq!((code, text.matches(r#""id":"#).count()), (Some(0), 1), "{text}");
+    }
+    Ok(())
+}

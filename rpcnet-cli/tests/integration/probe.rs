@@ -151,3 +151,12 @@ fn help_and_errors_contain_no_secret() -> TestResult {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_at_its_rate_limit_is_alive() -> TestResult {
+    use rpcnet::interceptors::{Call, RequireBearerToken};
+    let refuse =
+        RequireBearerToken::new(|_: &mut Call, _: &str| Err(rpcnet::RpcError::resource_exhausted("too many calls")));
+    let server = Server::builder(ServerConfig::development().build()?).interceptor(refuse).health("1").start().await?;
+    check(&[&server.local_addr().to_string(), "--token", "any"], 0, r#"{"status":"full"}"#)
+}

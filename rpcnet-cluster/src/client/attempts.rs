@@ -30,7 +30,7 @@ pub(super) struct Attempts<'a> {
     /// Identifies both the method and the client's version of the service. See `UnaryCall::version_id`.
     pub(super) version_id: u64,
     /// Whether the call is safe to retry even if its handler may already have run.
-    may_repeat: bool,
+    pub(super) may_repeat: bool,
     pub(super) state: RetryState,
     /// The worker for the next attempt, if the balancer should not pick one.
     pub(super) next: Option<Picked>,
@@ -221,7 +221,7 @@ impl Attempt<'_> {
             AttemptResult::Responded => timed.answered_at(),
             _ => self.shared.now(),
         };
-        if result.is_by_interceptor() {
+        if result.is_by_interceptor() || result.had_too_little_time(self.worker, now.since(began)) {
             // Discards the measured time, which says nothing about the worker.
             drop(timed);
         } else {

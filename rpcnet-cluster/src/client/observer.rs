@@ -69,6 +69,12 @@ pub enum AttemptResult<'a> {
 }
 
 impl AttemptResult<'_> {
+    /// Returns whether the attempt missed a deadline that most calls would have missed, which is the caller's fault.
+    pub(super) fn had_too_little_time(&self, worker: &crate::balance::Worker, elapsed: Duration) -> bool {
+        matches!(self, Self::Failed(error) if error.kind() == rpcnet::ErrorKind::DeadlineExceeded)
+            && (elapsed.as_micros() as f32) < worker.stats().pool.median.get()
+    }
+
     /// Returns whether one of the client's interceptors ended the attempt before it was sent, or after the worker had
     /// responded.
     pub(super) fn is_by_interceptor(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Decides after each attempt whether the call is retried, and whether the worker failed. This module performs no IO.
 
-use rpcnet::{__channel::Response, ErrorKind, Executed, RpcError};
+use rpcnet::{__channel::Response, ErrorClass, ErrorKind, Executed, RpcError};
 
 use crate::balance::CallOutcome;
 
@@ -75,6 +75,7 @@ pub(super) fn decide_stream(failure: &RpcError, idempotent: bool) -> StreamDecis
         }
         // As for unary calls: a worker with a different version may be able to decode the arguments.
         (Executed::No, ErrorKind::Serialization) => StreamDecision::Retry,
+        _ if idempotent && failure.class() == Some(ErrorClass::Unavailable) => StreamDecision::Retry,
         (Executed::No, kind) if is_lost(kind) => StreamDecision::Retry,
         (Executed::Maybe, kind) if is_lost(kind) && idempotent => StreamDecision::Retry,
         _ => StreamDecision::Fail,
@@ -87,6 +88,7 @@ pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
         // The client itself has ended the attempt, so the worker is not at fault.
         _ if error.is_by_interceptor() => CallOutcome::Cancelled,
         ErrorKind::Overloaded | ErrorKind::Draining => CallOutcome::Overloaded,
+        ErrorKind::Application if error.class().is_some_and(ErrorClass::is_server_fault) => CallOutcome::Failure,
         // These errors are caused by the caller or the application, not by a failure of the worker.
         ErrorKind::Application
         | ErrorKind::Cancelled

@@ -160,8 +160,9 @@ impl StreamTracker {
         self.is_starting = false;
         let now = self.shared().now();
         match self.timed.take() {
-            // An interceptor ended the attempt, so the measured time says nothing about the worker.
-            Some(_) if result.is_by_interceptor() => {}
+            // The caller ended the attempt, so the measured time says nothing about the worker.
+            Some(_)
+                if result.is_by_interceptor() || result.had_too_little_time(&self.worker, now.since(self.began)) => {}
             Some(timed) => timed.end(now, outcome),
             None => self.worker.stats().on_untimed_outcome(self.began, now, outcome),
         }
@@ -242,7 +243,7 @@ mod tests {
         let workers = WorkerTracker::new(1).set_workers(now, [WorkerInfo::at(([127, 0, 0, 1], 1).into())]);
         let [worker] = &*workers else { unreachable!("one was given") };
         let stats = worker.stats();
-        let cost = || stats.cost(later, &stats.pool.averages(0.0));
+        let cost = || stats.latency_and_load(later, &stats.pool.averages(0.0));
         let before = cost();
         let stream = count(worker, now, false);
         assert!(stats.stalled_us(later) > 0.0, "it has not responded");

@@ -7,7 +7,7 @@ use std::{pin::pin, time::Duration};
 
 use rpcnet::{
     __channel::{Encode, Phase, Response, UnaryCall},
-    ErrorKind, RpcError,
+    ErrorClass, ErrorKind, RpcError,
 };
 use tokio::{
     task::yield_now,
@@ -199,6 +199,13 @@ impl Attempts<'_> {
     /// made.
     fn apply(&mut self, picked: &Picked, decision: Decision) -> Option<Result<Response, RpcError>> {
         match decision {
+            Decision::Done(Ok(answer)) if self.may_repeat && answer.error_class() == Some(ErrorClass::Unavailable) => {
+                if let Some(error) = answer.error() {
+                    self.on_failure(picked, error);
+                }
+                // Unlike its error, the response has the metadata.
+                if self.may_retry() { None } else { Some(Ok(answer)) }
+            }
             Decision::Done(Ok(answer)) if answer.is_ok() || self.state.is_clean() && !answer.missed_deadline() => {
                 Some(Ok(answer))
             }

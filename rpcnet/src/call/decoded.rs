@@ -6,12 +6,15 @@ use std::{
 };
 
 use super::{ByteBudget, Context};
-use crate::{ErrorKind, Executed, RpcError, codec::ValueMemory};
+use crate::{RpcError, codec::ValueMemory};
 
 /// The memory budget that all calls of a client share.
 pub(crate) trait ClientMemory: Send + Sync {
     /// Creates an empty reservation for a decoded request.
     fn reserve(self: Arc<Self>) -> Box<dyn ByteBudget>;
+
+    /// Counts a request for whose `bytes` there is no room, and returns its error.
+    fn refuse(&self, bytes: usize) -> RpcError;
 }
 
 /// The memory that is reserved for a decoded request. `None` if the request is small or was made in process.
@@ -22,26 +25,30 @@ pub(crate) type ReservedMemory = Option<Box<dyn ByteBudget>>;
 ///
 /// # Errors
 ///
-/// Returns `Overloaded` if the client's memory budget is used up.
+/// Returns `Overloaded` if the client's memory budget is used up, and `MessageTooLarge` if the value and its message of
+/// `message_bytes` exceed the whole budget.
 pub(crate) fn decode_counted<T>(
     client: Option<&Weak<dyn ClientMemory>>,
+    message_bytes: impl FnOnce() -> usize,
     decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>,
 ) -> Result<(T, ReservedMemory), RpcError> {
-    let (reserved, is_refused) = (RefCell::new(None), Cell::new(false));
+    let client = || client.cloned().or_else(Context::client_memory).and_then(|client| client.upgrade());
+    let (reserved, refused_bytes) = (RefCell::new(None), Cell::new(0));
     let resize = |bytes| {
         let mut reserved = reserved.borrow_mut();
         if reserved.is_none() {
-            let client = client.cloned().or_else(Context::client_memory).and_then(|client| client.upgrade());
-            *reserved = client.map(|client| client.reserve());
+            *reserved = client().map(|client| client.reserve());
         }
         let has_room = reserved.as_mut().is_none_or(|reserved| reserved.resize(bytes));
-        is_refused.set(!has_room);
+        refused_bytes.set(if has_room { 0 } else { bytes });
         has_room
     };
     let decoded = decode(&ValueMemory::new(&resize));
-    if is_refused.get() {
-        let message = "the server has no memory left for the decoded request";
-        return Err(RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message));
+    // The reservation keeps the client's state alive.
+    if refused_bytes.get() > 0
+        && let Some(client) = client()
+    {
+        return Err(client.refuse(refused_bytes.get() + message_bytes()));
     }
     Ok((decoded?, reserved.into_inner()))
 }

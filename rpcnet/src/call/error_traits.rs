@@ -1,8 +1,8 @@
-//! The `Display` and `Error` implementations of application errors.
+//! The `Display`, `Error` and [`ClassifiedError`] implementations of application errors.
 //!
 //! [`CallError`](crate::CallError) accepts errors that only implement `Debug`, and generic code can't find out whether
 //! a type also implements `Display` or `Error`. Generated code can, because it names the concrete type. It registers
-//! the implementations here when a client receives the first error from a service.
+//! the implementations here when a client receives the first error from a service, or a server its first call.
 
 use std::{
     any::{Any, TypeId},
@@ -14,10 +14,47 @@ use std::{
 
 use parking_lot::RwLock;
 
-/// The conversions of `E` to `dyn Display` and `dyn Error`, if `E` implements these traits.
+use crate::proto::ErrorClass;
+
+/// An application error that tells whose fault it is.
+///
+/// Implement it for the error type of a method, if you like. The server sends the class with each error. It decides the
+/// HTTP status, appears in metrics and spans, and tells a cluster client whether the worker has failed.
+///
+/// ```
+/// use rpcnet::{ClassifiedError, ErrorClass};
+///
+/// #[derive(Debug, serde::Serialize, serde::Deserialize)]
+/// pub enum OrderError {
+///     Unknown { id: u64 },
+///     NoDatabase,
+/// }
+///
+/// impl ClassifiedError for OrderError {
+///     fn class(&self) -> ErrorClass {
+///         match self {
+///             Self::Unknown { .. } => ErrorClass::NotFound,
+///             Self::NoDatabase => ErrorClass::Unavailable,
+///         }
+///     }
+/// }
+/// ```
+pub trait ClassifiedError {
+    /// Returns the class of this error.
+    fn class(&self) -> ErrorClass;
+}
+
+impl<E: ClassifiedError + ?Sized> ClassifiedError for Box<E> {
+    fn class(&self) -> ErrorClass {
+        E::class(self)
+    }
+}
+
+/// The implementations of the optional traits for `E`.
 struct ErrorTraits<E> {
     display: Option<fn(&E) -> &dyn Display>,
     error: Option<fn(&E) -> &dyn Error>,
+    class: Option<fn(&E) -> ErrorClass>,
 }
 
 /// An [`ErrorTraits<E>`] for each registered `E`.
@@ -40,11 +77,16 @@ pub(crate) fn source<E: 'static>(error: &E) -> Option<&(dyn Error + 'static)> {
     registered::<E, _>(|traits| traits.error).and_then(|as_error| as_error(error).source())
 }
 
-/// Detects whether the concrete type `E` implements `Display` and `Error`.
+/// Returns the class of an error if its [`ClassifiedError`] implementation is registered.
+pub(crate) fn class<E: 'static>(error: &E) -> Option<ErrorClass> {
+    registered::<E, _>(|traits| traits.class).map(|class| class(error))
+}
+
+/// Detects whether the concrete type `E` implements `Display`, `Error` and [`ClassifiedError`].
 ///
 /// Rust prefers inherent constants to a trait's constants. So `Implemented::<E>::DISPLAY` is the inherent constant if
 /// `E` implements `Display`. Otherwise, that constant does not exist, and the one of [`NotImplemented`] is used. The
-/// same applies to `ERROR`.
+/// same applies to `ERROR` and `CLASS`.
 #[doc(hidden)]
 pub struct Implemented<E>(PhantomData<E>);
 
@@ -58,24 +100,35 @@ impl<E: Error + 'static> Implemented<E> {
     pub const ERROR: Option<fn(&E) -> &dyn Error> = Some(|error| error);
 }
 
-/// Provides the constants of [`Implemented`] for types that do not implement `Display` or `Error`.
+impl<E: ClassifiedError + 'static> Implemented<E> {
+    /// The function that returns the class.
+    pub const CLASS: Option<fn(&E) -> ErrorClass> = Some(E::class);
+}
+
+/// Provides the constants of [`Implemented`] for types that do not implement the traits.
 #[doc(hidden)]
 pub trait NotImplemented<E: 'static> {
     /// `None`, because `E` does not implement `Display`.
     const DISPLAY: Option<fn(&E) -> &dyn Display> = None;
     /// `None`, because `E` does not implement `Error`.
     const ERROR: Option<fn(&E) -> &dyn Error> = None;
+    /// `None`, because `E` does not implement [`ClassifiedError`].
+    const CLASS: Option<fn(&E) -> ErrorClass> = None;
 }
 
 impl<E: 'static> NotImplemented<E> for Implemented<E> {}
 
-/// Registers the `Display` and `Error` implementations of `E`, if it has them.
+/// Registers the implementations that `E` has.
 #[doc(hidden)]
-pub fn register<E: 'static>(display: Option<fn(&E) -> &dyn Display>, error: Option<fn(&E) -> &dyn Error>) {
-    REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { display, error }));
+pub fn register<E: 'static>(
+    display: Option<fn(&E) -> &dyn Display>,
+    error: Option<fn(&E) -> &dyn Error>,
+    class: Option<fn(&E) -> ErrorClass>,
+) {
+    REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { display, error, class }));
 }
 
-/// Registers the `Display` and `Error` implementations of a service's error types. The service macro implements this
+/// Registers the optional implementations of a service's error types. The service macro implements this
 /// trait for the same struct as `Signature`.
 #[doc(hidden)]
 pub trait RegisterErrors {
@@ -91,6 +144,7 @@ pub trait RegisterErrors {
 macro_rules! __register_errors {
     ($types:ident: $($(#[$cfg:meta])* $method:literal)*) => {
         impl $crate::__private::RegisterErrors for $types {
+            #[inline]
             fn register_errors() {
                 #[allow(unused_imports)]
                 use $crate::__private::{ErrorOf, Implemented, NotImplemented as _, register_error};
@@ -100,6 +154,7 @@ macro_rules! __register_errors {
                     register_error::<ErrorOf<$types, $method>>(
                         Implemented::<ErrorOf<$types, $method>>::DISPLAY,
                         Implemented::<ErrorOf<$types, $method>>::ERROR,
+                        Implemented::<ErrorOf<$types, $method>>::CLASS,
                     );
                 )*});
             }

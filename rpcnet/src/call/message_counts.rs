@@ -1,15 +1,26 @@
 //! Counts the messages in the streams of a call.
 
-use std::sync::{
-    Arc, OnceLock,
-    atomic::{AtomicU64, Ordering::Relaxed},
+use std::{
+    fmt,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 /// The numbers of messages in the streams of one call.
 #[derive(Debug, Default)]
 pub(crate) struct MessageCounts {
-    sent: AtomicU64,
-    received: AtomicU64,
+    pub(crate) sent: Counter,
+    pub(crate) received: Counter,
+}
+
+/// Counts the messages in one direction.
+#[derive(Default)]
+pub(crate) struct Counter {
+    count: AtomicU64,
+    /// Called at the first message.
+    pub(crate) on_first: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 /// The message counts of a streaming call. Messages are counted only after an interceptor has asked for the counts.
@@ -25,29 +36,43 @@ impl CountedMessages {
     /// Counts a message that this side has sent.
     pub(crate) fn count_sent(&self) {
         if let Some(counts) = self.0.get() {
-            increment(&counts.sent);
+            counts.sent.increment();
         }
     }
 
     /// Counts a message that this side has received.
     pub(crate) fn count_received(&self) {
         if let Some(counts) = self.0.get() {
-            increment(&counts.received);
+            counts.received.increment();
         }
     }
 }
 
 impl MessageCounts {
     pub(crate) fn sent(&self) -> u64 {
-        self.sent.load(Relaxed)
+        self.sent.count.load(Relaxed)
     }
 
     pub(crate) fn received(&self) -> u64 {
-        self.received.load(Relaxed)
+        self.received.count.load(Relaxed)
     }
 }
 
-/// Increments a counter that only one task changes at a time. This is faster than an atomic increment.
-fn increment(counter: &AtomicU64) {
-    counter.store(counter.load(Relaxed) + 1, Relaxed);
+impl Counter {
+    /// Counts a message. Only one task does so at a time, so this needs no atomic increment, which is slower.
+    fn increment(&self) {
+        let before = self.count.load(Relaxed);
+        self.count.store(before + 1, Relaxed);
+        if before == 0
+            && let Some(on_first) = self.on_first.get()
+        {
+            on_first();
+        }
+    }
+}
+
+impl fmt::Debug for Counter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.count.fmt(f)
+    }
 }

@@ -106,7 +106,7 @@ impl Reply {
             return self;
         }
         match self.status {
-            Status::Ok | Status::Application => Self::too_large(length, message_bytes_max),
+            Status::Ok | Status::Application(_) => Self::too_large(length, message_bytes_max),
             // For any other status, the message is only an explanation, which can be omitted.
             status => Self::status(status, ""),
         }

@@ -6,7 +6,7 @@ use crate::{
     ErrorKind, Executed, RpcError,
     codec::{Body, copy_if_small, decompress},
     error::executed_by,
-    proto::{Compression, ResponseHead, Status},
+    proto::{Compression, ErrorClass, ResponseHead, Status},
 };
 
 /// A response that has not been decoded.
@@ -26,17 +26,24 @@ impl Response {
         self.status == Status::Ok
     }
 
+    /// Returns the class of the handler's error, if it has one.
+    pub fn error_class(&self) -> Option<ErrorClass> {
+        if let Status::Application(class) = self.status { class } else { None }
+    }
+
     /// Returns whether the server has responded that the deadline has passed.
     pub fn missed_deadline(&self) -> bool {
         matches!(self.status, Status::Expired | Status::DeadlineExceeded)
     }
 
-    /// Converts an error response to an [`RpcError`], without the body of an application error. Returns `None` for a
-    /// successful response.
+    /// Converts an error response to an [`RpcError`], or returns `None` for a successful response. An application
+    /// error has its body only with the class `Unavailable`, because a retry may make it the error of the call.
     pub fn error(&self) -> Option<RpcError> {
         match self.status {
             Status::Ok => None,
-            Status::Application => Some(RpcError::application(Bytes::new())),
+            status @ Status::Application(class) if class != Some(ErrorClass::Unavailable) => {
+                Some(RpcError::from_status(status, Bytes::new()))
+            }
             status => Some(RpcError::from_status(status, self.message.clone().into_bytes())),
         }
     }

@@ -1,7 +1,9 @@
 //! The types of a service's methods.
 
 use super::{
-    CallError, CallResult, MethodResult, Reply, Response, Streaming, error_traits::RegisterErrors, schema::Described,
+    CallError, CallResult, MethodResult, Reply, Response, Streaming,
+    error_traits::{self, RegisterErrors},
+    schema::Described,
 };
 #[cfg(feature = "reflection")]
 use crate::schema::{Type, TypeTable};
@@ -140,7 +142,7 @@ pub trait WireOutcome: MethodResult {
     fn describe(types: &mut TypeTable) -> [Type; 2];
 }
 
-impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
+impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
     fn into_reply(self, encoding: Encoding) -> Reply {
         match self {
             Ok(value) => Reply::encode(Status::Ok, &value, encoding),
@@ -153,7 +155,7 @@ impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
             Status::Ok => {
                 Self::decode_value((&response.message).into(), &mut ReceivedLists::default(), message_bytes_max).map(Ok)
             }
-            Status::Application => codec::decode(&response.message).map(|error| Err(CallError::Application(error))),
+            Status::Application(_) => codec::decode(&response.message).map(|error| Err(CallError::Application(error))),
             status => Err(RpcError::from_status(status, response.message.into_bytes())),
         }
     }
@@ -175,7 +177,7 @@ impl<T: Payload, E: Payload> WireOutcome for Result<T, E> {
     fn error_reply(error: E, encoding: Encoding) -> Reply {
         // Interceptors see the encoded error, and can pass it on to other peers.
         let encoding = if encoding == Encoding::Rows { Encoding::MessagePack } else { encoding };
-        Reply::encode(Status::Application, &error, encoding)
+        Reply::encode(Status::Application(error_traits::class(&error)), &error, encoding)
     }
 
     fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, message_bytes_max: usize) -> Result<T, RpcError> {

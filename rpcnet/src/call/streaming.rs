@@ -85,11 +85,13 @@ impl<T> Streaming<T> {
     }
 
     fn decode(&mut self, message: Bytes) -> Result<T, RpcError> {
-        let (client, list_bytes) = (self.client.as_ref(), self.lists.bytes());
-        let (item, reserved) = decode_counted(client, |memory| (self.decode)(message, &mut self.lists, memory))?;
+        let (client, list_bytes, bytes) = (self.client.as_ref(), self.lists.bytes(), message.len());
+        let (item, reserved) =
+            decode_counted(client, || bytes, |memory| (self.decode)(message, &mut self.lists, memory))?;
         if self.lists.bytes() != list_bytes {
             // `decode_counted` returns the error if there is no room.
-            (_, self.reserved_for_lists) = decode_counted(client, |memory| Ok(memory.add(self.lists.bytes())))?;
+            (_, self.reserved_for_lists) =
+                decode_counted(client, || bytes, |memory| Ok(memory.add(self.lists.bytes())))?;
         }
         self.reserved = reserved;
         Ok(item)

@@ -55,6 +55,10 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         self.channel.response_bytes_max()
     }
 
+    fn server_address(&self) -> Option<&Arc<str>> {
+        self.channel.server_address()
+    }
+
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
         self.channel.intercept(call, next)
     }

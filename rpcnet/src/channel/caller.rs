@@ -86,7 +86,8 @@ impl<C: Channel> Caller<C> {
                 deadline.await;
             }
             waiting.end();
-            Err(CallError::Rpc(error))
+            // A channel that retries calls may return the error of an earlier attempt.
+            Err(typed_error::<S, METHOD>(error))
         }
     }
 

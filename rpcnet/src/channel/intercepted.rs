@@ -39,7 +39,7 @@ impl<C, I> Sealed for InterceptedChannel<C, I> {}
 
 impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        let mut seen = Call::unary(call);
+        let mut seen = Call::unary(call).with_server_address(self.server_address());
         let mut end = UnaryEnd { executed: Executed::No, metadata: None };
         let (progress, changed) = (Progress::default(), OnceLock::new());
         // The call is pinned here, so that the futures of the interceptors do not contain it. Otherwise, those futures
@@ -93,12 +93,17 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         self.channel.response_bytes_max()
     }
 
+    fn server_address(&self) -> Option<&Arc<str>> {
+        self.channel.server_address()
+    }
+
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
         self.interceptor.intercept(call, Inner { channel: &self.channel, next })
     }
 
     fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception> {
-        let (channel, deadline, mut call) = (self.clone(), call.deadline, Call::streaming(call));
+        let (channel, deadline) = (self.clone(), call.deadline);
+        let mut call = Call::streaming(call).with_server_address(self.server_address());
         let interception = Interception::new(|next| async move { channel.intercept(&mut call, next).await });
         Some(interception.with_deadline(deadline))
     }

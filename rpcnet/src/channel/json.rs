@@ -65,6 +65,7 @@ pub struct JsonClient<C> {
     timeout: Option<Duration>,
     metadata: Option<Metadata>,
     response_metadata: Option<CapturedMetadata>,
+    convert_error: fn(RpcError) -> CallError<String>,
 }
 
 /// A stream of JSON texts.
@@ -73,7 +74,18 @@ pub type JsonStream = ResponseStream<String, String>;
 impl<C: Channel> JsonClient<C> {
     /// Creates a client that makes its calls over `channel`, such as a [`Client`](crate::Client).
     pub fn new(channel: C) -> Self {
-        Self { channel, timeout: None, metadata: None, response_metadata: None }
+        Self { channel, timeout: None, metadata: None, response_metadata: None, convert_error: json_error }
+    }
+
+    /// Returns a client that reports the handler's errors as [`CallError::Rpc`], which keeps their
+    /// [class](RpcError::class). Their kind is [`ErrorKind::Application`], and their [body](RpcError::body) is JSON.
+    #[must_use]
+    pub fn with_raw_errors(&self) -> Self {
+        let convert_error = |error: RpcError| match error.kind() {
+            ErrorKind::Application => CallError::Rpc(error),
+            _ => json_error(error),
+        };
+        Self { convert_error, ..self.clone() }
     }
 
     /// Returns a client that applies a timeout to each call. If a call returns a stream, the timeout applies to the
@@ -118,7 +130,7 @@ impl<C: Channel> JsonClient<C> {
             }
             response.into_result()
         });
-        response.and_then(json_text).map_err(|error| json_error(error.in_call(method.to_owned())))
+        response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
     }
 
     /// Calls a method that returns a stream.
@@ -139,7 +151,7 @@ impl<C: Channel> JsonClient<C> {
         let arguments = arguments.into().into_bytes();
         let start = |call| server_streaming(&self.channel, method.to_owned().into(), call, arguments);
         let items = intercept_responses(&self.channel, self.streaming_call(method), start).await;
-        items.map(|items| items.decoded(json::response_text, json_error)).map_err(json_error)
+        items.map(|items| items.decoded(json::response_text, self.convert_error)).map_err(self.convert_error)
     }
 
     /// Calls a method that takes a stream of requests, and returns its value.
@@ -160,7 +172,7 @@ impl<C: Channel> JsonClient<C> {
         let arguments = Some(arguments.into().into_bytes());
         let start = |call| client_streaming(&self.channel, call, arguments, requests, put_text);
         let response = intercept_response(&self.channel, self.streaming_call(method), start).await;
-        response.and_then(json_text).map_err(|error| json_error(error.in_call(method.to_owned())))
+        response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
     }
 
     /// Calls a method that takes a stream of requests and returns a stream.
@@ -183,7 +195,7 @@ impl<C: Channel> JsonClient<C> {
         let (name, arguments) = (method.to_owned().into(), Some(arguments.into().into_bytes()));
         let start = |call| bidirectional(&self.channel, name, call, arguments, requests, put_text);
         let items = intercept_responses(&self.channel, self.streaming_call(method), start).await;
-        items.map(|items| items.decoded(json::response_text, json_error)).map_err(json_error)
+        items.map(|items| items.decoded(json::response_text, self.convert_error)).map_err(self.convert_error)
     }
 
     fn streaming_call(&self, method: &str) -> StreamingCall {
@@ -205,7 +217,7 @@ fn json_error(error: RpcError) -> CallError<String> {
         ErrorKind::Application => match json_text(Bytes::clone(error.body())) {
             Ok(text) => {
                 // With `Display`, an error is shown as JSON. `Debug` would show a quoted string that contains the JSON.
-                REGISTER.call_once(|| register::<String>(Implemented::<String>::DISPLAY, None));
+                REGISTER.call_once(|| register::<String>(Implemented::<String>::DISPLAY, None, None));
                 CallError::Application(text)
             }
             Err(error) => CallError::Rpc(error),

@@ -70,6 +70,12 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn response_bytes_max(&self) -> usize;
 
+    /// Returns the host name or address of the server, if the channel has only one.
+    #[doc(hidden)]
+    fn server_address(&self) -> Option<&std::sync::Arc<str>> {
+        None
+    }
+
     /// Passes a call through the channel's interceptors, and then to `next`.
     #[doc(hidden)]
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

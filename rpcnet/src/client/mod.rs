@@ -74,6 +74,8 @@ pub struct Client {
 struct Shared {
     managed: Arc<ManagedConnection>,
     config: ClientConfig,
+    /// The host name or address of the target.
+    server_address: Arc<str>,
     reconnect_task: AbortHandle,
 }
 
@@ -120,9 +122,10 @@ impl Client {
     async fn open(target: Target, config: ClientConfig) -> Result<Self, RpcError> {
         let (connection, handshake) = connect_first(&target, &config).await?;
         let managed = Arc::new(ManagedConnection::new(Arc::clone(&connection), config.settings().wait_for_ready));
+        let server_address = target.server_name().into();
         let task = ReconnectTask::new(Arc::clone(&managed), target, config.clone(), handshake);
         let reconnect_task = tokio::spawn(task.run(connection)).abort_handle();
-        Ok(Self { shared: Arc::new(Shared { managed, config, reconnect_task }) })
+        Ok(Self { shared: Arc::new(Shared { managed, config, server_address, reconnect_task }) })
     }
 
     /// Calls the method `name` with raw bytes and returns the raw response.
@@ -328,6 +331,10 @@ impl Channel for Client {
 
     fn default_timeout(&self) -> Duration {
         self.shared.config.settings().timeout
+    }
+
+    fn server_address(&self) -> Option<&Arc<str>> {
+        Some(&self.shared.server_address)
     }
 
     fn response_bytes_max(&self) -> usize {

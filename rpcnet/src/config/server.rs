@@ -350,7 +350,8 @@ impl ServerConfigBuilder {
     /// MB long in a request, and 8 MB in a `Vec<u64>`. Arguments count until their handler has finished, and an item of
     /// a stream until the handler requests the next one. If arguments do not fit, the call is refused as
     /// [`Overloaded`](crate::ErrorKind::Overloaded) before its handler runs. If an item does not fit, the handler's
-    /// stream ends with this error.
+    /// stream ends with this error. A value that needs more than 70% of the limit can never fit, and the error is
+    /// [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
     ///
     /// Each connection has a share: it may use at most as much memory as remains free. Thus a single greedy client gets
     /// half of the limit, and two get a third each. The share is always enough for one message of the maximum size. A

@@ -25,6 +25,8 @@ pub struct Call {
     context: Option<Context>,
     /// The address of the server. Set only for an attempt that a client makes.
     server: Option<SocketAddr>,
+    /// The host name or address to which a [`Client`](crate::Client) has connected.
+    server_address: Option<Arc<str>>,
     /// Counts the messages in the streams of the call. `None` for unary calls.
     messages: Option<Arc<MessageCounts>>,
 }
@@ -86,7 +88,17 @@ impl Call {
         let metadata = context.as_ref().map(|context| context.metadata().clone()).unwrap_or_default();
         let deadline = context.as_ref().and_then(Context::deadline_instant);
         let encoding = Encoding::default();
-        Self { method, metadata, has_new_metadata: false, encoding, deadline, context, server: None, messages }
+        Self {
+            method,
+            metadata,
+            has_new_metadata: false,
+            encoding,
+            deadline,
+            context,
+            server: None,
+            server_address: None,
+            messages,
+        }
     }
 
     /// Creates a `Call` that describes a client's unary call.
@@ -116,22 +128,50 @@ impl Call {
             deadline,
             context: None,
             server: None,
+            server_address: None,
             messages,
         }
+    }
+
+    pub(crate) fn with_server_address(mut self, address: Option<&Arc<str>>) -> Self {
+        self.server_address = address.cloned();
+        self
+    }
+
+    /// Returns the host name or address of the server, if this is a call of a client with a single server.
+    pub(crate) fn server_address(&self) -> Option<&Arc<str>> {
+        self.server_address.as_ref()
     }
 
     /// Creates a `Call` that describes an attempt of this call.
     pub(crate) fn for_attempt(&self, metadata: Metadata, server: Option<SocketAddr>) -> Self {
         let Self { method, encoding, deadline, .. } = *self;
         let messages = self.messages.clone();
-        Self { method, metadata, has_new_metadata: false, encoding, deadline, context: None, server, messages }
+        Self {
+            method,
+            metadata,
+            has_new_metadata: false,
+            encoding,
+            deadline,
+            context: None,
+            server,
+            server_address: None,
+            messages,
+        }
     }
 
     /// Copies the call for a `tower` layer, which needs to own it.
     #[cfg(feature = "tower")]
     pub(crate) fn copy(&self) -> Self {
         let (metadata, context, messages) = (self.metadata.clone(), self.context.clone(), self.messages.clone());
-        Self { metadata, has_new_metadata: false, context, messages, ..*self }
+        Self {
+            metadata,
+            has_new_metadata: false,
+            context,
+            server_address: self.server_address.clone(),
+            messages,
+            ..*self
+        }
     }
 
     pub(crate) fn encoding(&self) -> Encoding {
@@ -139,7 +179,7 @@ impl Call {
     }
 
     /// Returns the counters for the messages in the streams of the call, or `None` for a unary call.
-    pub(super) fn messages(&self) -> Option<Arc<MessageCounts>> {
+    pub(crate) fn messages(&self) -> Option<Arc<MessageCounts>> {
         self.messages.clone()
     }
 

@@ -1,12 +1,12 @@
 //! Logs every call.
 
 use super::{Call, CallEnd, Interceptor, Next, ObserveCalls, Success};
-use crate::{ErrorKind, MethodKind, RpcError};
+use crate::{ErrorClass, ErrorKind, MethodKind, RpcError};
 
 /// Logs the end of every call with `tracing`, with the target `rpcnet::requests`.
 ///
-/// Successful calls, cancelled calls and errors of the application are logged at the level `info`, other failures at
-/// the level `warn`. For calls with streams, the numbers of messages are included.
+/// Successful calls, cancelled calls and errors of the application are logged at the level `info`. Other failures, and
+/// errors whose [class](crate::ErrorClass) blames the server, are logged at the level `warn`. For calls with streams, the numbers of messages are included.
 ///
 /// ```
 /// # fn example(config: rpcnet::ServerConfig) {
@@ -40,10 +40,15 @@ fn log(end: &CallEnd<'_>) {
         [end.stream_messages_sent, end.stream_messages_received].map(|messages| has_streams.then_some(messages));
     match end.error {
         None => tracing::info!(target: TARGET, method, peer, ?duration, sent, received, "call completed"),
-        Some(error) if matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) => {
-            tracing::info!(target: TARGET, method, peer, ?duration, sent, received, %error, "call failed");
+        Some(error) => {
+            let (class, is_fault) =
+                (error.class().map(ErrorClass::as_str), error.class().is_some_and(ErrorClass::is_server_fault));
+            if matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) && !is_fault {
+                tracing::info!(target: TARGET, method, peer, ?duration, sent, received, class, %error, "call failed");
+            } else {
+                tracing::warn!(target: TARGET, method, peer, ?duration, sent, received, class, %error, "call failed");
+            }
         }
-        Some(error) => tracing::warn!(target: TARGET, method, peer, ?duration, sent, received, %error, "call failed"),
     }
 }
 

@@ -8,7 +8,7 @@ use tracing::{
 };
 
 use super::{Call, CallEnd, Interceptor, Next, ObserveCalls, Success, TraceContext};
-use crate::RpcError;
+use crate::{ErrorClass, RpcError};
 
 /// Creates a [`tracing`] span for each call, and propagates the trace to called servers.
 ///
@@ -106,7 +106,9 @@ fn new_span(call: &Call) -> Span {
                 network.peer.port = port(),
                 trace_id = Empty,
                 span_id = Empty,
+                rpc.status_code = Empty,
                 rpc.response.status_code = Empty,
+                error.class = Empty,
                 "error.type" = Empty,
                 otel.status_code = Empty,
                 otel.status_description = Empty,
@@ -115,18 +117,28 @@ fn new_span(call: &Call) -> Span {
     }
     match call.context() {
         Some(_) => span!("rpc.server", "server",),
-        None => span!("rpc.client", "client", server.address = address(), server.port = port(),),
+        None => {
+            let host =
+                || call.server_address().map(ToString::to_string).or_else(|| Some(call.peer_addr()?.ip().to_string()));
+            span!("rpc.client", "client", server.address = host(), server.port = port(),)
+        }
     }
 }
 
 /// Adds the result to the current span, which belongs to the call. Also used for cancelled calls.
 fn record_end(end: &CallEnd<'_>) {
     let span = Span::current();
-    span.record("rpc.response.status_code", end.error.map_or("OK", |error| error.kind().as_str()));
+    let status = end.error.map_or("OK", |error| error.kind().as_str());
+    // The second name is that of an earlier draft of OpenTelemetry's conventions.
+    span.record("rpc.status_code", status).record("rpc.response.status_code", status);
     if let Some(error) = end.error {
         span.record("error.type", error.kind().as_str());
-        span.record("otel.status_code", "ERROR");
-        span.record("otel.status_description", display(error));
+        span.record("error.class", error.class().map(ErrorClass::as_str));
+        // An error that the caller has caused is no failure of the operation.
+        if error.class().is_none_or(ErrorClass::is_server_fault) {
+            span.record("otel.status_code", "ERROR");
+            span.record("otel.status_description", display(error));
+        }
     }
 }
 

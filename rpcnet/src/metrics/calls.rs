@@ -6,11 +6,11 @@ use metrics::Histogram;
 use tokio::time::Instant;
 
 use super::{
-    CLIENT_ATTEMPT_DURATION, CLIENT_CALL_DURATION, MethodDurations, MetricDefinition, SERVER_CALL_DURATION,
-    SERVER_QUEUE_DURATION,
+    CLIENT_ATTEMPT_DURATION, CLIENT_CALL_DURATION, CLIENT_FIRST_ITEM_DURATION, MethodDurations, MetricDefinition,
+    SERVER_CALL_DURATION, SERVER_FIRST_ITEM_DURATION, SERVER_QUEUE_DURATION,
 };
 use crate::{
-    RpcError,
+    MethodKind, RpcError,
     interceptors::{Call, CallTimer, Interceptor, Next, Success},
 };
 
@@ -22,6 +22,8 @@ pub struct CallMetrics {
     durations: MethodDurations,
     /// The histogram of the time from the arrival of a request to the start of its handler. `None` for clients.
     queue: Option<LazyLock<Histogram>>,
+    /// The metric for the time until the first item of a stream. `None` for attempts.
+    first_item: Option<MetricDefinition>,
 }
 
 impl CallMetrics {
@@ -33,13 +35,13 @@ impl CallMetrics {
     /// because it is too large, or because the client reads too slowly.
     pub fn server() -> Self {
         let queue: LazyLock<Histogram> = LazyLock::new(|| SERVER_QUEUE_DURATION.to_histogram(&[]));
-        Self { queue: Some(queue), ..Self::new(SERVER_CALL_DURATION) }
+        Self { queue: Some(queue), first_item: Some(SERVER_FIRST_ITEM_DURATION), ..Self::new(SERVER_CALL_DURATION) }
     }
 
     /// Creates an interceptor for [`Channel::with_interceptor`](crate::Channel::with_interceptor). It records the
     /// duration of a client's calls as `rpc.client.call.duration`.
     pub fn client() -> Self {
-        Self::new(CLIENT_CALL_DURATION)
+        Self { first_item: Some(CLIENT_FIRST_ITEM_DURATION), ..Self::new(CLIENT_CALL_DURATION) }
     }
 
     /// Creates an interceptor for [`Channel::with_attempt_interceptor`](crate::Channel::with_attempt_interceptor). It
@@ -51,7 +53,15 @@ impl CallMetrics {
     }
 
     fn new(metric: MetricDefinition) -> Self {
-        Self { durations: MethodDurations::new(metric, None), queue: None }
+        Self { durations: MethodDurations::new(metric, None), queue: None, first_item: None }
+    }
+
+    /// Records the time until the first response of a stream when it occurs, because a stream may last for days.
+    fn time_first_item(&self, call: &Call, started: Instant) {
+        let (Some(metric), Some(messages)) = (self.first_item, call.messages()) else { return };
+        let histogram = metric.to_histogram(&[call.method().full_name().into()]);
+        let responses = if self.queue.is_some() { &messages.sent } else { &messages.received };
+        responses.on_first.get_or_init(|| Box::new(move || histogram.record(started.elapsed())));
     }
 }
 
@@ -70,8 +80,12 @@ impl Interceptor for CallMetrics {
             }
             _ => Instant::now(),
         };
+        if matches!(method.kind(), MethodKind::ServerStreaming | MethodKind::Bidirectional) {
+            self.time_first_item(call, started);
+        }
+        let server = call.server_address().cloned();
         let timer = CallTimer::start(call, started, |duration, error| {
-            self.durations.record(method.id(), method.full_name(), error.map(RpcError::kind), duration);
+            self.durations.record(method, server.as_deref(), error, duration);
         });
         let result = next.run(call).await;
         timer.stop(result.as_ref().err());

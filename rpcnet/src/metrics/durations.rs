@@ -12,7 +12,7 @@ use std::{
 use metrics::{Histogram, SharedString};
 
 use super::MetricDefinition;
-use crate::{ErrorKind, call::method_id};
+use crate::{ErrorClass, ErrorKind, Method, MethodKind, RpcError, call::method_id};
 
 /// The histograms of a metric for each method and result. Each histogram is looked up in the recorder once.
 ///
@@ -32,10 +32,21 @@ pub struct MethodDurations {
 /// The histograms of the first method in the list, and the rest of the list.
 type MethodList = OnceLock<Box<ByResult>>;
 
-/// The histograms of one method: for successes, and for each [`ErrorKind`].
+/// The labels that do not depend on the result.
+#[derive(Clone, Copy)]
+struct Labels<'a> {
+    method: &'a str,
+    kind: MethodKind,
+    server_address: &'a str,
+}
+
+/// The histograms of one method at one server: for successes, for each [`ErrorKind`], and for each [`ErrorClass`].
 struct ByResult {
-    method_id: u64,
+    /// A hash of the method and the server.
+    key: u64,
     method: SharedString,
+    kind: MethodKind,
+    server_address: SharedString,
     histograms: [OnceLock<Histogram>; RESULTS_MAX],
     next: MethodList,
 }
@@ -48,55 +59,81 @@ impl MethodDurations {
 
     /// Records the duration of a call of the method `name`.
     pub fn record_by_name(&self, name: &str, error: Option<ErrorKind>, duration: Duration) {
-        self.record(method_id(name), name, error, duration);
+        let labels = Labels { method: name, kind: MethodKind::Unary, server_address: "" };
+        self.record_result(self.method(method_id(name), labels), error, None, duration);
     }
 
-    /// Records the duration of a call of the method `name`, which has the id `method_id`.
+    /// Records the duration of a call.
     #[inline]
-    pub(super) fn record(&self, method_id: u64, name: &str, error: Option<ErrorKind>, duration: Duration) {
-        let method = match self.methods[method_id as usize % LISTS].get() {
-            Some(first) if first.method_id == method_id => first,
-            _ => self.method(method_id, name),
+    pub(super) fn record(&self, method: &Method, server: Option<&str>, error: Option<&RpcError>, duration: Duration) {
+        let key = method.id() ^ server.map_or(0, method_id);
+        let labels = Labels { method: method.full_name(), kind: method.kind(), server_address: server.unwrap_or("") };
+        let method = match self.methods[key as usize % LISTS].get() {
+            Some(first) if first.key == key => first,
+            _ => self.method(key, labels),
         };
-        let result = error.map_or(0, |kind| 1 + kind as usize);
+        self.record_result(method, error.map(RpcError::kind), error.and_then(RpcError::class), duration);
+    }
+
+    #[inline]
+    fn record_result(&self, method: &ByResult, error: Option<ErrorKind>, class: Option<ErrorClass>, took: Duration) {
+        let result = match class {
+            Some(class) => RESULTS_MAX - 1 - class as usize,
+            None => error.map_or(0, |kind| 1 + kind as usize),
+        };
         if let Some(histogram) = method.histograms.get(result) {
-            histogram.get_or_init(|| self.histogram(&method.method, error)).record(duration);
+            histogram.get_or_init(|| self.histogram(method, error, class)).record(took);
         }
     }
 
     /// Returns the histograms of a method, which are added if the method is new.
-    fn method(&self, method_id: u64, name: &str) -> &ByResult {
-        let mut list = &self.methods[method_id as usize % LISTS];
+    fn method(&self, key: u64, labels: Labels<'_>) -> &ByResult {
+        let mut list = &self.methods[key as usize % LISTS];
         loop {
             match list.get() {
-                Some(method) if method.method_id == method_id => return method,
+                Some(method) if method.key == key => return method,
                 Some(method) => list = &method.next,
-                None if method_id != OTHER && self.added.load(Ordering::Relaxed) >= METHODS_MAX => {
-                    return self.method(OTHER, "_OTHER");
+                None if key != OTHER && self.added.load(Ordering::Relaxed) >= METHODS_MAX => {
+                    return self
+                        .method(OTHER, Labels { method: "_OTHER", kind: MethodKind::Unary, server_address: "" });
                 }
                 // Another thread may add a method at the same time, so the list is read again.
                 None => {
                     list.get_or_init(|| {
                         self.added.fetch_add(1, Ordering::Relaxed);
-                        Box::new(ByResult::new(method_id, name))
+                        Box::new(ByResult::new(key, labels))
                     });
                 }
             }
         }
     }
 
-    fn histogram(&self, method: &SharedString, error: Option<ErrorKind>) -> Histogram {
+    fn histogram(&self, method: &ByResult, error: Option<ErrorKind>, class: Option<ErrorClass>) -> Histogram {
         let error = error.map(ErrorKind::as_str);
-        let usual = [SYSTEM.into(), method.clone(), error.unwrap_or("OK").into(), error.unwrap_or_default().into()];
-        let values: Vec<SharedString> = usual.into_iter().chain(self.variant.map(Into::into)).collect();
-        self.metric.to_histogram(&values)
+        let value = |label: &&str| match *label {
+            "rpc.system.name" => SYSTEM.into(),
+            "rpc.method" => method.method.clone(),
+            "rpc.status_code" | "rpc.response.status_code" => error.unwrap_or("OK").into(),
+            "error.type" => error.unwrap_or_default().into(),
+            "error.class" => class.map_or("", ErrorClass::as_str).into(),
+            "server.address" => method.server_address.clone(),
+            "streaming" => match method.kind {
+                MethodKind::Unary => "".into(),
+                MethodKind::ServerStreaming => "responses".into(),
+                MethodKind::ClientStreaming => "requests".into(),
+                MethodKind::Bidirectional => "both".into(),
+            },
+            _ => self.variant.unwrap_or_default().into(),
+        };
+        self.metric.to_histogram(&self.metric.labels().iter().map(value).collect::<Vec<SharedString>>())
     }
 }
 
 impl ByResult {
-    fn new(method_id: u64, name: &str) -> Self {
+    fn new(key: u64, Labels { method, kind, server_address }: Labels<'_>) -> Self {
         let histograms = [const { OnceLock::new() }; RESULTS_MAX];
-        Self { method_id, method: name.to_owned().into(), histograms, next: OnceLock::new() }
+        let (method, server_address) = (method.to_owned().into(), server_address.to_owned().into());
+        Self { key, method, kind, server_address, histograms, next: OnceLock::new() }
     }
 }
 
@@ -109,8 +146,8 @@ impl fmt::Debug for MethodDurations {
 /// The value of the label `rpc.system.name`.
 const SYSTEM: &str = "rpcnet";
 
-/// The number of histograms for each method. It must exceed the number of error kinds, because successes have their own
-/// histogram.
+/// The number of histograms for each method. Successes and the kinds of errors use the first ones, and the classes the
+/// last ones.
 const RESULTS_MAX: usize = 32;
 
 /// The maximum number of methods with histograms. Methods come from service descriptors and the program's own raw
@@ -131,7 +168,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_error_has_a_histogram() {
-        assert!((ErrorKind::Protocol as usize) + 1 < RESULTS_MAX);
+        assert!((ErrorKind::Protocol as usize) + 1 < RESULTS_MAX - ErrorClass::ALL.len());
     }
 
     #[test]

@@ -51,7 +51,9 @@ pub use metric::MetricDefinition;
 pub const METRICS: &[MetricDefinition] = &[
     SERVER_CALL_DURATION,
     SERVER_QUEUE_DURATION,
+    SERVER_FIRST_ITEM_DURATION,
     CLIENT_CALL_DURATION,
+    CLIENT_FIRST_ITEM_DURATION,
     CLIENT_ATTEMPT_DURATION,
     CLIENT_CONNECTIONS,
     CLIENT_CERTIFICATE_EXPIRY,
@@ -63,6 +65,7 @@ pub const METRICS: &[MetricDefinition] = &[
     SERVER_RECEIVED,
     SERVER_SENT,
     SERVER_REFUSALS,
+    SERVER_METHOD_REFUSALS,
     SERVER_SCHEMA_CALLS,
     SERVER_CERTIFICATE_EXPIRY,
     SERVER_AUTHORITY_EXPIRY,
@@ -76,11 +79,26 @@ pub const DURATION_BUCKETS: &[f64] = &[
     1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0, 20.0, 50.0, 100.0,
 ];
 
-const CALL_LABELS: &[&str] = &["rpc.system.name", "rpc.method", "rpc.response.status_code", "error.type"];
+/// The labels of calls. `rpc.response.status_code` is the name of `rpc.status_code` in an earlier draft of
+/// OpenTelemetry's conventions.
+macro_rules! call_labels {
+    ($($more:literal)?) => {
+        &[
+            "rpc.system.name",
+            "rpc.method",
+            "rpc.status_code",
+            "rpc.response.status_code",
+            "error.type",
+            "error.class",
+            "streaming",
+            $($more)?
+        ]
+    };
+}
 
 const SERVER_CALL_DURATION: MetricDefinition = MetricDefinition::seconds(
     "rpc.server.call.duration",
-    CALL_LABELS,
+    call_labels!(),
     "Duration of served calls, until the end of the last stream",
 );
 const SERVER_QUEUE_DURATION: MetricDefinition = MetricDefinition::seconds(
@@ -88,14 +106,24 @@ const SERVER_QUEUE_DURATION: MetricDefinition = MetricDefinition::seconds(
     &[],
     "Time between the arrival of a request and the start of its handler",
 );
+const SERVER_FIRST_ITEM_DURATION: MetricDefinition = MetricDefinition::seconds(
+    "rpcnet.server.first_item.duration",
+    &["rpc.method"],
+    "Time until a handler has produced the first item of its stream",
+);
+const CLIENT_FIRST_ITEM_DURATION: MetricDefinition = MetricDefinition::seconds(
+    "rpcnet.client.first_item.duration",
+    &["rpc.method"],
+    "Time until a caller has received the first item of a stream",
+);
 const CLIENT_CALL_DURATION: MetricDefinition = MetricDefinition::seconds(
     "rpc.client.call.duration",
-    CALL_LABELS,
+    call_labels!("server.address"),
     "Duration of calls by clients, including retries",
 );
 const CLIENT_ATTEMPT_DURATION: MetricDefinition = MetricDefinition::seconds(
     "rpcnet.client.attempt.duration",
-    CALL_LABELS,
+    call_labels!(),
     "Duration of the attempts of calls by clients, including retries and hedged attempts",
 );
 pub(crate) const CLIENT_CONNECTIONS: MetricDefinition =
@@ -139,6 +167,11 @@ pub(crate) const SERVER_REFUSALS: MetricDefinition = MetricDefinition::counter(
     "rpcnet.server.refusals",
     &["server.port", "reason"],
     "Connections and calls that a server has refused, and responses that it has discarded",
+);
+pub(crate) const SERVER_METHOD_REFUSALS: MetricDefinition = MetricDefinition::counter(
+    "rpcnet.server.method.refusals",
+    &["server.port", "rpc.method"],
+    "Calls that a server has refused before its interceptors saw them, because of `allow` or a limit",
 );
 pub(crate) const SERVER_SCHEMA_CALLS: MetricDefinition = MetricDefinition::counter(
     "rpcnet.server.schema.calls",

@@ -8,7 +8,7 @@ use std::mem;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::ProtocolError;
+use super::{ErrorClass, ProtocolError};
 
 /// The optional fields of a request or response head that this version supports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(crate) struct Fields {
     pub(crate) schema: u64,
     /// The compression of the message. Only some kinds of streams support it: see [`Fields::take_compression`].
     pub(crate) compression: Compression,
+    /// The class of the application error in a response.
+    pub(crate) error_class: Option<ErrorClass>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
@@ -73,6 +75,7 @@ impl Fields {
             left -= length;
             match tag {
                 METADATA => fields.metadata = value,
+                ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 #[cfg(feature = "reflection")]
@@ -105,7 +108,10 @@ impl Fields {
         if self.schema != 0 {
             return false;
         }
-        self.metadata.is_empty() && self.encoding.field().is_empty() && self.compression == Compression::None
+        self.metadata.is_empty()
+            && self.encoding.field().is_empty()
+            && self.compression == Compression::None
+            && self.error_class.is_none()
     }
 
     /// Returns the size of the encoded fields.
@@ -131,6 +137,9 @@ impl Fields {
             out.put_u16_le(SCHEMA_BYTES as u16);
             out.put_u64_le(self.schema);
         }
+        if let Some(class) = self.error_class {
+            out.put_slice(&[ERROR_CLASS, 1, 0, class.byte()]);
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -140,7 +149,8 @@ impl Fields {
         let metadata = if self.metadata.is_empty() { 0 } else { FIELD_HEADER_BYTES + self.metadata.len() };
         #[cfg(feature = "reflection")]
         let metadata = if self.schema == 0 { metadata } else { metadata + FIELD_HEADER_BYTES + SCHEMA_BYTES };
-        metadata + self.compression.field().len() + self.encoding.field().len()
+        let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
+        metadata + error_class + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -167,6 +177,7 @@ impl Compression {
 }
 
 const METADATA: u8 = 0x01;
+const ERROR_CLASS: u8 = 0x07;
 #[cfg(feature = "reflection")]
 const SCHEMA: u8 = 0x03;
 #[cfg(feature = "reflection")]

@@ -82,7 +82,8 @@ impl ResponseHead {
     pub(crate) const BYTES: usize = 6;
 
     pub(crate) fn new(call_id: u32, status: Status) -> Self {
-        Self { call_id, status, fields: Fields::default() }
+        let error_class = if let Status::Application(class) = status { class } else { None };
+        Self { call_id, status, fields: Fields { error_class, ..Fields::default() } }
     }
 
     /// Adds metadata, if there is any.
@@ -117,8 +118,11 @@ impl ResponseHead {
             return Err(ProtocolError::FrameTooShort { kind: FrameKind::Response.byte() });
         }
         let call_id = payload.get_u32_le();
-        let status = Status::from_byte(payload.get_u8());
+        let mut status = Status::from_byte(payload.get_u8());
         let fields = read_fields(payload.get_u8(), &mut payload)?;
+        if let Status::Application(class) = &mut status {
+            *class = fields.error_class;
+        }
         Ok((Self { call_id, status, fields }, payload))
     }
 }
@@ -296,5 +300,17 @@ mod tests {
         let (head, message) = RequestHead::read(bytes.into()).expect("a legal head");
         assert_eq!(head.fields.unknown_critical, Some(0x90));
         assert_eq!(message, "message");
+    }
+
+    #[test]
+    fn the_class_of_an_error_is_a_field_that_peers_may_ignore() {
+        let status = Status::Application(Some(super::super::ErrorClass::NotFound));
+        let mut frame = BytesMut::new();
+        ResponseHead::new(0, status).put(&mut frame, &[]);
+        assert_eq!(frame[8..], [0x01, HAS_FIELDS, 4, 0, 0x07, 1, 0, 2]);
+        let read = |frame: &[u8]| ResponseHead::read(Bytes::copy_from_slice(&frame[4..])).expect("valid").0.status;
+        assert_eq!(read(&frame), status);
+        frame[15] = 200;
+        assert_eq!(read(&frame), Status::Application(None), "a class of a later version");
     }
 }

@@ -3,6 +3,7 @@
 //! This module does no IO and uses neither a clock nor an async runtime. `docs/WIRE.md` is the specification. The tests
 //! compare the encoding of each frame with the documented bytes.
 
+mod error_class;
 mod fields;
 mod frame;
 mod frame_buffer;
@@ -13,6 +14,7 @@ mod message;
 mod reader;
 mod status;
 
+pub use error_class::ErrorClass;
 pub(crate) use fields::{Compression, Encoding, Fields};
 pub(crate) use frame::{FrameKind, HEADER_BYTES, frame_header, put_frame};
 pub(crate) use frame_buffer::FrameBuffer;

@@ -1,5 +1,7 @@
 //! The status of a finished call, which is one byte of its response.
 
+use super::ErrorClass;
+
 /// The status of a finished call.
 ///
 /// The range of a status tells whether the handler ran, so that a peer can interpret a status that it does not know.
@@ -8,8 +10,8 @@
 pub(crate) enum Status {
     /// The handler succeeded. The message is its encoded value.
     Ok,
-    /// The handler returned an error. The message is the encoded error.
-    Application,
+    /// The handler returned an error. The message is the encoded error. Its class is sent in a field.
+    Application(Option<ErrorClass>),
     /// The server has no such method.
     UnknownMethod,
     /// The server is at its limit of concurrent calls or buffered bytes.
@@ -54,7 +56,7 @@ impl Status {
     pub(crate) const fn byte(self) -> u8 {
         match self {
             Self::Ok => 0x00,
-            Self::Application => 0x01,
+            Self::Application(_) => 0x01,
             Self::UnknownMethod => 0x10,
             Self::Overloaded => 0x11,
             Self::Draining => 0x12,
@@ -89,7 +91,7 @@ impl Status {
     pub(crate) const fn from_byte(byte: u8) -> Self {
         match byte {
             0x00 => Self::Ok,
-            0x01 => Self::Application,
+            0x01 => Self::Application(None),
             0x10 => Self::UnknownMethod,
             0x11 => Self::Overloaded,
             0x12 => Self::Draining,

@@ -112,7 +112,9 @@ fn put_raw_item(item: Result<Bytes, RpcError>, _: &mut SentLists, out: &mut Vec<
 fn raw_reply(result: Result<Bytes, RpcError>) -> Reply {
     match result {
         Ok(message) => Reply::status(Status::Ok, message),
-        Err(error) if error.kind() == ErrorKind::Application => Reply::status(Status::Application, error.into_body()),
+        Err(error) if error.kind() == ErrorKind::Application => {
+            Reply::status(Status::Application(error.class()), error.into_body())
+        }
         Err(error) => Reply::status(Status::Internal, error.to_string()),
     }
 }

@@ -63,15 +63,15 @@ impl Connections {
     }
 
     /// Returns the load of each open connection.
-    pub(super) fn clients(&self) -> Vec<ConnectionLoad> {
+    pub(super) fn clients(&self) -> Vec<(ConnectionLoad, Option<crate::PeerIdentity>)> {
         let connections = self.0.lock().all.clone();
         let connections = connections.iter().filter_map(Weak::upgrade);
-        let client = |connection: Arc<ConnectionShared>| ConnectionLoad {
+        let client = |connection: &ConnectionShared| ConnectionLoad {
             address: connection.peer,
             calls_in_flight: connection.calls_in_flight(),
             memory_for_messages: connection.memory.held(),
         };
-        connections.map(client).collect()
+        connections.map(|connection| (client(&connection), connection.identity().cloned())).collect()
     }
 
     /// Disconnects the client that uses the most of a resource, to make room for a request of the client `asking`. Does

@@ -276,6 +276,7 @@ mod tests {
             kind: MethodKind::Unary,
             allowed_peers: &[],
             raw: true,
+            refused: Default::default(),
             offload: OffloadPolicy::default(),
             largest_response: LargestResponse::default(),
             panics: PanicLimit::default(),

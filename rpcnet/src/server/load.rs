@@ -10,7 +10,7 @@ use std::{
 use tokio::time::Instant;
 
 use super::{Server, hooks::NotReady, shared::ServerShared};
-use crate::ServiceDescriptor;
+use crate::{PeerIdentity, ServiceDescriptor};
 
 /// The load of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -189,6 +189,11 @@ impl ServerMonitor {
     /// Returns the open connections. A client can have several. Takes time in proportion to their number.
     #[doc(alias = "clients")]
     pub fn connections(&self) -> Vec<ConnectionLoad> {
+        self.connections_with_identities().into_iter().map(|(load, _)| load).collect()
+    }
+
+    /// Returns the open [connections](Self::connections), each with the verified names of its client, if it has any.
+    pub fn connections_with_identities(&self) -> Vec<(ConnectionLoad, Option<PeerIdentity>)> {
         self.shared.connections.clients()
     }
 

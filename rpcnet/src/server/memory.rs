@@ -526,6 +526,21 @@ impl ClientMemory for ConnectionShared {
         reservation.wait_for_server();
         Box::new(DecodedRequest(reservation))
     }
+
+    fn refuse(&self, bytes: usize) -> RpcError {
+        // Other calls nearly always use some memory, so a request that needs almost the whole share never fits.
+        let alone = Usage { server: 0, connection: 0, address: 0 }.with(bytes + bytes / 8);
+        if self.is_within_share(alone, Purpose::Existing) {
+            self.refuse_for_memory();
+            let message = "the server has no memory left for the decoded request";
+            return RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message);
+        }
+        self.server.refusals.count(Refusal::RequestTooLarge);
+        self.note_out_of_memory();
+        let message = "the decoded request needs more memory than a client may use: send it in parts, or increase the \
+                       server's `with_max_memory_for_messages` and `with_max_memory_per_connection`";
+        RpcError::new(ErrorKind::MessageTooLarge, Executed::Maybe, message)
+    }
 }
 
 /// Accounts for a decoded request. If there is no memory for it, the call is refused.
@@ -534,11 +549,7 @@ struct DecodedRequest(MemoryReservation);
 
 impl ByteBudget for DecodedRequest {
     fn resize(&mut self, bytes: usize) -> bool {
-        let has_room = self.0.resize(bytes, Purpose::Existing);
-        if !has_room {
-            self.0.connection.refuse_for_memory();
-        }
-        has_room
+        self.0.resize(bytes, Purpose::Existing)
     }
 
     fn has_room(&self) -> bool {

@@ -1,11 +1,13 @@
 //! Metrics that are read from a server's state.
 
+use std::sync::atomic::Ordering;
+
 use super::ServerMonitor;
 #[cfg(feature = "reflection")]
 use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
     SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS, SERVER_MEMORY,
-    SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
+    SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
 };
 
 impl ServerMonitor {
@@ -35,6 +37,12 @@ impl ServerMonitor {
         }
         for (reason, count) in self.refusals() {
             SERVER_REFUSALS.to_counter(&[port.clone().into(), reason.into()]).absolute(count);
+        }
+        for route in self.shared.router.routes() {
+            let count = route.refused.load(Ordering::Relaxed);
+            if count > 0 {
+                SERVER_METHOD_REFUSALS.to_counter(&[port.clone().into(), route.name.into()]).absolute(count);
+            }
         }
         #[cfg(feature = "reflection")]
         for usage in self.shared.usage() {

@@ -1,6 +1,9 @@
 //! Maps method ids to handlers. Immutable once the server has started.
 
-use std::{future::Future, sync::Arc};
+use std::{
+    future::Future,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use bytes::Bytes;
 use futures::Stream;
@@ -45,6 +48,8 @@ pub(crate) struct Route {
     pub(crate) offload: OffloadPolicy,
     pub(crate) largest_response: LargestResponse,
     pub(crate) panics: PanicLimit,
+    /// The number of calls that were refused before the interceptors saw them.
+    pub(crate) refused: AtomicU64,
 }
 
 /// A service, from which dispatchers for [lanes](super::lane) are created.
@@ -70,6 +75,7 @@ impl Route {
             kind: method.kind(),
             allowed_peers: method.allowed_peers(),
             raw,
+            refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
             largest_response: LargestResponse::default(),
             panics: PanicLimit::default(),
@@ -170,6 +176,11 @@ impl Router {
         self.routes.get(&method_id)
     }
 
+    #[cfg(feature = "metrics")]
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
+        self.routes.values()
+    }
+
     /// Returns whether typed clients may send rows. They must not if their calls could reach a raw handler, which
     /// expects plain MessagePack.
     pub(crate) fn accepts_rows(&self) -> bool {
@@ -240,6 +251,11 @@ fn leaked(method: Method) -> &'static Method {
 
 fn misconfigured(message: String) -> RpcError {
     RpcError::new(ErrorKind::Configuration, Executed::No, message)
+}
+
+/// Returns whether rpcnet itself calls this method to find out whether a server has it.
+pub(super) fn is_optional_method(id: u64) -> bool {
+    OWN_RAW_METHODS.iter().any(|name| crate::call::method_id(name) == id)
 }
 
 /// The comparison of schemas, and the bulk messages of `rpcnet-cluster`.

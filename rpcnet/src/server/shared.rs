@@ -35,7 +35,7 @@ use super::{
     message_bytes::{MessageBytes, TotalBytes},
     refusals::{Refusal, Refusals},
     response_size::ResponseSizes,
-    router::{Route, Router},
+    router::{Route, Router, is_optional_method},
 };
 #[cfg(feature = "reflection")]
 use crate::proto::SchemaVersion;
@@ -422,7 +422,24 @@ impl ConnectionShared {
     /// Returns the route and metadata of a request, or the status with which it is refused.
     #[inline]
     pub(crate) fn admit_request(&self, head: &RequestHead) -> Result<(&Arc<Route>, Metadata), Status> {
-        self.check_request(head).inspect_err(|status| self.server.refusals.count_status(*status))
+        self.check_request(head).inspect_err(|status| self.count_refusal(head, *status))
+    }
+
+    #[cold]
+    fn count_refusal(&self, head: &RequestHead, status: Status) {
+        if status != Status::UnknownMethod || !is_optional_method(head.method_id) {
+            self.server.refusals.count_status(status);
+        }
+        // Clients repeat a call that a draining server has refused, so it has not failed.
+        if status != Status::Draining {
+            self.count_for_method(head);
+        }
+    }
+
+    fn count_for_method(&self, head: &RequestHead) {
+        if let Some(route) = self.server.router.route(head.method_id) {
+            route.refused.fetch_add(1, Ordering::Relaxed);
+        }
     }
 
     fn check_request(&self, head: &RequestHead) -> Result<(&Arc<Route>, Metadata), Status> {
@@ -432,7 +449,9 @@ impl ConnectionShared {
         let Some(route) = self.server.router.route(head.method_id) else {
             let reason =
                 "call refused: unknown method; the client has another version of the service, or the wrong server";
-            self.server.log_refusal(self.peer, reason);
+            if !is_optional_method(head.method_id) {
+                self.server.log_refusal(self.peer, reason);
+            }
             return Err(Status::UnknownMethod);
         };
         let identity = self.identity();
@@ -477,13 +496,19 @@ impl ConnectionShared {
     /// Returns the route and metadata of a unary request with its own QUIC stream, or the status with which it is
     /// refused.
     pub(crate) fn admit_large_unary(&self, head: &RequestHead) -> Result<(&Arc<Route>, Metadata), Status> {
-        if self.has_room_for_request() { self.admit_unary(head) } else { Err(self.refuse_for_memory()) }
+        if self.has_room_for_request() { self.admit_unary(head) } else { Err(self.refuse_large(head)) }
     }
 
     /// Returns the route and metadata of a streaming request, which counts as large, or the status with which it is
     /// refused.
     pub(crate) fn admit_large_request(&self, head: &RequestHead) -> Result<(&Arc<Route>, Metadata), Status> {
-        if self.has_room_for_request() { self.admit_request(head) } else { Err(self.refuse_for_memory()) }
+        if self.has_room_for_request() { self.admit_request(head) } else { Err(self.refuse_large(head)) }
+    }
+
+    #[cold]
+    fn refuse_large(&self, head: &RequestHead) -> Status {
+        self.count_for_method(head);
+        self.refuse_for_memory()
     }
 
     /// Counts a call that is refused because there is no memory for it, and returns the status of its response.
@@ -562,7 +587,7 @@ impl ConnectionShared {
         Origin { peer: Some(self.peer), identity: self.identity().cloned(), server, response_bytes_max, memory }
     }
 
-    fn identity(&self) -> Option<&PeerIdentity> {
+    pub(super) fn identity(&self) -> Option<&PeerIdentity> {
         self.certificate.as_ref().map(|certificate| &certificate.identity)
     }
 

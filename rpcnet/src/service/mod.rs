@@ -230,12 +230,18 @@ impl EncodedCall {
         S: Signature<METHOD>,
     {
         let names = S::DESCRIPTOR.arguments();
-        let decoded = decode_counted(None, |memory| {
-            ArgumentsOf::<S, METHOD>::decode(names, &self.message, self.encoding, memory)
-        });
+        S::register_errors();
+        let decoded = decode_counted(
+            None,
+            || self.message.len(),
+            |memory| ArgumentsOf::<S, METHOD>::decode(names, &self.message, self.encoding, memory),
+        );
         decoded.map_err(|error| {
-            let is_overloaded = error.kind() == ErrorKind::Overloaded;
-            let status = if is_overloaded { Status::Overloaded } else { Status::MalformedRequest };
+            let status = match error.kind() {
+                ErrorKind::Overloaded => Status::Overloaded,
+                ErrorKind::MessageTooLarge => Status::RequestTooLarge,
+                _ => Status::MalformedRequest,
+            };
             Reply::status(status, error.to_string())
         })
     }

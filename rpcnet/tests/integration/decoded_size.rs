@@ -117,3 +117,18 @@ async fn decoded_json_counts_towards_the_memory_of_its_client() {
     let call = async |client| rpcnet::JsonClient::new(client).unary("Lists.hold", arguments.clone()).await;
     check(call, |error| is_overloaded(&error)).await;
 }
+
+#[tokio::test]
+async fn a_request_that_can_never_fit_is_too_large_instead_of_overloaded() {
+    let config = development().with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT_BYTES);
+    let service = MyLists { held_bytes: Arc::default(), release: Arc::new(Semaphore::new(0)) };
+    let server = Server::builder(config.build().expect("a valid configuration")).service(ListsServer::new(service));
+    let server = server.start().await.expect("a free port");
+    let client = ListsClient::new(raw_client(&server).await);
+    let error = client.count(vec![Vec::new(); 1_000_000]).await.expect_err("24 MB in memory");
+    let error = error.rpc_error().expect("a refusal");
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::No));
+    assert!(error.to_string().contains("with_max_memory_for_messages"), "{error}");
+    assert!(server.monitor().refusals().all(|(reason, count)| count == u64::from(reason == "request_too_large")));
+    assert_eq!(client.count(lists()).await.expect("it fits"), 200_000);
+}

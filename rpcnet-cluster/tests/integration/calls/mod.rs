@@ -3,6 +3,7 @@
 mod close;
 mod concurrency_limits;
 mod connections;
+mod error_classes;
 mod failover;
 mod hedging;
 mod hostile_member;

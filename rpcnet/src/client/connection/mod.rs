@@ -404,6 +404,7 @@ impl Connection {
             encoding: if encoding == Encoding::Rows && !self.accepts_rows { Encoding::MessagePack } else { encoding },
             #[cfg(feature = "reflection")]
             schema: self.schemas.announce(called),
+            error_class: None,
             unknown_critical: None,
             compression: Compression::None,
         }
