@@ -88,8 +88,20 @@ mod file {
         let mut file =
             File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(failed)?;
         file.lock().map_err(failed)?;
-        let Some(text) = changed(&text_of(&file).map_err(failed)?)? else { return Ok(()) };
+        let before = text_of(&file).map_err(failed)?;
+        let Some(text) = changed(&before)? else { return Ok(()) };
+        for change in uncertain_changes(&before, current) {
+            // The test harness would hide the output of `eprintln!`. A warning that cannot be printed is no failure.
+            let _ = writeln!(io::stderr(), "warning: `{name}`: {change}: check that it has `#[serde(default)]`");
+        }
         file.rewind().and_then(|()| file.set_len(0)).and_then(|()| file.write_all(text.as_bytes())).map_err(failed)
+    }
+
+    /// Returns the changes since the lock file with this text whose effect is unknown.
+    fn uncertain_changes(text: &str, current: &ServiceDescription) -> Vec<String> {
+        let services: Vec<ServiceDescription> = serde_json::from_str(text).unwrap_or_default();
+        let locked = services.iter().find(|service| service.name == current.name);
+        locked.map(|locked| locked.uncertain_changes(current)).unwrap_or_default()
     }
 
     /// Returns the new text of a lock file, or `None` if it already contains `current`.

@@ -73,6 +73,9 @@ struct Written {
 #[derive(Debug, Serialize)]
 struct BreakingChanges {
     breaking_changes: Vec<String>,
+    /// The changes whose effect is unknown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    uncertain_changes: Vec<String>,
 }
 
 /// The differences between two versions as Rust code, in the unified format.
@@ -95,7 +98,8 @@ impl Schema {
                 let (old, new) = versions.read().await?;
                 let breaking_changes = breaking_changes(&old, &new);
                 let is_compatible = breaking_changes.is_empty();
-                output::print(format, &BreakingChanges { breaking_changes })?;
+                let uncertain_changes = uncertain_changes(&old, &new);
+                output::print(format, &BreakingChanges { breaking_changes, uncertain_changes })?;
                 return Ok(is_compatible);
             }
         }
@@ -127,6 +131,13 @@ fn breaking_changes(earlier: &[ServiceDescription], current: &[ServiceDescriptio
     changes.collect()
 }
 
+fn uncertain_changes(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Vec<String> {
+    let versions = earlier.iter().filter_map(|old| Some((old, current.iter().find(|new| new.name == old.name)?)));
+    let changes =
+        versions.flat_map(|(old, new)| old.uncertain_changes(new).into_iter().map(move |change| (old, change)));
+    changes.map(|(old, change)| format!("{}: {change}", old.name)).collect()
+}
+
 impl Differences {
     fn between(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Self {
         let code = |services: &[ServiceDescription]| services.iter().map(|service| format!("{service}\n\n")).collect();
@@ -144,11 +155,16 @@ impl fmt::Display for Written {
 
 impl fmt::Display for BreakingChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.breaking_changes.is_empty() {
-            return f.write_str("compatible");
+        let list = |changes: &[String]| changes.iter().map(|change| format!("\n  {}", output::cell(change))).collect();
+        let (breaking, uncertain): (String, String) = (list(&self.breaking_changes), list(&self.uncertain_changes));
+        match (breaking.is_empty(), uncertain.is_empty()) {
+            (true, true) => f.write_str("compatible"),
+            (true, false) => write!(f, "compatible if these fields have a default:{uncertain}"),
+            (false, true) => write!(f, "breaking changes:{breaking}"),
+            (false, false) => {
+                write!(f, "breaking changes:{breaking}\nalso breaking, unless these fields have a default:{uncertain}")
+            }
         }
-        f.write_str("breaking changes:")?;
-        self.breaking_changes.iter().try_for_each(|change| write!(f, "\n  {}", output::cell(change)))
     }
 }
 

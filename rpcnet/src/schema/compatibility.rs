@@ -6,7 +6,10 @@
 //! A server also compares its own description with the descriptions from clients of other versions. These comparisons
 //! are limited in time and memory.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ptr,
+};
 
 use super::description::{
     EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
@@ -43,7 +46,8 @@ impl ServiceDescription {
     /// is removed and another one of the same type is added, this counts as a breaking change: the field may have been
     /// renamed, and its value would be lost. Adding a field is also a breaking change if the receiver refuses unknown
     /// fields because of `#[serde(deny_unknown_fields)]`. Types whose structure is unknown are assumed to be unchanged.
-    /// At most 100 changes are returned.
+    /// [`uncertain_changes`](Self::uncertain_changes) returns changes whose effect is unknown. After 100 changes, the
+    /// list ends with a note that there are more.
     ///
     /// ```
     /// # fn main() -> Result<(), serde_json::Error> {
@@ -65,29 +69,42 @@ impl ServiceDescription {
     /// ```
     pub fn breaking_changes(&self, new: &Self) -> Vec<String> {
         // The budget is not limited, because a breaking change that is not found here could be released.
-        let differences = self.differences_within(usize::MAX, new);
-        differences.into_iter().map(|difference| difference.description).collect()
+        let found = self.differences_within(usize::MAX, new);
+        with_remainder(found.differences.into_iter().map(|difference| difference.description).collect(), found.count)
+    }
+
+    /// Returns the changes in `new` that may or may not break clients of this version.
+    ///
+    /// Whether a field has `#[serde(default)]` is [unknown](Field::uncertain) if an earlier field of its struct has a
+    /// type of which rpcnet cannot create a value, such as a validated string or an enum with `#[serde(tag)]`.
+    pub fn uncertain_changes(&self, new: &Self) -> Vec<String> {
+        let uncertain = self.differences_within(usize::MAX, new).uncertain;
+        let count = uncertain.len();
+        with_remainder(uncertain.into_iter().take(DIFFERENCES_MAX).collect(), count)
     }
 
     /// Returns the differences that break calls from clients of this version to servers of the version `server`. Either
     /// description may come from a hostile peer, so the budget is limited, and differences may be missing.
     pub(crate) fn differences(&self, server: &Self) -> Vec<Difference> {
-        self.differences_within(BUDGET, server)
+        self.differences_within(BUDGET, server).differences
     }
 
-    fn differences_within(&self, budget: usize, server: &Self) -> Vec<Difference> {
-        let mut found = Findings { differences: Vec::new(), count: 0, budget, compatible: BTreeSet::new() };
+    fn differences_within(&self, budget: usize, server: &Self) -> Findings {
+        let mut found = Findings { budget, ..Findings::default() };
+        // Reversed, so that the first method with a name counts.
+        let others: BTreeMap<_, _> = server.methods.iter().rev().map(|other| (&other.name, other)).collect();
         for method in &self.methods {
-            if !found.spend(server.methods.len() + STEP_COST) {
+            // Each method with a difference may compare all types again, so this limit keeps the time linear.
+            if found.count > DIFFERENCES_MAX || !found.spend(method.name.len() + STEP_COST) {
                 break;
             }
-            match server.methods.iter().find(|other| other.name == method.name) {
+            match others.get(&method.name) {
                 Some(other) => self.compare(method, server, other, &mut found),
                 // The client does not have to prevent these calls, because the server refuses unknown methods.
                 None => found.add(&method.name, Effect::SomeCalls, format!("`{}` was removed", method.name), None),
             }
         }
-        found.differences
+        found
     }
 
     fn compare<'a>(
@@ -95,7 +112,7 @@ impl ServiceDescription {
         old: &'a MethodDescription,
         new: &'a Self,
         other: &'a MethodDescription,
-        found: &mut Findings<'a>,
+        found: &mut Findings,
     ) {
         let name = &old.name;
         if old.requests.is_some() != other.requests.is_some() || old.streams_responses != other.streams_responses {
@@ -114,26 +131,45 @@ impl ServiceDescription {
         requests.finish();
         let mut responses = Comparison::new(name, new, self, true, found);
         responses.types(&other.response, &old.response, &format!("{name} response"));
+        responses.compare_deferred();
         responses.is_error = true;
         responses.types(&other.error, &old.error, &format!("{name} error"));
         responses.finish();
     }
 }
 
+/// Adds a note to a list that contains fewer than `count` changes.
+fn with_remainder(mut changes: Vec<String>, count: usize) -> Vec<String> {
+    if count > changes.len() {
+        changes.push(format!("there are more changes: only the first {} are listed", changes.len()));
+    }
+    changes
+}
+
+/// The addresses of a writer's and a reader's type in their descriptions, which identify them cheaply.
+type Pair = (usize, usize);
+
+fn pair<T>(writer: &T, reader: &T) -> Pair {
+    (ptr::from_ref(writer).addr(), ptr::from_ref(reader).addr())
+}
+
 /// The differences that were found so far.
-struct Findings<'a> {
+#[derive(Default)]
+struct Findings {
     differences: Vec<Difference>,
+    /// The changes whose effect is unknown. Each is listed for the first method that has it.
+    uncertain: Vec<String>,
     /// The number of differences, including those beyond [`DIFFERENCES_MAX`].
     count: usize,
     /// The number of bytes and names that can still be processed. When the budget is used up, the comparison ends
     /// early.
     budget: usize,
-    /// The pairs of types that were found to be compatible: the writer's type, the reader's type, and whether the
+    /// The pairs of types that were found to be compatible, and whether the
     /// server is the writer. They are not compared again, because the methods of a large service share most types.
-    compatible: BTreeSet<(&'a str, &'a str, bool)>,
+    compatible: BTreeSet<(Pair, bool)>,
 }
 
-impl Findings<'_> {
+impl Findings {
     /// Subtracts `cost` from the budget. Returns `false` if the budget is used up.
     fn spend(&mut self, cost: usize) -> bool {
         self.budget = self.budget.saturating_sub(cost);
@@ -164,13 +200,13 @@ struct Comparison<'a, 'f> {
     /// Whether the message is the error of a handler, which most calls do not return.
     is_error: bool,
     /// The pairs of types that have been compared. Prevents endless recursion for recursive types.
-    compared: BTreeSet<(&'a str, &'a str)>,
-    found: &'f mut Findings<'a>,
+    compared: BTreeSet<Pair>,
+    found: &'f mut Findings,
     /// The number of differences before this comparison.
     count_before: usize,
     depth: usize,
-    /// Whether a part was not compared because it is nested too deeply.
-    is_incomplete: bool,
+    /// The types that are nested too deeply for the stack, with their place and their value of `in_some_values`.
+    deferred: VecDeque<(&'a Type, &'a Type, String, bool)>,
     /// Whether only some messages contain the types that are being compared, such as those in an `Option`.
     in_some_values: bool,
 }
@@ -181,7 +217,7 @@ impl<'a, 'f> Comparison<'a, 'f> {
         writer: &'a ServiceDescription,
         reader: &'a ServiceDescription,
         is_response: bool,
-        found: &'f mut Findings<'a>,
+        found: &'f mut Findings,
     ) -> Self {
         Self {
             method,
@@ -193,18 +229,31 @@ impl<'a, 'f> Comparison<'a, 'f> {
             count_before: found.count,
             found,
             depth: 0,
-            is_incomplete: false,
+            deferred: VecDeque::new(),
             in_some_values: false,
         }
     }
 
     /// Records the compared types as compatible if there was no difference. Otherwise, they are compared again for each
     /// method that uses them, so that each method reports the difference.
-    fn finish(self) {
-        if self.found.count == self.count_before && !self.is_incomplete {
-            let pairs = self.compared.into_iter().map(|(writer, reader)| (writer, reader, self.is_response));
-            self.found.compatible.extend(pairs);
+    fn finish(mut self) {
+        self.compare_deferred();
+        if self.found.count == self.count_before {
+            self.found.compatible.extend(self.compared.into_iter().map(|pair| (pair, self.is_response)));
         }
+    }
+
+    fn compare_deferred(&mut self) {
+        while let Some((writer, reader, place, in_some_values)) = self.deferred.pop_front() {
+            self.in_some_values = in_some_values;
+            self.types(writer, reader, &place);
+        }
+        self.in_some_values = false;
+    }
+
+    /// Returns whether these types have yet to be compared, and records that they have been.
+    fn is_new(&mut self, pair: Pair) -> bool {
+        !self.found.compatible.contains(&(pair, self.is_response)) && self.compared.insert(pair)
     }
 
     /// Adds a problem that prevents the reader from decoding any message that contains the compared type.
@@ -250,9 +299,23 @@ impl<'a, 'f> Comparison<'a, 'f> {
 
     /// Adds a problem if `reader` can't decode all values of `writer`.
     fn types(&mut self, writer: &'a Type, reader: &'a Type, place: &str) {
+        if !self.found.spend(place.len() + STEP_COST) {
+            return;
+        }
         if self.depth == DEPTH_MAX {
-            self.is_incomplete = true;
-        } else if self.found.spend(place.len() + STEP_COST) {
+            // The place is shortened, because it would otherwise grow with the number of types.
+            let end = &place[place.floor_char_boundary(place.len().saturating_sub(PLACE_BYTES_KEPT))..];
+            let end = end.split_once('.').map_or(end, |(_, end)| end);
+            let method = &self.method[..self.method.floor_char_boundary(PLACE_BYTES_KEPT)];
+            let side = if self.is_error {
+                " error"
+            } else if self.is_response {
+                " response"
+            } else {
+                ""
+            };
+            self.deferred.push_back((writer, reader, format!("{method}{side}.(…).{end}"), self.in_some_values));
+        } else {
             self.depth += 1;
             self.types_within_limits(writer, reader, place);
             self.depth -= 1;
@@ -260,7 +323,13 @@ impl<'a, 'f> Comparison<'a, 'f> {
     }
 
     fn types_within_limits(&mut self, writer: &'a Type, reader: &'a Type, place: &str) {
+        let declared = pair(writer, reader);
         let (writer, reader) = (self.resolved(self.writer, writer), self.resolved(self.reader, reader));
+        // A newtype may contain itself in a list or in another container.
+        let is_newtype = pair(writer, reader) != declared;
+        if is_newtype && (writer.is_container() || reader.is_container()) && !self.is_new(pair(writer, reader)) {
+            return;
+        }
         match (writer, reader) {
             (Type::Opaque { .. }, _) | (_, Type::Opaque { .. }) => {}
             (Type::Optional(writer), Type::Optional(reader)) => {
@@ -286,14 +355,11 @@ impl<'a, 'f> Comparison<'a, 'f> {
                 entries.types(writer, reader, &format!("{place}[]"));
             }),
             (Type::Named(writer_name), Type::Named(reader_name)) => {
-                let pair = (writer_name.as_str(), reader_name.as_str());
-                let is_compatible = self.found.compatible.contains(&(pair.0, pair.1, self.is_response));
-                if !is_compatible && self.compared.insert(pair) {
-                    let definition = |service: &'a ServiceDescription, name| service.types.get(name);
-                    let writer = definition(self.writer, writer_name);
-                    if let (Some(writer), Some(reader)) = (writer, definition(self.reader, reader_name)) {
-                        self.definitions(writer, reader, place);
-                    }
+                let definitions = self.writer.types.get(writer_name).zip(self.reader.types.get(reader_name));
+                if let Some((writer, reader)) = definitions
+                    && self.is_new(pair(writer, reader))
+                {
+                    self.definitions(writer, reader, place);
                 }
             }
             (writer, reader) => self.values(writer, reader, place),
@@ -389,13 +455,16 @@ impl<'a, 'f> Comparison<'a, 'f> {
                         self.duplicate_field(written, second, field, place);
                     }
                 }
+                None if field.uncertain => {
+                    let problem = format!("`{place}.{name}` is not sent, and it is unknown whether it has a default");
+                    if self.found.spend(problem.len()) && self.found.uncertain.len() <= DIFFERENCES_MAX {
+                        self.found.uncertain.push(printable(&problem));
+                    }
+                }
                 None if !field.optional => {
                     let problem = format!("`{place}.{name}` is required, but not sent");
                     let summary = (!self.is_response).then(|| format!("`{place}`: the client omits a required value"));
-                    match field.uncertain {
-                        true => self.may_break(problem, summary),
-                        false => self.breaks(problem, summary),
-                    }
+                    self.breaks(problem, summary);
                 }
                 None => {
                     let is_renamed = |lost: &&Field| are_arguments || may_be_renamed(&lost.ty, &field.ty);
@@ -451,6 +520,12 @@ fn may_be_renamed(removed: &Type, added: &Type) -> bool {
         if let Type::Optional(value) = ty { value } else { ty }
     }
     value(removed) == value(added)
+}
+
+impl Type {
+    fn is_container(&self) -> bool {
+        matches!(self, Self::Optional(_) | Self::List(_) | Self::Array(..) | Self::Tuple(_) | Self::Map(..))
+    }
 }
 
 impl Field {
@@ -538,490 +613,11 @@ const STEP_COST: usize = 50;
 /// The maximum number of reported differences. Clients do not prevent calls to incompatible methods beyond this limit.
 const DIFFERENCES_MAX: usize = 100;
 
-/// The maximum nesting depth of compared types.
+/// The nesting depth at which a comparison continues with an empty stack.
 const DEPTH_MAX: usize = 64;
 
+/// The length of the end of a place that is kept at that depth.
+const PLACE_BYTES_KEPT: usize = 40;
+
 #[cfg(test)]
-mod tests {
-    use serde::{Deserialize, Deserializer, de::DeserializeOwned};
-
-    use super::*;
-    use crate::schema::TypeTable;
-
-    /// Describes a service with one method that takes and returns a `T`.
-    fn service<T: DeserializeOwned>() -> ServiceDescription {
-        let mut types = TypeTable::default();
-        let method = MethodDescription {
-            name: "call".into(),
-            documentation: String::new(),
-            arguments: vec![types.describe_field::<T>("value")],
-            requests: None,
-            response: types.describe::<T>(),
-            streams_responses: false,
-            error: types.describe::<()>(),
-            idempotent: false,
-            timeout: None,
-            allowed_callers: Vec::new(),
-        };
-        ServiceDescription { methods: vec![method], types: types.into_definitions(), ..ServiceDescription::new("", "") }
-    }
-
-    #[track_caller]
-    fn check<Old: DeserializeOwned, New: DeserializeOwned>(expected: &[&str]) {
-        assert_eq!(service::<Old>().breaking_changes(&service::<New>()), expected);
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct Old {
-        id: u32,
-        note: Option<String>,
-        next: Vec<Old>,
-        kind: OldKind,
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    enum OldKind {
-        A,
-        B(u8),
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct Compatible {
-        id: Id,
-        note: Option<String>,
-        next: Vec<Compatible>,
-        kind: OldKind,
-        added: Option<u8>,
-        #[serde(default)]
-        priority: u8,
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct Id(u32);
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct Breaking {
-        id: String,
-        next: Vec<Breaking>,
-        kind: NewKind,
-        added: u8,
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    enum NewKind {
-        A,
-        C,
-    }
-
-    #[test]
-    fn optional_fields_can_be_added_and_types_renamed() {
-        check::<Old, Old>(&[]);
-        check::<Old, Compatible>(&[]);
-    }
-
-    #[test]
-    fn reports_changes_that_either_side_cannot_decode() {
-        check::<Old, Breaking>(&[
-            "`call.value.id`: sent as `u32`, but the receiver expects `String`",
-            "`call.value.kind`: the receiver does not know the variant `B`",
-            "`call.value.added` is required, but not sent",
-            "`call response.id`: sent as `String`, but the receiver expects `u32`",
-            "`call response.kind`: the receiver does not know the variant `C`",
-        ]);
-    }
-
-    fn field(name: &str, ty: Type) -> Field {
-        let (name, aliases) = (name.to_owned(), Vec::new());
-        Field { name, ty, optional: true, uncertain: false, aliases, denies_unknown: false }
-    }
-
-    #[test]
-    fn limits_the_time_and_depth_of_comparisons_with_hostile_descriptions() {
-        let named = |name: &str| Type::Named(name.to_owned());
-        let newtype = |name: &str| TypeDefinition::Struct(Fields::Newtype(named(name)));
-        // A newtype that contains itself, and types that are nested more deeply than the stack allows.
-        let mut hostile = service::<Endless>();
-        hostile.types = (0..50_000)
-            .map(|level| {
-                let next = field("next", named(&format!("T{}", level + 1)));
-                (format!("T{level}"), TypeDefinition::Struct(Fields::Named(vec![next])))
-            })
-            .collect();
-        hostile.types.insert("Itself".into(), newtype("Itself"));
-        hostile.methods[0].arguments = vec![field("value", named("T0")), field("itself", named("Itself"))];
-        let server = service::<Endless>();
-        assert_eq!(hostile.differences(&server), []);
-        // The types are nested too deeply to be compared completely, so each method compares them again.
-        hostile.methods = vec![hostile.methods[0].clone(); 50_000];
-        assert_eq!(hostile.differences(&server), []);
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct WithNote {
-        note: Option<String>,
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct WithRemark {
-        remark: Option<String>,
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct WithPriority {
-        priority: Option<u8>,
-    }
-
-    #[test]
-    fn reports_a_field_that_may_have_been_renamed() {
-        check::<WithNote, WithPriority>(&[]);
-        let (old, new) = (service::<WithNote>(), service::<WithRemark>());
-        let differences = old.differences(&new);
-        let [request, response] = &*differences else { panic!("{differences:?}") };
-        assert_eq!([request.effect, response.effect], [Effect::AllCalls; 2]);
-        for Difference { summary, .. } in [request, response] {
-            assert!(summary.contains(".note` would be lost"), "{summary}");
-            assert!(!summary.contains("remark"), "a name that the client has not sent: {summary}");
-        }
-    }
-
-    #[test]
-    fn calls_are_prevented_if_the_response_can_never_be_decoded() {
-        // `String` and an enum without data have the same encoding, as have arrays and tuples.
-        check_calls_are_possible::<String, NewKind>();
-        check_calls_are_possible::<(f64, f64), [f64; 2]>();
-        check_calls_are_possible::<(), Option<u8>>();
-        // The server refuses a request that it can't decode. If only the client can't decode the response, the handler
-        // would run first, so the client must not make the call.
-        let differences = service::<u8>().differences(&service::<String>());
-        let effects: Vec<_> = differences.iter().map(|difference| difference.effect).collect();
-        assert_eq!(effects, [Effect::SomeCalls, Effect::AllCalls]);
-    }
-
-    #[track_caller]
-    fn check_calls_are_possible<A: DeserializeOwned, B: DeserializeOwned>() {
-        let (a, b) = (service::<A>(), service::<B>());
-        for differences in [a.differences(&b), b.differences(&a)] {
-            let prevents = differences.iter().find(|difference| difference.effect == Effect::AllCalls);
-            assert_eq!(prevents, None);
-        }
-    }
-
-    #[test]
-    fn limits_the_memory_for_differences() {
-        let mut hostile = service::<u8>();
-        let long = Type::Tuple(vec![Type::Named("x".repeat(30_000))]);
-        hostile.types.insert("T".into(), TypeDefinition::Struct(Fields::Newtype(long)));
-        hostile.methods[0].response = Type::Named("T".into());
-        hostile.methods = vec![hostile.methods[0].clone(); 1_000];
-        let differences = hostile.differences(&service::<u8>());
-        let bytes: usize = differences.iter().map(|difference| difference.description.len()).sum();
-        assert!(!differences.is_empty() && bytes < 100_000, "{bytes}");
-    }
-
-    #[test]
-    fn limits_the_time_to_compare_fields_with_many_aliases() {
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            id: u8,
-        }
-        let mut hostile = service::<Order>();
-        let Some(TypeDefinition::Struct(Fields::Named(fields))) = hostile.types.get_mut("Order") else {
-            unreachable!("the type is a struct")
-        };
-        fields[0].aliases = vec![String::new(); 10_000];
-        let order = hostile.types["Order"].clone();
-        let numbers = 0..300;
-        hostile.types.extend(numbers.clone().map(|number| (format!("Order{number}"), order.clone())));
-        let method = hostile.methods[0].clone();
-        let response = |number| Type::Named(format!("Order{number}"));
-        hostile.methods =
-            numbers.map(|number| MethodDescription { response: response(number), ..method.clone() }).collect();
-        // This difference is not found, because the comparison uses up its budget first.
-        hostile.methods.push(MethodDescription { name: "missing".into(), ..hostile.methods[0].clone() });
-        assert_eq!(hostile.differences(&service::<Order>()), []);
-    }
-
-    #[test]
-    fn compares_all_methods_of_a_large_service() {
-        let structure = |fields| TypeDefinition::Struct(Fields::Named(fields));
-        let mut old = service::<u8>();
-        // All methods share a struct with 200 fields, whose types have 20 fields each.
-        let numbers = (0..20).map(|number| field(&format!("number{number}"), Type::Primitive(Primitive::U64)));
-        let part = structure(numbers.collect());
-        let parts = (0..200).map(|number| format!("Part{number}"));
-        let fields = parts.clone().map(|name| field(&name, Type::Named(name.clone())));
-        old.types = parts.clone().map(|name| (name, part.clone())).collect();
-        old.types.insert("Shared".into(), structure(fields.collect()));
-        let shared = field("shared", Type::Named("Shared".into()));
-        let method = MethodDescription { arguments: vec![shared], ..old.methods[0].clone() };
-        let named = |number| MethodDescription { name: format!("call{number}"), ..method.clone() };
-        old.methods = (0..100).map(named).collect();
-        let mut new = old.clone();
-        new.methods[99].response = Type::Primitive(Primitive::U16);
-        let expected = "`call99 response`: sent as `u16`, but the receiver expects `u8`";
-        assert_eq!(old.breaking_changes(&new), [expected]);
-    }
-
-    #[test]
-    fn an_incompatible_type_is_reported_for_each_method() {
-        let mut old = service::<WithNote>();
-        old.methods.push(MethodDescription { name: "other".into(), ..old.methods[0].clone() });
-        let mut new = service::<WithRemark>();
-        new.methods.push(MethodDescription { name: "other".into(), ..new.methods[0].clone() });
-        let differences = old.differences(&new);
-        let methods: Vec<_> = differences.iter().map(|difference| &*difference.method).collect();
-        assert_eq!(methods, ["call", "call", "other", "other"]);
-    }
-
-    #[derive(Deserialize)]
-    #[allow(dead_code)]
-    struct Endless {
-        next: Option<Box<Endless>>,
-    }
-
-    #[test]
-    fn compares_primitive_types_by_their_ranges_of_values() {
-        // Request types may become wider, and response types narrower. A type that a method uses for both can't change
-        // in either direction.
-        check::<u8, u16>(&["`call response`: sent as `u16`, but the receiver expects `u8`"]);
-        check::<u16, i16>(&[
-            "`call.value`: sent as `u16`, but the receiver expects `i16`",
-            "`call response`: sent as `i16`, but the receiver expects `u16`",
-        ]);
-        check::<u8, Option<u8>>(&["`call response` is required, but the sender may omit it"]);
-        check::<bytes::Bytes, Vec<u8>>(&[]);
-    }
-
-    #[test]
-    fn detects_optional_fields_even_if_another_field_rejects_all_sample_values() {
-        #[derive(Deserialize)]
-        #[serde(tag = "type")]
-        #[allow(dead_code)]
-        enum Tagged {
-            A { count: u8 },
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Event {
-            kind: Tagged,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        #[serde(rename = "Event")]
-        struct NewEvent {
-            kind: Tagged,
-            note: Option<String>,
-        }
-        check::<Event, NewEvent>(&[]);
-        check::<NewEvent, Event>(&[]);
-    }
-
-    #[test]
-    fn an_option_with_its_own_deserialize_function_is_required() {
-        fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u8>, D::Error> {
-            Option::deserialize(deserializer)
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            id: u8,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewOrder {
-            id: u8,
-            #[serde(deserialize_with = "some")]
-            priority: Option<u8>,
-            #[serde(default, deserialize_with = "some")]
-            discount: Option<u8>,
-        }
-        check::<Order, NewOrder>(&["`call.value.priority` is required, but not sent"]);
-    }
-
-    #[test]
-    fn reports_fields_that_the_receiver_refuses_as_unknown() {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        #[allow(dead_code)]
-        struct Order {
-            id: u8,
-            kind: Kind,
-        }
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        #[allow(dead_code)]
-        enum Kind {
-            A { count: u8 },
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewOrder {
-            id: u8,
-            kind: NewKind,
-            note: Option<String>,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        enum NewKind {
-            A {
-                count: u8,
-                #[serde(default)]
-                tags: Vec<String>,
-            },
-        }
-        check::<Order, Order>(&[]);
-        check::<Order, NewOrder>(&[
-            "`call response`: the receiver refuses the unknown field `note`",
-            "`call response.kind.A`: the receiver refuses the unknown field `tags`",
-        ]);
-        check::<NewOrder, Order>(&[
-            "`call.value`: the receiver refuses the unknown field `note`",
-            "`call.value.kind.A`: the receiver refuses the unknown field `tags`",
-        ]);
-        let differences = service::<Order>().differences(&service::<NewOrder>());
-        for Difference { summary, effect, .. } in differences {
-            assert_eq!(effect, Effect::SomeCalls, "the server may omit the field");
-            assert!(
-                !summary.contains("note") && !summary.contains("tags"),
-                "a name that the client has not sent: {summary}"
-            );
-        }
-    }
-
-    #[test]
-    fn fields_of_nested_structs_do_not_affect_outer_ones() {
-        #[derive(Deserialize)]
-        #[serde(tag = "type")]
-        #[allow(dead_code)]
-        enum Kind {
-            A { count: u8 },
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Customer {
-            note: String,
-            #[serde(flatten)]
-            more: std::collections::BTreeMap<String, String>,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Product {
-            title: String,
-            kind: Kind,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewProduct {
-            #[serde(alias = "name")]
-            title: String,
-            kind: Kind,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            customer: Customer,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewOrder {
-            customer: Customer,
-            note: Option<String>,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Item {
-            product: Product,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewItem {
-            product: NewProduct,
-        }
-        check::<Order, NewOrder>(&[]);
-        check_calls_are_possible::<Item, NewItem>();
-    }
-
-    #[test]
-    fn reports_two_fields_that_are_one_for_the_receiver() {
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            note: String,
-            remark: String,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewOrder {
-            #[serde(alias = "note")]
-            remark: String,
-        }
-        check::<Order, NewOrder>(&[
-            "`call.value`: `note` and `remark` are the same field for the receiver",
-            "`call response.note` is required, but not sent",
-        ]);
-        let differences = service::<NewOrder>().differences(&service::<Order>());
-        let duplicate = differences.iter().find(|difference| difference.description.contains("are the same field"));
-        let duplicate = duplicate.expect("the client cannot decode responses");
-        assert_eq!(duplicate.effect, Effect::AllCalls);
-        assert!(!duplicate.summary.contains("note"), "a name that the client has not sent: {}", duplicate.summary);
-    }
-
-    #[test]
-    fn an_optional_field_can_replace_one_of_another_type() {
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Address {
-            street: String,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Payment {
-            amount: u32,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            address: Option<Address>,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        #[serde(rename = "Order")]
-        struct NewOrder {
-            payment: Option<Payment>,
-        }
-        check::<Order, NewOrder>(&[]);
-    }
-
-    #[test]
-    fn calls_are_possible_if_a_new_field_may_have_a_default() {
-        #[derive(Deserialize)]
-        #[serde(tag = "type")]
-        #[allow(dead_code)]
-        enum Kind {
-            A { count: u8 },
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct Order {
-            kind: Kind,
-        }
-        #[derive(Deserialize)]
-        #[allow(dead_code)]
-        struct NewOrder {
-            kind: Kind,
-            #[serde(default)]
-            tags: Vec<String>,
-        }
-        check_calls_are_possible::<Order, NewOrder>();
-    }
-}
+mod tests;

@@ -33,17 +33,21 @@ impl ServiceDescription {
 
     /// Adds to `types` the definitions of all types that `ty` contains.
     fn add(&self, ty: &Type, types: &mut BTreeMap<String, TypeDefinition>) {
-        match ty {
-            Type::Named(name) => {
-                let Some(definition) = self.types.get(name) else { return };
-                if types.insert(name.clone(), definition.clone()).is_none() {
-                    definition.parts().into_iter().for_each(|part| self.add(part, types));
+        // Not recursive, because thousands of linked types would overflow the stack.
+        let mut unvisited = vec![ty];
+        while let Some(ty) = unvisited.pop() {
+            match ty {
+                Type::Named(name) => {
+                    if let Some(definition) = self.types.get(name).filter(|_| !types.contains_key(name)) {
+                        types.insert(name.clone(), definition.clone());
+                        unvisited.extend(definition.parts());
+                    }
                 }
+                Type::Optional(part) | Type::List(part) | Type::Array(part, _) => unvisited.push(part),
+                Type::Tuple(parts) => unvisited.extend(parts),
+                Type::Map(key, value) => unvisited.extend([&**key, value]),
+                Type::Primitive(_) | Type::Binary | Type::Text(_) | Type::Opaque { .. } => {}
             }
-            Type::Optional(part) | Type::List(part) | Type::Array(part, _) => self.add(part, types),
-            Type::Tuple(parts) => parts.iter().for_each(|part| self.add(part, types)),
-            Type::Map(key, value) => [key, value].into_iter().for_each(|part| self.add(part, types)),
-            Type::Primitive(_) | Type::Binary | Type::Text(_) | Type::Opaque { .. } => {}
         }
     }
 }
