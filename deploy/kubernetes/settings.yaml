@@ -4,8 +4,9 @@ kind: ConfigMap
 metadata:
   name: rpcnet
 data:
-  ADMIN_ADDR: 0.0.0.0:9464
-  RPCNET_SERVER_BIND_ADDR: 0.0.0.0:7443
+  # `[::]` serves IPv4 and IPv6. On nodes whose kernel has no IPv6, use `0.0.0.0`.
+  ADMIN_ADDR: "[::]:9464"
+  RPCNET_SERVER_BIND_ADDR: "[::]:7443"
   RPCNET_SERVER_CERT: /run/secrets/rpcnet/node.pem
   RPCNET_SERVER_KEY: /run/secrets/rpcnet/node-key.pem
   RPCNET_SERVER_CLIENT_CA_CERT: /run/secrets/rpcnet/ca.pem

@@ -12,7 +12,7 @@ use rpcnet::{
     CallError, Channel, JsonClient, Metadata, RpcError,
     reflection::{MethodDescription, ReflectionClient, ReflectionError, ServiceDescription},
 };
-use tokio::{net::TcpListener, sync::Semaphore, task::JoinSet};
+use tokio::{sync::Semaphore, task::JoinSet};
 
 use crate::{connection, openapi};
 
@@ -200,7 +200,7 @@ impl<C: Channel> GatewayBuilder<C> {
         let reflection = ReflectionClient::new(channel.clone()).with_metadata(description_metadata);
         let services = describe(&reflection, services).await.map_err(StartError::Reflection)?;
         let failed = |error| StartError::Bind(bind_addr, error);
-        let listener = TcpListener::bind(bind_addr).await.map_err(failed)?;
+        let listener = rpcnet::__channel::listen_tcp(bind_addr).map_err(failed)?;
         let local_addr = listener.local_addr().map_err(failed)?;
         let state = State::new(channel, services, streams_max, settings);
         let mut task = JoinSet::new();

@@ -491,7 +491,7 @@ impl ClassifiedError for Classified {
     }
 }
 
-#[rpcnet::service]
+#[rpcnet::service(name = "shop.Orders.Failing")]
 trait Failing {
     async fn fail(&self, index: u8) -> Result<(), Classified>;
     async fn fail_later(&self, index: u8) -> Result<impl Stream<Item = Result<u8, Classified>>, Classified>;

@@ -39,3 +39,4 @@ pub fn encode_value(value: &impl Serialize, has_rows: bool, out: &mut Vec<u8>) -
 pub fn decode_message<T: DeserializeOwned>(message: &[u8]) -> Result<T, RpcError> {
     codec::decode(message)
 }
+pub use crate::transport::sockets::listen_tcp;

@@ -31,10 +31,10 @@ pub(crate) fn advertised_address() -> anyhow::Result<Option<SocketAddr>> {
     }
     let seeds = env::var("RPCNET_CLUSTER_SEEDS")
         .context("no server address: set RPCNET_CLUSTER_ADVERTISE_SERVER_ADDR, or RPCNET_CLUSTER_SEEDS to detect it")?;
-    let seed = seeds.split(',').map(str::trim).find_map(|seed| seed.to_socket_addrs().ok()?.next());
+    let seed = seeds.split(',').flat_map(str::split_whitespace).find_map(|seed| seed.to_socket_addrs().ok()?.next());
     let seed = seed.with_context(|| format!("cannot resolve any seed of `{seeds}`"))?;
     let socket = UdpSocket::bind(SocketAddr::new(bind.ip(), 0))?;
     // Connecting a UDP socket only selects the route, and does not send any packet.
     socket.connect(seed)?;
-    Ok(Some(SocketAddr::new(socket.local_addr()?.ip(), bind.port())))
+    Ok(Some(SocketAddr::new(socket.local_addr()?.ip().to_canonical(), bind.port())))
 }

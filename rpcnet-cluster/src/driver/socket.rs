@@ -22,7 +22,7 @@ impl Socket {
         let bind = || -> io::Result<Self> {
             let socket = RawSocket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
             if addr.is_ipv6() {
-                socket.set_only_v6(!addr.ip().is_unspecified())?;
+                socket.set_only_v6(!addr.ip().is_unspecified() && addr.ip().to_canonical().is_ipv6())?;
             }
             // Request larger buffers, because many nodes may join at once. If the system refuses, the default sizes are
             // used.

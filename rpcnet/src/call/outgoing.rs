@@ -1,6 +1,12 @@
 //! Calls as a client describes them to a channel: method, deadline and metadata.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -31,6 +37,7 @@ pub struct UnaryCall {
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
     pub(crate) idempotent: bool,
+    pub(crate) stays: Stays,
 }
 
 /// A call with a stream of requests, of responses, or both.
@@ -57,6 +64,8 @@ pub struct StreamingCall {
     /// If the handler sends a single response, the maximum time between the last request and this response.
     response_timeout: Duration,
     idempotent: bool,
+    /// Whether the current attempt waits for a silent server even if the call is idempotent.
+    pub(crate) stays: bool,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
     /// know whether the handler has started.
     pub(crate) has_single_response: bool,
@@ -95,6 +104,17 @@ impl Encode for Raw {
 
     fn large(&self) -> Option<Bytes> {
         (self.0.len() > LANE_MESSAGE_BYTES_MAX).then(|| self.0.clone())
+    }
+}
+
+/// Whether the current attempt of a call waits for a silent server even if the call is idempotent.
+#[derive(Debug, Default)]
+pub(crate) struct Stays(AtomicBool);
+
+/// A copy of a call has attempts of its own.
+impl Clone for Stays {
+    fn clone(&self) -> Self {
+        Self::default()
     }
 }
 
@@ -143,6 +163,7 @@ impl UnaryCall {
             encoding: Encoding::MessagePack,
             interceptors: None,
             idempotent,
+            stays: Stays::default(),
         }
     }
 
@@ -175,6 +196,16 @@ impl UnaryCall {
     /// Returns the deadline.
     pub fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// Sets whether the next attempt waits for a silent server, because the call has no other one.
+    pub fn set_stays(&self, stays: bool) {
+        self.stays.0.store(stays, Ordering::Relaxed);
+    }
+
+    /// Returns whether the next attempt should end if its server is silent and there is another one.
+    pub(crate) fn can_move(&self) -> bool {
+        self.idempotent && !self.stays.0.load(Ordering::Relaxed)
     }
 
     /// Returns whether the method is idempotent, so that a call that may have run can be retried.
@@ -251,6 +282,7 @@ impl StreamingCall {
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
             idempotent,
+            stays: false,
             has_single_response: false,
             keeps_request: false,
             attempts: FailedAttempts::default(),
@@ -309,6 +341,11 @@ impl StreamingCall {
     /// Returns whether the call can be sent again although its handler may have run.
     pub fn is_repeatable(&self) -> bool {
         self.keeps_request && self.idempotent
+    }
+
+    /// See [`UnaryCall::set_stays`].
+    pub fn set_stays(&mut self, stays: bool) {
+        self.stays = stays;
     }
 
     /// Returns the number of attempts so far.

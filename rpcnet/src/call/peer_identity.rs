@@ -24,7 +24,7 @@ impl PeerIdentity {
         Self(names.into_iter().map(Into::into).collect())
     }
 
-    /// Returns all names. Those of a certificate are its DNS names, and then its URIs.
+    /// Returns all names, in the order of the certificate.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(String::as_str)
     }

@@ -45,6 +45,12 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// Completes a stream's error with details that only the connection knows, such as the reason why this client has
     /// closed the connection.
     fn explain(&self, error: RpcError) -> RpcError;
+
+    /// Records that the response has begun, so that the call cannot move any more.
+    fn on_started(&mut self);
+
+    /// Returns an error when the call should stop waiting for a silent server.
+    fn poll_abandoned(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError>;
 }
 
 /// The next part of a response.
@@ -237,6 +243,9 @@ impl ResponseReceiver {
         match piece.kind {
             FrameKind::Started if self.end.is_none() && !self.has_started => {
                 self.has_started = true;
+                if let ResponseSource::Quic { connection, .. } = &mut self.source {
+                    connection.on_started();
+                }
                 let fields = read_started(piece.payload).map_err(|error| self.source.protocol_error(error))?;
                 Ok(Some(ResponseEvent::Started(fields)))
             }
@@ -266,9 +275,10 @@ impl ResponseReceiver {
 impl ResponseSource {
     fn poll_chunk(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         match self {
-            Self::Quic { stream, connection } => {
-                stream.poll_receive(cx).map_err(|failure| connection.explain(stream_error(failure)))
-            }
+            Self::Quic { stream, connection } => match stream.poll_receive(cx) {
+                Poll::Pending => connection.poll_abandoned(cx).map(Err),
+                received => received.map_err(|failure| connection.explain(stream_error(failure))),
+            },
             Self::InProcess(handler) => Queue::poll_next(&handler.responses, cx).map(Option::transpose),
         }
     }

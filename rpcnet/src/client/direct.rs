@@ -7,16 +7,16 @@ use super::{
     connect::{connect, connect_hedged},
     connection::Connection,
     load_reports::{LoadListener, LoadReports},
-    permits::{CallPermit, draining_error},
+    permits::CallPermit,
 };
 use crate::{ClientConfig, RpcError, Target};
 
 impl Connection {
     /// Connects to `target`. `listener` receives reports about the server's load.
     ///
-    /// To reconnect to a lost server, pass the duration of the last handshake as `handshake`. Several attempts then
-    /// overlap, so that the client soon notices when the server is available again. The duration of the new handshake
-    /// is returned with the connection.
+    /// To reconnect to a server that may be restarting, pass the duration of the last handshake as `handshake`. A
+    /// second attempt then follows the first one, whose packet may have reached the old process. The duration of the
+    /// new handshake is returned with the connection.
     ///
     /// # Errors
     ///
@@ -29,7 +29,7 @@ impl Connection {
     ) -> Result<(Arc<Self>, Duration), RpcError> {
         let load_reports = LoadReports::new(listener);
         match handshake {
-            Some(handshake) => connect_hedged(target, config, &load_reports, handshake).await,
+            Some(handshake) => connect_hedged(target, config, &load_reports, handshake, 2).await,
             None => connect(target, config, &load_reports).await,
         }
     }
@@ -58,7 +58,10 @@ impl Connection {
         let (permits, connection) = (Arc::clone(self.permits()), Arc::downgrade(self));
         async move {
             permits.closed().await;
-            connection.upgrade().and_then(|connection| connection.close_reason()).unwrap_or_else(draining_error)
+            connection
+                .upgrade()
+                .and_then(|connection| connection.close_reason())
+                .unwrap_or_else(|| permits.close_reason())
         }
     }
 

@@ -135,8 +135,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Application`](crate::ErrorKind::Application) is the handler's own error, which is in [`RpcError::body`]. For all
-    /// other kinds, [`RpcError::executed`] tells whether the handler may have run.
+    /// [`ErrorKind::Application`](crate::ErrorKind::Application) is the handler's own error, which is in
+    /// [`RpcError::body`]. For all other kinds, [`RpcError::executed`] tells whether the handler may have run.
     ///
     /// # Cancel safety
     ///

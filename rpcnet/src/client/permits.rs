@@ -3,7 +3,7 @@
 use std::{
     mem,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering, fence},
     },
 };
@@ -26,6 +26,8 @@ pub(crate) struct CallPermits {
     streams: AtomicUsize,
     /// A semaphore without permits. It is closed together with `permits`, to wake [`CallPermits::closed`].
     closed: Semaphore,
+    /// The reason why the permits were closed, unless the server is shutting down.
+    reason: OnceLock<Box<RpcError>>,
 }
 
 /// The maximum number of concurrent calls, even if the server allows more. Calls that time out keep their ids until the
@@ -50,6 +52,7 @@ impl CallPermits {
             call_started: Notify::new(),
             streams: AtomicUsize::new(0),
             closed: Semaphore::new(0),
+            reason: OnceLock::new(),
         }
     }
 
@@ -63,7 +66,7 @@ impl CallPermits {
     ///
     /// A cancelled caller loses its place in the queue.
     pub(crate) async fn acquire(&self) -> Result<CallPermit<'_>, RpcError> {
-        self.permits.acquire().await.map_err(|_| draining_error())?.forget();
+        self.permits.acquire().await.map_err(|_| self.close_reason())?.forget();
         Ok(self.issue())
     }
 
@@ -103,6 +106,17 @@ impl CallPermits {
     pub(crate) fn close(&self) {
         self.permits.close();
         self.closed.close();
+    }
+
+    /// Issues no more permits, although the server has not announced a shutdown.
+    pub(crate) fn close_with(&self, reason: RpcError) {
+        self.reason.get_or_init(|| Box::new(reason.with_executed(Executed::No)));
+        self.close();
+    }
+
+    /// Returns the error of a call that gets no permit.
+    pub(crate) fn close_reason(&self) -> RpcError {
+        self.reason.get().map_or_else(draining_error, |reason| RpcError::clone(reason))
     }
 
     pub(crate) fn is_closed(&self) -> bool {

@@ -42,6 +42,8 @@ pub(crate) struct ClientSettings {
     pub(crate) lanes: Option<usize>,
     /// The interval of liveness probes while calls are in flight.
     pub(crate) probe_interval: Option<Duration>,
+    /// Whether calls in flight wait for a silent server, which may only be paused.
+    pub(crate) waits_for_silent_server: bool,
     pub(crate) connection: ConnectionSettings,
     /// The socket that connections share if the bind address has a fixed port.
     pub(crate) endpoint: SharedEndpoint,
@@ -164,7 +166,8 @@ pub struct ClientConfigBuilder {
     message_bytes_max: usize,
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
-    probe_interval: Option<Duration>,
+    /// `None` unless the program has set it.
+    probe_interval: Option<Option<Duration>>,
     pub(crate) lanes: Option<usize>,
     connection: ConnectionDraft,
     pub(super) places: Places,
@@ -184,7 +187,7 @@ impl ClientConfigBuilder {
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
-            probe_interval: Some(PROBE_INTERVAL_DEFAULT),
+            probe_interval: None,
             lanes: None,
             connection: ConnectionDraft::default(),
             places: Places::default(),
@@ -337,14 +340,19 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Sets the interval of liveness probes while calls are in flight or streams are open (default: 100 ms).
+    /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls fail
+    /// as soon as the server is silent.
     ///
-    /// The probes detect a path on which all packets are lost. On such a path, the client waits for three QUIC probe
-    /// timeouts (RFC 9002) after the first lost packet, and then for this interval or 200 ms, whichever is longer. It
-    /// then closes the connection. Calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are sent
-    /// again if their method is `idempotent`, and the client reconnects. A server that is slow to respond is not
-    /// affected, as long as it acknowledges packets. A longer interval also tolerates longer pauses of the server
-    /// process.
+    /// A server is silent if it acknowledges no packet for three QUIC probe timeouts (RFC 9002), and then for this
+    /// interval or 200 ms, whichever is longer. A server that is slow to respond still acknowledges packets. New calls
+    /// use a new connection.
+    ///
+    /// - **By default**, the interval is 100 ms, and calls in flight wait another 12 s, because the server may only be
+    ///   paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available.
+    /// - **After a call of this method**, the client closes the connection to a silent server at once.
+    ///
+    /// When the connection closes, calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are sent
+    /// again if their method is `idempotent`.
     ///
     /// On Linux, a terminated server process is detected earlier if its host reports that nothing listens on the port
     /// (ICMP "port unreachable"), and the server does not respond within two probe timeouts.
@@ -353,7 +361,7 @@ impl ClientConfigBuilder {
     /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction. Consider a longer
     /// interval if tens of thousands of clients make long calls or keep streams open.
     pub fn with_in_flight_probe_interval(mut self, interval: impl Into<Option<Duration>>) -> Self {
-        self.probe_interval = interval.into();
+        self.probe_interval = Some(interval.into());
         self
     }
 
@@ -392,7 +400,7 @@ impl ClientConfigBuilder {
         let (min, max) = self.reconnect_backoff;
         in_range("with_reconnect_backoff", min, limits::TIMEOUT)?;
         in_range("with_reconnect_backoff", max, min..=*limits::TIMEOUT.end())?;
-        if let Some(interval) = self.probe_interval {
+        if let Some(interval) = self.probe_interval.flatten() {
             in_range("with_in_flight_probe_interval", interval, limits::TIMEOUT)?;
         }
         if let Some(lanes) = self.lanes {
@@ -417,7 +425,8 @@ impl ClientConfigBuilder {
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
             wait_for_ready: self.wait_for_ready,
-            probe_interval: self.probe_interval,
+            probe_interval: self.probe_interval.unwrap_or(Some(PROBE_INTERVAL_DEFAULT)),
+            waits_for_silent_server: self.probe_interval.is_none(),
             lanes: self.lanes,
             connection,
             endpoint: SharedEndpoint::default(),

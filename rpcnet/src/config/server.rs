@@ -253,7 +253,8 @@ impl ServerConfigBuilder {
         self
     }
 
-    /// Requires client certificates, and trusts the authorities in `certificates` for the SPIFFE IDs of one trust domain.
+    /// Requires client certificates, and trusts the authorities in `certificates` for the SPIFFE IDs of one trust
+    /// domain.
     ///
     /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/billing`. No other authority can then issue an
     /// ID of this domain. These authorities are trusted for nothing else, so DNS names in their certificates are
@@ -425,8 +426,8 @@ impl ServerConfigBuilder {
     /// Must be between 1 and 1024. Handlers that return within microseconds also run on these threads. Handlers that
     /// wait continue on the tokio runtime, and handlers that compute for longer start there. Increase the number if a
     /// single IO thread is fully loaded. Each thread has its own socket on the same port (`SO_REUSEPORT`), and the
-    /// system distributes the connections among them. With several threads, a client whose address changes may lose its
-    /// connection, because its packets may arrive on a different thread.
+    /// system distributes the connections among them. If a client's address changes, the thread that receives its
+    /// packets passes them on to the thread of its connection.
     pub fn with_io_threads(mut self, threads: usize) -> Self {
         self.io_threads = threads;
         self

@@ -6,7 +6,8 @@ use crate::{ErrorClass, ErrorKind, MethodKind, RpcError};
 /// Logs the end of every call with `tracing`, with the target `rpcnet::requests`.
 ///
 /// Successful calls, cancelled calls and errors of the application are logged at the level `info`. Other failures, and
-/// errors whose [class](crate::ErrorClass) blames the server, are logged at the level `warn`. For calls with streams, the numbers of messages are included.
+/// errors whose [class](crate::ErrorClass) blames the server, are logged at the level `warn`. For calls with streams,
+/// the numbers of messages are included.
 ///
 /// ```
 /// # fn example(config: rpcnet::ServerConfig) {

@@ -58,9 +58,9 @@ impl MethodDurations {
     }
 
     /// Records the duration of a call of the method `name`.
-    pub fn record_by_name(&self, name: &str, error: Option<ErrorKind>, duration: Duration) {
+    pub fn record_by_name(&self, name: &str, error: Option<ErrorKind>, class: Option<ErrorClass>, duration: Duration) {
         let labels = Labels { method: name, kind: MethodKind::Unary, server_address: "" };
-        self.record_result(self.method(method_id(name), labels), error, None, duration);
+        self.record_result(self.method(method_id(name), labels), error, class, duration);
     }
 
     /// Records the duration of a call.
@@ -175,7 +175,7 @@ mod tests {
     fn the_number_of_methods_is_bounded() {
         let durations = MethodDurations::new(super::super::SERVER_CALL_DURATION, None);
         for index in 0..METHODS_MAX + 100 {
-            durations.record_by_name(&format!("Service.method{index}"), None, Duration::ZERO);
+            durations.record_by_name(&format!("Service.method{index}"), None, None, Duration::ZERO);
         }
         let lists = durations.methods.iter();
         let methods: usize = lists.map(|list| successors(list.get(), |method| method.next.get()).count()).sum();

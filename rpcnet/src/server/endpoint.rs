@@ -19,6 +19,7 @@ use crate::{
     transport::{
         quic::{
             self, Admission, OnRejected, ServerEndpoint, ServerEndpointSettings, Socket as QuicSocket, SocketHandle,
+            Steering,
         },
         tls,
     },
@@ -72,7 +73,11 @@ pub(super) fn bind(
 ) -> Result<(SocketAddr, Vec<QuicSocket>, Option<SharedPort>), RpcError> {
     let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
     let addr = sockets[0].local_addr().map_err(|error| not_bound(addr, error))?;
-    Ok((addr, sockets.into_iter().map(QuicSocket::System).collect(), None))
+    let of_thread = |(socket, steering)| match io_threads {
+        1 => QuicSocket::System(socket),
+        _ => QuicSocket::Steered(socket, steering),
+    };
+    Ok((addr, sockets.into_iter().zip(Steering::group(io_threads)).map(of_thread).collect(), None))
 }
 
 /// Runs an IO thread until the server stops.

@@ -41,7 +41,7 @@ use tokio::{
 use super::{endpoint::not_bound, port, shared::ServerShared};
 use crate::{
     ErrorKind, Executed, RpcError,
-    transport::quic::{HandoverSettings, ReadControl, Route, Socket, Tag, open_relay},
+    transport::quic::{HandoverSettings, ReadControl, Route, Socket, Steering, Tag, open_relay},
 };
 use message::{Message, expect, receive, send};
 
@@ -52,8 +52,8 @@ pub(super) struct SharedPort {
     endpoints: Vec<Endpoint>,
     /// Relays to those endpoints of earlier processes that still have connections.
     routes: Vec<Route>,
-    /// The old process, which still receives packets from the port.
-    predecessor: Option<UnixStream>,
+    /// The old process, which still receives packets from the port, and the time of the request to it.
+    predecessor: Option<(UnixStream, Instant)>,
 }
 
 /// The parts of an endpoint that are passed to a successor.
@@ -91,6 +91,7 @@ impl SharedPort {
 
     async fn try_open(path: &Path, addr: SocketAddr, io_threads: usize) -> Result<Opened, RpcError> {
         let failed = |error| failed(path, error);
+        let requested = Instant::now();
         let inherited = match connect(path).await.map_err(failed)? {
             Some(stream) => in_time(take_over(stream)).await.map_err(failed)?,
             None => None,
@@ -103,7 +104,7 @@ impl SharedPort {
                     return Err(failed(io::Error::new(io::ErrorKind::AddrNotAvailable, reason)));
                 }
                 port::join(&mut sockets, io_threads).map_err(|error| not_bound(inherited, error))?;
-                (Some(stream), listener, sockets, routes)
+                (Some((stream, requested)), listener, sockets, routes)
             }
             None => {
                 // The port is bound first, because only the process that holds it may replace the Unix socket.
@@ -113,27 +114,33 @@ impl SharedPort {
         };
         let addr = sockets[0].local_addr().map_err(failed)?;
         let (mut endpoints, mut to_open) = (Vec::new(), Vec::new());
-        for socket in sockets {
-            let (tag, control) = (Tag::random(), ReadControl::default());
+        for (steering, socket) in Steering::group(sockets.len()).zip(sockets) {
+            let (tag, control) = (steering.tag(), ReadControl::default());
             endpoints.push(Endpoint { tag, socket: socket.try_clone().map_err(failed)?, control: control.clone() });
             let (routes, is_waiting) = (routes.clone(), predecessor.is_some());
-            to_open.push(Socket::Transferable(socket, HandoverSettings { tag, routes, is_waiting, control }));
+            to_open.push(Socket::Transferable(socket, steering, HandoverSettings { routes, is_waiting, control }));
         }
         Ok((addr, to_open, Some(Self { path: path.to_owned(), listener, endpoints, routes, predecessor })))
     }
 
     /// Starts receiving packets from the port. All endpoints of this process must be open.
     pub(super) async fn begin(&mut self) -> Result<(), RpcError> {
-        let Some(stream) = self.predecessor.take() else {
+        let Some((stream, requested)) = self.predecessor.take() else {
             return Ok(());
         };
-        let switched = async {
-            send(&stream, Message::Ready, None, None).await?;
-            expect(&stream, Message::Go).await?;
-            self.endpoints.iter().for_each(|endpoint| endpoint.control.read_port());
-            send(&stream, Message::Serving, None, None).await
+        // The old process also closes the stream when it has waited too long. Then it continues to serve.
+        let unless_ended = |step: io::Result<()>| match step {
+            Err(error) if ENDED.contains(&error.kind()) && requested.elapsed() < STEP_TIMEOUT => Ok(()),
+            step => step.map_err(|error| failed(&self.path, error)),
         };
-        in_time(switched).await.map_err(|error| failed(&self.path, error))
+        let released = async {
+            send(&stream, Message::Ready, None, None).await?;
+            expect(&stream, Message::Go).await
+        };
+        // If the old process has ended in the meantime, this one has the sockets, and needs nothing else from it.
+        unless_ended(in_time(released).await)?;
+        self.endpoints.iter().for_each(|endpoint| endpoint.control.read_port());
+        unless_ended(in_time(send(&stream, Message::Serving, None, None)).await)
     }
 
     /// Hands the port over to each successor that requests it. A second successor can connect only if the first one
@@ -292,3 +299,31 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The pause after a failed hand-over. It limits the CPU time that a persistent failure can use.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Client, ClientConfig, Server, ServerConfig};
+
+    #[tokio::test]
+    async fn starts_if_the_old_process_ends_after_passing_its_sockets() -> Result<(), Box<dyn std::error::Error>> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("socket");
+        let (listener, socket) = (listen(&path)?, port::bind(([127, 0, 0, 1], 0).into(), 1)?.remove(0));
+        let addr = socket.local_addr()?;
+        let old_process = async move {
+            let (stream, _) = UnixListener::from_std(listener.try_clone()?)?.accept().await?;
+            expect(&stream, Message::Request).await?;
+            send(&stream, Message::Listener, None, Some(listener.as_fd())).await?;
+            send(&stream, Message::Port, None, Some(socket.as_fd())).await?;
+            send(&stream, Message::Complete, None, None).await
+        };
+        let config = ServerConfig::development().with_bind_addr(addr).with_handover_socket(&path).build()?;
+        let start = Server::builder(config).register("echo", |message| async { Ok(message) }).start();
+        let (ended, server) = tokio::join!(old_process, start);
+        let ((), _server) = (ended?, server?);
+        let client = Client::connect(addr, ClientConfig::development().build()?).await?;
+        assert_eq!(client.call("echo", "x").await?, "x");
+        Ok(())
+    }
+}

@@ -535,7 +535,6 @@ impl ClientMemory for ConnectionShared {
             let message = "the server has no memory left for the decoded request";
             return RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message);
         }
-        self.server.refusals.count(Refusal::RequestTooLarge);
         self.note_out_of_memory();
         let message = "the decoded request needs more memory than a client may use: send it in parts, or increase the \
                        server's `with_max_memory_for_messages` and `with_max_memory_per_connection`";

@@ -5,7 +5,9 @@ use std::{
     net::{SocketAddr, UdpSocket},
 };
 
-use socket2::{Domain, Protocol, SockRef, Socket, Type};
+use socket2::{SockRef, Type};
+
+use crate::transport::sockets;
 
 /// Binds `sockets` sockets to `addr`. If the port is 0, they share a port that the system assigns.
 ///
@@ -47,11 +49,10 @@ pub(super) fn join(group: &mut Vec<UdpSocket>, sockets: usize) -> io::Result<()>
 }
 
 fn open(addr: SocketAddr, joins_group: bool) -> io::Result<UdpSocket> {
-    let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
+    let socket = sockets::open(addr, Type::DGRAM)?;
     if joins_group {
         socket.set_reuse_port(true)?;
     }
-    socket.set_nonblocking(true)?;
     socket.bind(&addr.into())?;
     Ok(socket.into())
 }

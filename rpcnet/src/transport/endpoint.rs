@@ -16,6 +16,7 @@ use crate::{
     config::{ClientSettings, CurrentCertificates},
     transport::{
         quic::{self, Connect, Handle, Refusals, Socket, SocketHandle},
+        sockets,
         tls::{self, VerificationLog},
     },
 };
@@ -59,6 +60,7 @@ impl Endpoint {
     }
 
     pub(crate) async fn connect(&self, to: SocketAddr, server_name: &str) -> Result<quic::Connection, RpcError> {
+        self.socket.use_interface_of(to);
         let connected = self.quic.connect(Connect::new(to).with_server_name(server_name)).await;
         connected.map_err(|failure| {
             let error = quic::connection_error(failure);
@@ -148,9 +150,9 @@ async fn bind(to: SocketAddr, settings: &ClientSettings) -> Result<Socket, RpcEr
         return SimulatedSocket::bind(from).await.map(Socket::Simulated).map_err(not_bound);
     }
     let open = || -> io::Result<UdpSocket> {
-        let socket = UdpSocket::bind(from)?;
-        socket.set_nonblocking(true)?;
-        Ok(socket)
+        let socket = sockets::open(from, socket2::Type::DGRAM)?;
+        socket.bind(&from.into())?;
+        Ok(socket.into())
     };
     open().map(Socket::System).map_err(not_bound)
 }

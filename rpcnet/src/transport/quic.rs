@@ -69,15 +69,18 @@ pub(crate) use simulated::SimulatedSocket;
 pub(crate) use stream::{ReceiveStream, SendStream, split};
 use stream_limits::LimitsByAddress;
 pub(crate) use udp::Refusals;
+pub(crate) use udp::Steering;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(crate) use udp::{HandoverSettings, ReadControl, Route, open_relay};
 
 /// The socket of an endpoint.
 pub(crate) enum Socket {
     System(UdpSocket),
+    /// One of several sockets of a server.
+    Steered(UdpSocket, Steering),
     /// A socket whose port can be handed over to another process.
     #[cfg(any(target_os = "linux", target_os = "android"))]
-    Transferable(UdpSocket, HandoverSettings),
+    Transferable(UdpSocket, Steering, HandoverSettings),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedSocket),
 }
@@ -88,10 +91,14 @@ impl Socket {
     fn open(self, settings: &ConnectionSettings) -> io::Result<(Io, SocketHandle, CubicByPath, Option<Tag>)> {
         let (io, tag) = match self {
             Self::System(socket) => (io_provider(socket, settings)?, None),
+            Self::Steered(socket, steering) => {
+                let tag = steering.tag();
+                (io_provider(socket, settings)?.with_steering(steering), Some(tag))
+            }
             #[cfg(any(target_os = "linux", target_os = "android"))]
-            Self::Transferable(socket, handover) => {
-                let tag = handover.tag;
-                (io_provider(socket, settings)?.with_handover(handover), Some(tag))
+            Self::Transferable(socket, steering, handover) => {
+                let tag = steering.tag();
+                (io_provider(socket, settings)?.with_steering(steering).with_handover(handover), Some(tag))
             }
             #[cfg(feature = "simulation")]
             Self::Simulated(socket) => {
@@ -211,6 +218,15 @@ impl SocketHandle {
         match self {
             Self::System(socket) => socket.end(),
             // Simulated networks report no refusals.
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => {}
+        }
+    }
+
+    /// Makes packets to link-local addresses leave through the interface that `peer` names.
+    pub(crate) fn use_interface_of(&self, peer: SocketAddr) {
+        match self {
+            Self::System(socket) => socket.use_interface_of(peer),
             #[cfg(feature = "simulation")]
             Self::Simulated(_) => {}
         }

@@ -21,7 +21,16 @@ async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
 
 #[tokio::test]
 async fn no_call_fails_while_the_clients_address_changes() {
-    let server = echo_server(development()).await;
+    change_the_clients_address(development()).await;
+}
+
+#[tokio::test]
+async fn no_call_fails_while_the_clients_address_changes_with_several_io_threads() {
+    change_the_clients_address(development().with_io_threads(4)).await;
+}
+
+async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
+    let server = echo_server(config).await;
     let proxy = Proxy::to(server.local_addr());
     let client = raw_client_over(
         &proxy,

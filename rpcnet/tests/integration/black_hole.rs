@@ -26,7 +26,12 @@ fn relaxed_client() -> ClientConfigBuilder {
         .with_in_flight_probe_interval(Some(Duration::from_millis(250)))
 }
 
+/// A client that closes its connection as soon as the server is silent.
 fn client() -> ClientConfigBuilder {
+    default_client().with_in_flight_probe_interval(Duration::from_millis(100))
+}
+
+fn default_client() -> ClientConfigBuilder {
     ClientConfig::development().with_reconnect_backoff(Duration::from_millis(5), Duration::from_millis(50))
 }
 
@@ -88,7 +93,7 @@ async fn idempotent_call_moves_to_a_working_path() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, mut new_observer, _) = serve(development()).await;
     let proxy = Proxy::to(old.local_addr());
-    let client = ProbeClient::new(raw_client_over(&proxy, client()).await);
+    let client = ProbeClient::new(raw_client_over(&proxy, default_client()).await);
     let call = tokio::spawn(client.wait_idempotent());
     old_observer.expect(Event::Started).await;
     proxy.reroute(new.local_addr());
@@ -157,4 +162,19 @@ async fn reconnects_soon_after_a_silent_outage() {
     let start = Instant::now();
     client.echo("again".into()).await.expect("over a new connection");
     assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+}
+
+#[tokio::test]
+async fn calls_in_flight_wait_for_a_silent_server_by_default() {
+    let (server, mut observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = raw_client_over(&proxy, default_client()).await;
+    let call = tokio::spawn(ProbeClient::new(client.clone()).wait_without_cancel());
+    observer.expect(Event::Started).await;
+    proxy.swallow(true);
+    common::until("the client has noticed the silence", || !client.is_connected()).await;
+    proxy.swallow(false);
+    observer.release(1);
+    call.await.expect("no panic").expect("a response");
+    ProbeClient::new(client).echo("next".into()).await.expect("over a new connection");
 }

@@ -129,6 +129,7 @@ async fn a_request_that_can_never_fit_is_too_large_instead_of_overloaded() {
     let error = error.rpc_error().expect("a refusal");
     assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::No));
     assert!(error.to_string().contains("with_max_memory_for_messages"), "{error}");
-    assert!(server.monitor().refusals().all(|(reason, count)| count == u64::from(reason == "request_too_large")));
+    let refusals: Vec<_> = server.monitor().refusals().filter(|(_, count)| *count > 0).collect();
+    assert_eq!(refusals, [("request_too_large", 1)]);
     assert_eq!(client.count(lists()).await.expect("it fits"), 200_000);
 }

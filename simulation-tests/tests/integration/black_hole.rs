@@ -102,8 +102,11 @@ fn simulate(
     let noticed = Rc::new(Cell::new(None));
     let measured = Rc::clone(&noticed);
     sim.client("client", async move {
-        let config =
-            ClientConfig::trusting(&trusted).with_simulated_network().with_timeout(Duration::from_secs(50)).build()?;
+        let config = ClientConfig::trusting(&trusted)
+            .with_simulated_network()
+            .with_timeout(Duration::from_secs(50))
+            .with_in_flight_probe_interval(Duration::from_millis(100))
+            .build()?;
         let client = Client::connect((SERVER, PORT), config).await?;
         let client = PatienceClient::new(client);
         for _ in 0..ROUND_TRIPS {

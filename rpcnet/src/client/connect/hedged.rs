@@ -11,8 +11,8 @@ use crate::{
     client::{connection::Connection, load_reports::LoadReports},
 };
 
-/// Reconnects to a server after the connection was lost. Starts another attempt every half second. As soon as one of
-/// them succeeds or fails, returns its result and stops the others.
+/// Reconnects to a server after the connection was lost. Starts another attempt every half second, up to
+/// `total_attempts`. As soon as one of them succeeds or fails, returns its result and stops the others.
 ///
 /// QUIC retransmits the first packet of a handshake after 1, 3 and 7 s (RFC 9002, section 6.2), so a single attempt may
 /// not notice for 4 s that the server is available again. The second attempt usually starts after only 50 ms, because
@@ -25,6 +25,7 @@ pub(in crate::client) async fn connect_hedged(
     config: &ClientConfig,
     load_reports: &LoadReports,
     handshake: Duration,
+    total_attempts: usize,
 ) -> Result<(Arc<Connection>, Duration), RpcError> {
     let interval = ATTEMPT_INTERVAL.max(2 * handshake);
     let attempt = || connect(target, config, load_reports);
@@ -34,6 +35,7 @@ pub(in crate::client) async fn connect_hedged(
     // network, an overloaded server, or a host name whose first addresses do not respond.
     attempts.push(timeout(connect_timeout, attempt()));
     let mut next = pin!(sleep(SECOND_ATTEMPT_DELAY.max(2 * handshake)));
+    let mut started = 1;
     let connected = timeout(connect_timeout, async {
         loop {
             tokio::select! {
@@ -43,10 +45,12 @@ pub(in crate::client) async fn connect_hedged(
                         return ended;
                     }
                 }
-                () = &mut next => {
+                () = &mut next, if started < total_attempts => {
+                    started += 1;
                     attempts.push(timeout(ATTEMPTS_MAX * interval, attempt()));
                     next.as_mut().reset(Instant::now() + interval);
                 }
+                else => return Err(timed_out(target, connect_timeout)),
             }
         }
     });

@@ -14,11 +14,11 @@ use std::{
 use bytes::{BufMut, BytesMut};
 use tokio::{
     runtime::Handle as Runtime,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
 use super::{
-    connection::{Connection, Handshake, port_unreachable_error, watch_port_unreachable},
+    connection::{CLOSE_GRACE, Connection, Handshake, port_unreachable_error, watch_port_unreachable},
     load_reports::LoadReports,
 };
 use crate::{
@@ -88,7 +88,7 @@ async fn connect_to(
     tls::check_server_name(&server_name)?;
     let endpoint = Endpoint::for_connection(addr, config).await?;
     let refusals = endpoint.refusals(addr);
-    let mut attempt = Attempt(Arc::downgrade(&endpoint));
+    let mut attempt = Attempt { endpoint: Arc::downgrade(&endpoint), started: Instant::now() };
     let connected = tokio::select! {
         connected = endpoint.connect(addr, &server_name) => connected,
         () = refusals.refused() => {
@@ -100,7 +100,7 @@ async fn connect_to(
             return Err(unreachable_error(settings.bind_addr, error));
         }
     };
-    attempt.0 = Weak::new();
+    attempt.endpoint = Weak::new();
     let connection = connected?;
     let handle = endpoint.close_with_runtime(connection.handle());
     let endpoint = has_fixed_port(settings).then_some(endpoint);
@@ -119,14 +119,18 @@ async fn connect_to(
 
 /// An attempt to connect. If it is dropped before it has ended, it closes its socket, because QUIC would continue the
 /// attempt until the connect timeout.
-struct Attempt(Weak<Endpoint>);
+struct Attempt {
+    endpoint: Weak<Endpoint>,
+    started: Instant,
+}
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        if let (Some(endpoint), Ok(runtime)) = (self.0.upgrade(), Runtime::try_current()) {
+        if let (Some(endpoint), Ok(runtime)) = (self.endpoint.upgrade(), Runtime::try_current()) {
+            let end = (self.started + CLOSING_TIME).max(Instant::now() + CLOSE_GRACE);
             runtime.spawn(async move {
                 // If the server has just accepted the connection, QUIC tells it that the connection is closed.
-                sleep(CLOSING_TIME).await;
+                sleep_until(end).await;
                 endpoint.end();
             });
         }
@@ -229,5 +233,5 @@ fn all_failed(target: &Target, failures: &[(SocketAddr, RpcError)], pending: Opt
 /// The addresses that could not be reached, each with its error.
 type Failures = Vec<(SocketAddr, RpcError)>;
 
-/// How long the socket of an abandoned attempt stays open.
+/// How long after its start the socket of an abandoned attempt stays open.
 const CLOSING_TIME: Duration = Duration::from_secs(1);

@@ -34,7 +34,11 @@ impl Connection {
         self.check_request_size(message.len())?;
         Ok(ResponseFuture::large(async move {
             let _permit = permit;
-            self.call_large(call, fields, message).await
+            tokio::select! {
+                biased;
+                response = self.call_large(call, fields, message) => response,
+                error = self.silence.abandoned(), if call.can_move() => Err(error),
+            }
         }))
     }
 

@@ -7,12 +7,83 @@
 //! QUIC also sends no probes while there is new data to send, because each packet restarts the probe timer (RFC 9002,
 //! section 6.2.1). Therefore a path also counts as dead after several pings without any received packet. The silence is
 //! measured in pings instead of time, because the clock continues while this process is paused.
+//!
+//! A paused server is as silent as a dead path. So by default, the connection only stops accepting calls at first, and
+//! the calls in flight wait ([`Silence`]).
 
-use std::{future::pending, mem, time::Duration};
+use std::{
+    future::pending,
+    mem,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
-use tokio::time::sleep;
+use parking_lot::Mutex;
+use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{ErrorKind, Executed, RpcError, client::permits::CallPermits, transport::path::Path};
+
+/// The state of a connection whose calls wait for a silent server.
+#[derive(Debug)]
+pub(super) struct Silence {
+    /// The number of packets that had been received when the server was last found to be silent.
+    heard: Mutex<Option<u32>>,
+    /// Whether another connection can take the idempotent calls.
+    has_substitute: AtomicBool,
+    /// A semaphore without permits, which is closed when the idempotent calls should stop waiting.
+    abandoned: Semaphore,
+}
+
+impl Silence {
+    pub(super) fn new() -> Self {
+        Self { heard: Mutex::new(None), has_substitute: AtomicBool::new(false), abandoned: Semaphore::new(0) }
+    }
+
+    /// Like [`watch_liveness`], but closes only the permits when the server becomes silent. Returns if the silence
+    /// lasts for [`PAUSE_MAX`]. Calls `abandon` with the error for the idempotent calls, while they can move.
+    pub(super) async fn watch(
+        &self,
+        permits: &CallPermits,
+        path: &Path,
+        interval: Option<Duration>,
+        ping: impl Fn(),
+        abandon: impl Fn(&RpcError),
+    ) -> RpcError {
+        loop {
+            let error = watch_liveness(permits, path, interval, &ping).await;
+            *self.heard.lock() = Some(path.heard());
+            permits.close_with(error.clone());
+            let mut waited = Duration::ZERO;
+            while self.lasts(path) {
+                if waited >= PAUSE_MAX {
+                    return error;
+                }
+                if self.has_substitute.load(Ordering::Relaxed) {
+                    self.abandoned.close();
+                    abandon(&error);
+                }
+                ping();
+                sleep(GRACE).await;
+                waited += GRACE;
+            }
+        }
+    }
+
+    /// Returns whether the server was found to be silent, and has sent no packet since then.
+    pub(super) fn lasts(&self, path: &Path) -> bool {
+        *self.heard.lock() == Some(path.heard())
+    }
+
+    pub(super) fn set_substitute(&self) {
+        self.has_substitute.store(true, Ordering::Relaxed);
+    }
+
+    /// Waits until the idempotent calls should move, and returns their error.
+    pub(super) async fn abandoned(&self) -> RpcError {
+        let _ = self.abandoned.acquire().await;
+        connection_lost()
+    }
+}
 
 /// Runs until the path is dead, and returns the error for the calls in flight.
 ///
@@ -68,6 +139,10 @@ fn connection_lost() -> RpcError {
     let message = "connection lost: the server acknowledged no packet despite several probes";
     RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
 }
+
+/// How long calls in flight wait for a silent server by default. This outlasts a pause of 10 s, as the migration of a
+/// virtual machine or a debugger can cause.
+const PAUSE_MAX: Duration = Duration::from_secs(12);
 
 /// The minimum time to wait for a packet after the third probe timeout. It is longer than most delays caused by
 /// schedulers and route changes, so that these do not count as a dead path.
@@ -180,5 +255,47 @@ mod tests {
         assert!(tokio::time::timeout(GRACE / 2, &mut watching).await.is_err(), "the grace period has not passed");
         path.record(0, RTT, RTT);
         assert!(tokio::time::timeout(Duration::from_secs(60), &mut watching).await.is_err(), "the path works again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn calls_in_flight_outlast_a_pause_of_ten_seconds_by_default() {
+        let (permits, path, silence, is_paused) =
+            (CallPermits::new(1), Path::default(), Silence::new(), Cell::new(true));
+        let _call = permits.try_acquire();
+        let watching = silence.watch(
+            &permits,
+            &path,
+            Some(INTERVAL),
+            || {
+                if !is_paused.get() {
+                    path.record_received();
+                }
+            },
+            |_| unreachable!("there is no other connection"),
+        );
+        tokio::pin!(watching);
+        assert!(tokio::time::timeout(Duration::from_secs(10), &mut watching).await.is_err());
+        assert!(permits.is_closed() && silence.lasts(&path));
+        assert_eq!(permits.close_reason().kind(), ErrorKind::Connection);
+        is_paused.set(false);
+        assert!(tokio::time::timeout(Duration::from_secs(60), &mut watching).await.is_err());
+        assert!(!silence.lasts(&path));
+        is_paused.set(true);
+        let error = tokio::time::timeout(Duration::from_secs(13), watching).await.expect("the path is dead");
+        assert_eq!(error.executed(), Executed::Maybe);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idempotent_calls_move_from_a_replaced_connection_that_becomes_silent_later() {
+        let (permits, path, silence, has_moved) =
+            (CallPermits::new(1), Path::default(), Silence::new(), Cell::new(false));
+        let (_call, start) = (permits.try_acquire(), Instant::now());
+        permits.close();
+        silence.set_substitute();
+        tokio::select! {
+            _ = silence.watch(&permits, &path, Some(INTERVAL), || {}, |_| has_moved.set(true)) => panic!("it waits"),
+            error = silence.abandoned() => assert_eq!(error.kind(), ErrorKind::Connection),
+        }
+        assert!(has_moved.get() && start.elapsed() < Duration::from_secs(1));
     }
 }

@@ -13,9 +13,9 @@ mod tasks;
 use std::{
     future::{Future, poll_fn},
     net::SocketAddr,
-    pin::pin,
+    pin::{Pin, pin},
     sync::Arc,
-    task::{Poll, Waker},
+    task::{self, Poll, Waker},
     time::Duration,
 };
 
@@ -29,7 +29,7 @@ use tokio::{
 use super::{
     lane::{LanePool, LaneRequest, ResponseFuture, Timers},
     load_reports::LoadReports,
-    permits::{CallPermit, CallPermits, OpenStream, draining_error},
+    permits::{CallPermit, CallPermits, OpenStream},
 };
 #[cfg(feature = "metrics")]
 use crate::metrics::CLIENT_CONNECTIONS;
@@ -51,6 +51,7 @@ use crate::{
     },
 };
 use age::ConnectionAge;
+use liveness::Silence;
 pub(super) use port_unreachable::{port_unreachable_error, watch_port_unreachable};
 use stream_permits::StreamPermits;
 use tasks::{Liveness, Responses, Tasks, close, open_lane, run_lane};
@@ -85,6 +86,7 @@ pub struct Connection {
     permits: Arc<CallPermits>,
     lanes: Arc<LanePool>,
     path: Arc<Path>,
+    silence: Arc<Silence>,
     load_reports: LoadReports,
     stream_permits: StreamPermits,
     remote_addr: SocketAddr,
@@ -133,10 +135,12 @@ impl Connection {
         let compression = hello.common_compression(settings.connection.compression);
         let responses =
             Responses::new(Arc::clone(&lanes), load_reports.clone(), message_bytes_max, compression, handle.clone());
+        let silence = Arc::new(Silence::new());
         let liveness = Liveness {
             permits: Arc::clone(&permits),
             path: Arc::clone(&path),
             probe_interval: settings.probe_interval,
+            silence: settings.waits_for_silent_server.then(|| Arc::clone(&silence)),
             age: ConnectionAge::new(&handle, settings),
             refusals,
             certificates: Arc::clone(&settings.certificates),
@@ -155,6 +159,7 @@ impl Connection {
             permits,
             lanes,
             path,
+            silence,
             load_reports: load_reports.clone(),
             stream_permits: StreamPermits::new(streams_max),
             remote_addr,
@@ -207,6 +212,17 @@ impl Connection {
     /// ended.
     pub fn drain(&self) {
         self.permits.close();
+    }
+
+    /// Returns whether the server acknowledges no packets, while calls in flight wait for it.
+    pub fn is_silent(&self) -> bool {
+        self.silence.lasts(&self.path)
+    }
+
+    /// Records that other connections can take over. If the server is silent, the calls that can move then fail as if
+    /// the connection were lost, so that they are sent again.
+    pub fn set_substitute(&self) {
+        self.silence.set_substitute();
     }
 
     /// Closes the connection. Calls in flight fail with `reason`.
@@ -381,9 +397,10 @@ impl Connection {
             return self.submit_large(permit, call, fields, scratch.freeze());
         }
         self.check_request_size(scratch.bytes.len())?;
-        let UnaryCall { method_id, deadline, .. } = *call;
+        let (method_id, deadline, is_idempotent) = (call.method_id, call.deadline, call.can_move());
         let timers = Timers { deadline, wake_at };
-        let request = LaneRequest { method_id, timers, time_left_ms, fields: &fields, message: &scratch.bytes };
+        let request =
+            LaneRequest { method_id, timers, time_left_ms, is_idempotent, fields: &fields, message: &scratch.bytes };
         let call = self.lanes.pick().submit(permit, &request, waker)?;
         if call.is_concurrent() {
             self.lanes.record_overlap();
@@ -495,7 +512,11 @@ impl Connection {
             put_message(&mut head, first);
         }
         let packets_sent = self.path.sent();
-        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, _permit: permit };
+        let abandoned = (call.is_repeatable() && !call.stays).then(|| -> Abandoned {
+            let silence = Arc::clone(&self.silence);
+            Box::pin(async move { silence.abandoned().await })
+        });
+        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, abandoned, _permit: permit };
         let source = ResponseSource::Quic { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::quic(send, head, encoding, self.request_bytes_max, self.stream_permits.undelivered());
@@ -528,7 +549,7 @@ impl Connection {
 
     /// Returns the error of calls that this connection no longer accepts.
     pub(super) fn rejection_error(&self) -> RpcError {
-        self.close_reason().map_or_else(draining_error, |error| error.with_executed(Executed::No))
+        self.close_reason().map_or_else(|| self.permits.close_reason(), |error| error.with_executed(Executed::No))
     }
 
     /// Returns an error if the request is larger than the server accepts.
@@ -596,8 +617,12 @@ struct StreamGuard {
     connection: Arc<Connection>,
     /// The value of [`Path::sent`] when the stream was opened.
     packets_sent: u32,
+    /// `None` unless the call can still move to another connection.
+    abandoned: Option<Abandoned>,
     _permit: StreamPermit,
 }
+
+type Abandoned = Pin<Box<dyn Future<Output = RpcError> + Send + Sync>>;
 
 impl StreamConnection for StreamGuard {
     fn remote_addr(&self) -> SocketAddr {
@@ -615,7 +640,19 @@ impl StreamConnection for StreamGuard {
     fn explain(&self, error: RpcError) -> RpcError {
         self.connection.unless_sent(self.connection.explain(error), self.packets_sent)
     }
+
+    fn on_started(&mut self) {
+        self.abandoned = None;
+    }
+
+    fn poll_abandoned(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
+        let polled = self.abandoned.as_mut().map_or(Poll::Pending, |abandoned| abandoned.as_mut().poll(cx));
+        if polled.is_ready() {
+            self.abandoned = None;
+        }
+        polled
+    }
 }
 
 /// The time to wait for the endpoint's task to send the close frame.
-const CLOSE_GRACE: Duration = Duration::from_millis(10);
+pub(super) const CLOSE_GRACE: Duration = Duration::from_millis(10);

@@ -14,7 +14,12 @@ use tokio::{
     time::sleep,
 };
 
-use super::{age::ConnectionAge, large::read_head, liveness::watch_liveness, port_unreachable::watch_port_unreachable};
+use super::{
+    age::ConnectionAge,
+    large::read_head,
+    liveness::{Silence, watch_liveness},
+    port_unreachable::watch_port_unreachable,
+};
 use crate::{
     ErrorKind, RpcError,
     call::Response,
@@ -53,6 +58,8 @@ pub(super) struct Liveness {
     pub(super) permits: Arc<CallPermits>,
     pub(super) path: Arc<Path>,
     pub(super) probe_interval: Option<Duration>,
+    /// `None` if the connection closes as soon as the server is silent.
+    pub(super) silence: Option<Arc<Silence>>,
     /// The age limit of the connection. `None` if the age is not limited.
     pub(super) age: Option<Box<ConnectionAge>>,
     pub(super) refusals: Refusals,
@@ -77,11 +84,20 @@ impl Tasks {
     ) -> impl Future<Output = ()> + Send {
         async move {
             let Self { liveness, responses, .. } = &self;
-            let Liveness { permits, path, probe_interval, age, refusals, certificates } = liveness;
+            let Liveness { permits, path, probe_interval, silence, age, refusals, certificates } = liveness;
             let Responses { lanes, handle, .. } = responses;
             let ping = || quic::ping(handle);
+            let dead_path = async {
+                match silence {
+                    Some(silence) => {
+                        let abandon = |error: &RpcError| lanes.abandon_idempotent(error);
+                        silence.watch(permits, path, *probe_interval, ping, abandon).await
+                    }
+                    None => watch_liveness(permits, path, *probe_interval, ping).await,
+                }
+            };
             let error = tokio::select! {
-                error = watch_liveness(permits, path, *probe_interval, ping) => error,
+                error = dead_path => error,
                 error = watch_port_unreachable(path, ping, || refusals.refused()) => error,
                 error = responses.accept(&mut acceptor) => error,
                 error = read_control(&mut control, permits) => error,
@@ -371,8 +387,14 @@ mod tests {
         let permits = Arc::new(CallPermits::new(1));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request =
-            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            is_idempotent: false,
+            fields: &Fields::default(),
+            message: &[],
+        };
         let permit = permits.try_acquire().expect("it is open");
         let _call = lane.submit(permit, &request, Waker::noop()).expect("it is open");
         lane.exchange(&mut Exchange::default(), &Context::from_waker(Waker::noop())).expect("no responses");

@@ -71,6 +71,7 @@ pub(crate) struct LaneRequest<'a> {
     pub(crate) method_id: u64,
     pub(crate) timers: Timers,
     pub(crate) time_left_ms: u32,
+    pub(crate) is_idempotent: bool,
     pub(crate) fields: &'a Fields,
     pub(crate) message: &'a [u8],
 }
@@ -106,6 +107,9 @@ impl Lane {
         head.put(state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
         let id = state_ref.pending.insert(waker, request.timers, at);
+        if request.is_idempotent {
+            state_ref.pending.mark_idempotent(id);
+        }
         let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
             // The driver has to set an earlier timer, even while it waits for QUIC.
             state_ref.driver_woken = true;
@@ -182,9 +186,22 @@ impl Lane {
 
     /// Ends the calls whose deadline has passed, for callers that can't rely on the driver's timer.
     fn expire(&self, now: Instant) {
+        self.end_calls(|state, wakers| state.expire(now, wakers));
+    }
+
+    /// Ends the idempotent calls with `error`.
+    pub(crate) fn abandon_idempotent(&self, error: &RpcError) {
+        self.end_calls(|state, wakers| {
+            let (taken, out) = (state.out.taken(), &mut state.out);
+            state.pending.abandon_idempotent(error, taken, wakers, |id, left| left.apply(id, out));
+            state.compact();
+        });
+    }
+
+    fn end_calls(&self, end: impl FnOnce(&mut State, &mut Vec<Waker>)) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
-        state.expire(now, &mut wakers);
+        end(&mut state, &mut wakers);
         let freed = state.pending.take_freed();
         // The driver is woken because there may be cancel frames to send.
         wakers.extend(state.wake_driver());
@@ -300,11 +317,7 @@ impl State {
     /// Ends expired calls: withdraws requests that were not sent, and cancels the others on the server.
     fn expire(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
         let (taken, out) = (self.out.taken(), &mut self.out);
-        self.pending.expire(now, taken, wakers, |id, left| match left {
-            CancelAction::Nothing => {}
-            CancelAction::Withdraw(at) => out.void(at),
-            CancelAction::Cancel => put_cancel(out.end(), id),
-        });
+        self.pending.expire(now, taken, wakers, |id, left| left.apply(id, out));
         self.compact();
     }
 
@@ -317,6 +330,17 @@ impl State {
     fn compact(&mut self) {
         let pending = &mut self.pending;
         self.out.compact(|id, at| pending.set_position(id, at));
+    }
+}
+
+impl CancelAction {
+    /// Changes the unsent frames for the call `id`.
+    fn apply(self, id: u32, out: &mut FrameBuffer) {
+        match self {
+            Self::Nothing => {}
+            Self::Withdraw(at) => out.void(at),
+            Self::Cancel => put_cancel(out.end(), id),
+        }
     }
 }
 
@@ -407,7 +431,14 @@ mod tests {
 
     fn call<'a>(lane: &'a Lane, message: &[u8]) -> PendingCall<'a> {
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request = LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            is_idempotent: false,
+            fields: &Fields::default(),
+            message,
+        };
         let permit = lane.permits.try_acquire().expect("it is open");
         lane.submit(permit, &request, Waker::noop()).expect("it is open")
     }
@@ -601,8 +632,14 @@ mod tests {
         // This simulates the state while `close` is running: the reason is set, but the permits are still open.
         lane.state.lock().close_reason = Some(tasks_dropped());
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request =
-            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            is_idempotent: false,
+            fields: &Fields::default(),
+            message: &[],
+        };
         let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");
         assert!(error.executed() == Executed::No && lane.permits.is_closed());
     }

@@ -36,6 +36,7 @@ struct Slot {
     caller: CallerState,
     /// Whether the server has not responded yet.
     is_outstanding: bool,
+    is_idempotent: bool,
     /// The id of the QUIC stream on which the response is being received, if it has its own.
     stream: Option<u64>,
     timers: Timers,
@@ -85,8 +86,14 @@ impl Pending {
 
     /// Adds a call with the id [`Pending::next_id`].
     pub(crate) fn insert(&mut self, waker: &Waker, timers: Timers, position: u64) -> u32 {
-        let slot =
-            Slot { caller: CallerState::Waiting(waker.clone()), is_outstanding: true, stream: None, timers, position };
+        let slot = Slot {
+            caller: CallerState::Waiting(waker.clone()),
+            is_outstanding: true,
+            is_idempotent: false,
+            stream: None,
+            timers,
+            position,
+        };
         self.earliest = Some(self.earliest.map_or(timers.due(), |earliest| earliest.min(timers.due())));
         match self.free.pop() {
             Some(id) => {
@@ -96,6 +103,29 @@ impl Pending {
             None => {
                 self.slots.push(slot);
                 self.slots.len() as u32 - 1
+            }
+        }
+    }
+
+    /// Records that the call may be sent again.
+    pub(crate) fn mark_idempotent(&mut self, id: u32) {
+        self.slots[id as usize].is_idempotent = true;
+    }
+
+    /// Ends the idempotent calls with `error`, as if their deadline had passed. Frames before the position `taken`
+    /// were passed to QUIC, at least in part.
+    pub(crate) fn abandon_idempotent(
+        &mut self,
+        error: &RpcError,
+        taken: u64,
+        wakers: &mut Vec<Waker>,
+        mut abandoned: impl FnMut(u32, CancelAction),
+    ) {
+        for (id, slot) in self.slots.iter_mut().enumerate() {
+            if slot.is_idempotent && matches!(slot.caller, CallerState::Waiting(_)) {
+                let (executed, left) = slot.give_up(taken);
+                wakers.extend(slot.caller.complete(Err(error.clone().with_executed(executed))));
+                abandoned(id as u32, left);
             }
         }
     }
@@ -196,12 +226,7 @@ impl Pending {
                 continue;
             };
             if slot.timers.deadline <= now {
-                let (executed, left) = if slot.position >= taken {
-                    slot.is_outstanding = false;
-                    (Executed::No, CancelAction::Withdraw(slot.position))
-                } else {
-                    (Executed::Maybe, CancelAction::Cancel)
-                };
+                let (executed, left) = slot.give_up(taken);
                 wakers.extend(slot.caller.complete(Err(deadline_exceeded(executed))));
                 expired(id as u32, left);
                 continue;
@@ -280,6 +305,17 @@ impl Pending {
             self.free.push(id);
             self.freed += 1;
         }
+    }
+}
+
+impl Slot {
+    /// Stops waiting for the response. Returns whether the handler may have run, and the remaining work.
+    fn give_up(&mut self, taken: u64) -> (Executed, CancelAction) {
+        if self.position < taken {
+            return (Executed::Maybe, CancelAction::Cancel);
+        }
+        self.is_outstanding = false;
+        (Executed::No, CancelAction::Withdraw(self.position))
     }
 }
 

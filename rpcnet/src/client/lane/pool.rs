@@ -56,6 +56,11 @@ impl LanePool {
         self.all().for_each(|(_, lane)| lane.refuse(error));
     }
 
+    /// See [`Lane::abandon_idempotent`].
+    pub(crate) fn abandon_idempotent(&self, error: &RpcError) {
+        self.all().for_each(|(_, lane)| lane.abandon_idempotent(error));
+    }
+
     /// See [`Lane::close`].
     pub(crate) fn close(&self, error: &RpcError) {
         self.all().for_each(|(_, lane)| lane.close(error));

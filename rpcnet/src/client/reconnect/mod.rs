@@ -13,7 +13,6 @@ use super::{
     connection::Connection,
     lane::tasks_dropped,
     load_reports::LoadReports,
-    permits::draining_error,
 };
 use crate::{ClientConfig, ErrorKind, RpcError, Target, log_limit::LogLimit};
 pub use backoff::Backoff;
@@ -37,7 +36,7 @@ pub(super) async fn connect_first(
         let mut backoff = Backoff::new(settings.reconnect_backoff.0, settings.reconnect_backoff.1);
         loop {
             sleep(backoff.next(started.elapsed(), rand::random()).wanted).await;
-            match connect_hedged(target, config, &load_reports, Duration::ZERO).await {
+            match connect_hedged(target, config, &load_reports, Duration::ZERO, usize::MAX).await {
                 Err(error) if !is_permanent(&error) => last = Some(error),
                 ended => return ended,
             }
@@ -81,14 +80,12 @@ impl ReconnectTask {
             // The endpoint is kept until the next connection is open, because the next connection may have to use the
             // same port.
             let _endpoint = connection.endpoint();
-            let close_reason = {
-                // The reference is weak, because a draining connection closes when its last reference is dropped.
-                let weak = Arc::downgrade(&connection);
-                drop(connection);
-                permits.closed().await;
-                weak.upgrade().and_then(|connection| connection.close_reason())
-            };
-            let reason = close_reason.unwrap_or_else(draining_error);
+            // The reference is weak, because a draining connection closes when its last reference is dropped.
+            let previous = Arc::downgrade(&connection);
+            drop(connection);
+            permits.closed().await;
+            let close_reason = previous.upgrade().and_then(|connection| connection.close_reason());
+            let reason = close_reason.unwrap_or_else(|| permits.close_reason());
             // Without keep-alive, idle connections are expected to close.
             let has_keep_alive = self.config.settings().connection.keep_alive_interval.is_some();
             if has_keep_alive
@@ -108,6 +105,9 @@ impl ReconnectTask {
             }
             connection = self.reconnect().await;
             self.managed.set(State::Connected(Arc::clone(&connection)));
+            if let Some(previous) = previous.upgrade() {
+                previous.set_substitute();
+            }
         }
     }
 
@@ -128,7 +128,8 @@ impl ReconnectTask {
                 self.managed.set(State::Idle(error));
             }
             let _ = timeout(idle.saturating_sub(wanted), self.managed.wait_for_demand()).await;
-            let connected = connect_hedged(&self.target, &self.config, &LoadReports::default(), self.handshake).await;
+            let connected =
+                connect_hedged(&self.target, &self.config, &LoadReports::default(), self.handshake, usize::MAX).await;
             let error = match connected {
                 Ok((connection, handshake)) => {
                     self.handshake = handshake;

@@ -164,7 +164,8 @@ fn no_empty_setting_turns_a_protection_off() {
         |file: &str, variables: &[_]| server::load(&input(file, variables)).and_then(ServerConfigBuilder::build);
     assert!(build(&file, &[]).expect("valid").settings().verifies_clients());
     for empty in ["", " ", ",", "\"\"", "''"] {
-        for (key, _) in server::SECTION.keys {
+        // A comma is a valid name for a socket.
+        for (key, _) in server::SECTION.keys.iter().filter(|(key, _)| (*key, empty) != ("handover_socket", ",")) {
             let name = variables::name("server", key);
             let error = server::load(&input(&file, &[(&name, empty)])).and_then(ServerConfigBuilder::build);
             assert!(error.is_err(), "{name}={empty}");
@@ -178,6 +179,15 @@ fn no_empty_setting_turns_a_protection_off() {
     for setting in ["client_ca_cert = []", "client_ca_cert = ['']", "client_trust_domains = {}"] {
         let error = build(&format!("[server]\ndevelopment = true\n{setting}"), &[]).expect_err(setting).to_string();
         assert!(error.starts_with("etc/rpcnet.toml:3: ") && error.contains("is empty"), "{error}");
+    }
+}
+
+#[test]
+fn a_variable_can_have_the_pem_text_of_one_trust_domain() {
+    let authority = Identity::self_signed(["a.example"]).expect("a valid name").certificate_pem();
+    for text in [format!("prod={authority}"), format!("prod={}", authority.replace('\n', "\\n"))] {
+        let loaded = client::load(&input("", &[("RPCNET_CLIENT_TRUST_DOMAINS", &text)]));
+        loaded.and_then(ClientConfigBuilder::build).expect("valid");
     }
 }
 

@@ -165,6 +165,16 @@ impl Value {
     /// Returns the names in a table, each with its PEM file or text. An empty table is an error.
     pub fn named_pems(&self) -> Parsed<Vec<(&str, Pem)>> {
         let pem = |text: &str| Self::text(text.to_owned()).relative_to(self.directory.as_deref()).pem();
+        // PEM text contains separators, so a variable can have only one name with it.
+        if let Some((name, text)) = self.string().ok().and_then(|all| all.split_once('='))
+            && !self.is_list
+            && text.contains("-----BEGIN ")
+        {
+            return match text.trim_start().starts_with("-----BEGIN ") && !text.contains(',') {
+                true => Ok(vec![(name.trim(), pem(text)?)]),
+                false => Err("PEM text is possible for one name only: use files for several".to_owned()),
+            };
+        }
         match &*self.table()? {
             [] => Err(EMPTY.to_owned()),
             pairs => pairs.iter().map(|(name, text)| Ok((*name, pem(text)?))).collect(),

@@ -10,7 +10,6 @@ use s2n_quic::provider::connection_id::{self, ConnectionInfo, Generator, LocalId
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tag(pub(crate) [u8; TAG_BYTES]);
 
-#[cfg(any(target_os = "linux", target_os = "android", test))]
 impl Tag {
     pub(crate) fn random() -> Self {
         Self(rand::random())

@@ -5,7 +5,7 @@ use std::{mem, net::SocketAddr, sync::Arc};
 use s2n_quic::provider::event::{ConnectionInfo, ConnectionMeta, Subscriber, events};
 use s2n_quic_core::transport;
 
-use super::{Admission, Handle, tls_alert};
+use super::{Admission, Handle, tls_alert, udp::system_ports};
 
 /// Receives the TLS events of an endpoint.
 pub(super) struct PeerWatch {
@@ -48,7 +48,8 @@ impl Subscriber for PeerWatch {
         _: &ConnectionMeta,
         started: &events::ConnectionStarted<'_>,
     ) {
-        let addr = SocketAddr::from(started.path.remote_addr.clone());
+        let addr =
+            system_ports::reveal(started.path.remote_addr.clone().into(), started.path.local_addr.clone().into());
         record.addr = Some(addr);
         record._started = self.on_started.as_ref().map(|on_started| on_started(addr));
         record.slot = self.admission.as_ref().and_then(Admission::start_handshake);

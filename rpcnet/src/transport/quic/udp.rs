@@ -14,6 +14,8 @@ mod receiver;
 mod refusals;
 mod sender;
 mod socket;
+mod steering;
+pub(super) mod system_ports;
 #[cfg(test)]
 mod tests;
 mod yield_budget;
@@ -44,6 +46,7 @@ use socket::Socket;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 pub(crate) use handover::{HandoverSettings, ReadControl, Route, open_relay};
 pub(crate) use refusals::Refusals;
+pub(crate) use steering::Steering;
 
 /// Runs an endpoint as a task of the current runtime.
 pub(super) struct Provider {
@@ -54,6 +57,7 @@ pub(super) struct Provider {
     /// The endpoint's task, once it has started.
     task: Arc<OnceLock<AbortHandle>>,
     busy_polling: Duration,
+    steering: Option<Steering>,
     #[cfg(any(target_os = "linux", target_os = "android"))]
     handover: Option<HandoverSettings>,
 }
@@ -67,6 +71,7 @@ impl Provider {
             connections: OpenConnections::default(),
             task: Arc::default(),
             busy_polling: Duration::ZERO,
+            steering: None,
             #[cfg(any(target_os = "linux", target_os = "android"))]
             handover: None,
         })
@@ -75,6 +80,12 @@ impl Provider {
     /// Makes the endpoint wait for replies without sleeping, for up to `duration` at a time.
     pub(super) fn with_busy_polling(mut self, duration: Duration) -> Self {
         self.busy_polling = duration;
+        self
+    }
+
+    /// Makes the endpoint one of several of a server.
+    pub(super) fn with_steering(mut self, steering: Steering) -> Self {
+        self.steering = Some(steering);
         self
     }
 
@@ -125,6 +136,13 @@ impl SocketHandle {
         self.socket.upgrade().map(|socket| Refusals::about(peer, &socket)).unwrap_or_default()
     }
 
+    /// Makes packets to link-local addresses leave through the interface that `peer` names.
+    pub(super) fn use_interface_of(&self, peer: SocketAddr) {
+        if let Some(socket) = self.socket.upgrade() {
+            socket.use_interface_of(peer);
+        }
+    }
+
     pub(super) fn close_with_runtime(&self, connection: Handle) -> Arc<Handle> {
         self.connections.add(connection)
     }
@@ -135,7 +153,7 @@ impl quic_io::Provider for Provider {
     type Error = io::Error;
 
     fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
-        let Self { socket, max_mtu, connections, busy_polling, task, .. } = self;
+        let Self { socket, max_mtu, connections, busy_polling, task, steering, .. } = self;
         let local_addr = socket.local_addr();
         // The MTU of a path can only be discovered with unfragmented packets (RFC 9000, section 14).
         let max_mtu = if socket.may_fragment() { MTU_MIN } else { max_mtu };
@@ -143,12 +161,15 @@ impl quic_io::Provider for Provider {
         let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), max_mtu);
         #[cfg(any(target_os = "linux", target_os = "android"))]
         if let Some(participation) = self.handover {
-            let receiver = SharedReceiver::new(socket, participation);
+            let receiver = SharedReceiver::new(socket, participation, steering);
             run(EventLoop::new(endpoint, receiver, sender).closing(connections).with_busy_polling(busy_polling));
             return Ok(SocketAddress::from(local_addr));
         }
-        let receiver =
-            if E::ENDPOINT_TYPE.is_server() { Receiver::new(socket).with_turns() } else { Receiver::new(socket) };
+        let receiver = if E::ENDPOINT_TYPE.is_server() {
+            Receiver::new(socket).with_turns().with_steering(steering)
+        } else {
+            Receiver::new(socket)
+        };
         let event_loop = EventLoop::new(endpoint, receiver, sender);
         // The task is set only here.
         let _ = task.set(run(event_loop.closing(connections).with_busy_polling(busy_polling)));

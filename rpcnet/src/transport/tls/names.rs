@@ -5,12 +5,15 @@ use webpki::EndEntityCert;
 
 use crate::call::{PeerIdentity, is_uri};
 
-/// Returns the names of a verified certificate: its DNS names, and then its URIs.
+/// Returns the names of a verified certificate: its DNS names and URIs, in the order of the certificate.
 pub(crate) fn identity(certificate: &CertificateDer<'_>) -> PeerIdentity {
     let Ok(parsed) = EndEntityCert::try_from(certificate) else { return PeerIdentity::new::<String>([]) };
     // Without this check, a field for a URI could contain a DNS name.
     let is_valid = |uri: &&str| is_uri(uri) && uri.bytes().all(|byte| byte.is_ascii_graphic());
-    PeerIdentity::new(parsed.valid_dns_names().chain(parsed.valid_uri_names().filter(is_valid)))
+    let mut names: Vec<_> = parsed.valid_dns_names().chain(parsed.valid_uri_names().filter(is_valid)).collect();
+    // The names are slices of the certificate.
+    names.sort_by_key(|name| name.as_ptr());
+    PeerIdentity::new(names)
 }
 
 #[cfg(all(test, feature = "development"))]
@@ -46,6 +49,7 @@ mod tests {
             SanType::URI(text(&long)),
         ];
         check(names, &["api.example.com", "spiffe://prod/billing", &long]);
+        check(vec![SanType::URI(text("spiffe://prod/a")), SanType::DnsName(text("a"))], &["spiffe://prod/a", "a"]);
         check(Vec::new(), &[]);
     }
 

@@ -27,6 +27,7 @@ use super::{
     super::event_loop::Direct,
     receiver::Receiver,
     socket::{RawSocket, Socket},
+    steering::Steering,
 };
 use crate::transport::quic::Tag;
 use relay::RelayReceiver;
@@ -35,7 +36,6 @@ pub(crate) use relay::{Route, open_relay};
 
 /// The hand-over settings of an endpoint.
 pub(crate) struct HandoverSettings {
-    pub(crate) tag: Tag,
     /// The relays to the endpoints of other processes, which still have connections on the port.
     pub(crate) routes: Vec<Route>,
     /// Whether another process still reads the port. If so, the endpoint waits for [`ReadControl::read_port`].
@@ -98,6 +98,7 @@ pub(super) struct SharedReceiver {
     commands: Arc<CommandSlot>,
     has_waker: bool,
     socket: Arc<RawSocket>,
+    steering: Option<Steering>,
     source: Source,
     routes: Vec<Route>,
     /// The number of batches received since the relays were last checked.
@@ -118,12 +119,12 @@ enum Source {
 }
 
 impl SharedReceiver {
-    pub(super) fn new(socket: Arc<Socket>, participation: HandoverSettings) -> Self {
-        let HandoverSettings { routes, is_waiting, control, .. } = participation;
+    pub(super) fn new(socket: Arc<Socket>, participation: HandoverSettings, steering: Option<Steering>) -> Self {
+        let HandoverSettings { routes, is_waiting, control } = participation;
         let raw = Arc::clone(socket.raw());
-        let receiver = Receiver::new(socket).with_turns();
+        let receiver = Receiver::new(socket).with_turns().with_steering(steering.clone());
         let source = if is_waiting { Source::Waiting(receiver) } else { Source::Port(receiver) };
-        Self { commands: control.0, has_waker: false, socket: raw, source, routes, batches: 0 }
+        Self { commands: control.0, has_waker: false, socket: raw, steering, source, routes, batches: 0 }
     }
 
     fn execute_command(&mut self) {
@@ -189,8 +190,8 @@ impl rx::Rx for SharedReceiver {
             }
         }
         if let Source::Resuming = self.source {
-            self.source =
-                Source::Port(Receiver::new(Arc::new(Socket::register(Arc::clone(&self.socket))?)).with_turns());
+            let receiver = Receiver::new(Arc::new(Socket::register(Arc::clone(&self.socket))?));
+            self.source = Source::Port(receiver.with_turns().with_steering(self.steering.clone()));
         }
         match &mut self.source {
             Source::Port(receiver) => receiver.poll_ready(cx),

@@ -21,6 +21,8 @@ use super::{
     super::event_loop::Direct,
     backlog::Backlog,
     socket::{SLOT_BYTES, SLOTS, Socket, ecn},
+    steering::Steering,
+    system_ports,
     yield_budget::YieldBudget,
 };
 
@@ -36,6 +38,9 @@ pub(super) struct Receiver {
     has_received: bool,
     /// The packets that wait while the endpoint is overloaded. `None` on clients.
     backlog: Option<Backlog>,
+    /// `None` unless the server has several endpoints.
+    steering: Option<Steering>,
+    is_server: bool,
 }
 
 impl Receiver {
@@ -47,13 +52,22 @@ impl Receiver {
             is_direct: false,
             has_received: false,
             backlog: None,
+            steering: None,
+            is_server: false,
         }
     }
 
-    /// Lets the senders of packets take turns while the endpoint is overloaded. Does nothing on systems that receive
-    /// one packet at a time, because an overload is detected by full batches.
+    /// Makes this a server's receiver. The senders of packets then take turns while the endpoint is overloaded, except
+    /// on systems that receive one packet at a time, because an overload is detected by full batches.
     pub(super) fn with_turns(mut self) -> Self {
+        self.is_server = true;
         self.backlog = (SLOTS > 1).then(Backlog::default);
+        self
+    }
+
+    /// Exchanges packets with the other endpoints of the server, if there are any.
+    pub(super) fn with_steering(mut self, steering: Option<Steering>) -> Self {
+        self.steering = steering.filter(|steering| !steering.is_alone());
         self
     }
 
@@ -61,6 +75,46 @@ impl Receiver {
     #[cfg(test)]
     pub(super) fn queue_of(&self, addr: SocketAddr) -> Option<usize> {
         self.backlog.as_ref().map(|backlog| backlog.index_of(addr))
+    }
+
+    /// Calls `on_packet` for each packet of a batch from the socket or the backlog.
+    fn receive(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
+        let mut buffers = BUFFERS.take().unwrap_or_default();
+        let (end, is_direct) = ((self.socket.local_addr(), self.is_server), mem::take(&mut self.is_direct));
+        let (received, mut may_have_more) = buffers.receive(&self.socket, self.slots_max, is_direct);
+        match &mut self.backlog {
+            Some(backlog) if received == SLOTS || !backlog.is_empty() => {
+                buffers.for_each(received, end, |header, packet| backlog.push(header, packet));
+                for _ in 1..BATCHES_MAX {
+                    if !may_have_more {
+                        break;
+                    }
+                    let received;
+                    (received, may_have_more) = buffers.receive(&self.socket, SLOTS, is_direct);
+                    buffers.for_each(received, end, |header, packet| backlog.push(header, packet));
+                }
+                backlog.process(on_packet);
+                self.has_received = true;
+            }
+            // A single packet needs no time limit, which saves reading the clock.
+            Some(backlog) if buffers.has_several_packets(received) => {
+                let until = Instant::now() + BATCH_TIME_MAX;
+                buffers.for_each(received, end, |header, packet| match Instant::now() > until {
+                    true => backlog.push(header, packet),
+                    false => on_packet(header, packet),
+                });
+                self.has_received = true;
+            }
+            _ => {
+                buffers.for_each(received, end, on_packet);
+                self.has_received = received > 0;
+            }
+        }
+        BUFFERS.set(Some(buffers));
+        self.slots_max = if received < SLOTS_AT_REST { SLOTS_AT_REST } else { SLOTS };
+        if may_have_more || self.has_backlog() {
+            self.yield_budget.end();
+        }
     }
 
     fn has_backlog(&self) -> bool {
@@ -90,7 +144,8 @@ impl rx::Rx for Receiver {
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.yield_budget.poll(cx));
-        if self.has_backlog() { Poll::Ready(Ok(())) } else { self.socket.poll_readable(cx) }
+        let has_passed = self.steering.as_ref().is_some_and(|steering| steering.poll_packets(cx.waker()));
+        if has_passed || self.has_backlog() { Poll::Ready(Ok(())) } else { self.socket.poll_readable(cx) }
     }
 
     fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
@@ -106,42 +161,23 @@ impl rx::Queue for Receiver {
     type Handle = Tuple;
 
     fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, mut on_packet: F) {
-        let mut buffers = BUFFERS.take().unwrap_or_default();
-        let (local_addr, is_direct) = (self.socket.local_addr(), mem::take(&mut self.is_direct));
-        let (received, mut may_have_more) = buffers.receive(&self.socket, self.slots_max, is_direct);
-        match &mut self.backlog {
-            Some(backlog) if received == SLOTS || !backlog.is_empty() => {
-                buffers.for_each(received, local_addr, |header, packet| backlog.push(header, packet));
-                for _ in 1..BATCHES_MAX {
-                    if !may_have_more {
-                        break;
-                    }
-                    let received;
-                    (received, may_have_more) = buffers.receive(&self.socket, SLOTS, is_direct);
-                    buffers.for_each(received, local_addr, |header, packet| backlog.push(header, packet));
-                }
-                backlog.process(on_packet);
-                self.has_received = true;
-            }
-            // A single packet needs no time limit, which saves reading the clock.
-            Some(backlog) if buffers.has_several_packets(received) => {
-                let end = Instant::now() + BATCH_TIME_MAX;
-                buffers.for_each(received, local_addr, |header, packet| match Instant::now() > end {
-                    true => backlog.push(header, packet),
-                    false => on_packet(header, packet),
-                });
-                self.has_received = true;
-            }
-            _ => {
-                buffers.for_each(received, local_addr, on_packet);
-                self.has_received = received > 0;
+        let Some(steering) = self.steering.take() else { return self.receive(on_packet) };
+        let passed = steering.take_packets();
+        let has_passed = !passed.is_empty();
+        for (header, mut packet) in passed {
+            match &mut self.backlog {
+                // These packets take turns with the others, because a client can choose to send them this way.
+                Some(backlog) => backlog.push(header, &packet),
+                None => on_packet(header, &mut packet),
             }
         }
-        BUFFERS.set(Some(buffers));
-        self.slots_max = if received < SLOTS_AT_REST { SLOTS_AT_REST } else { SLOTS };
-        if may_have_more || self.has_backlog() {
-            self.yield_budget.end();
-        }
+        self.receive(|header, packet| {
+            if !steering.pass_on(header, packet) {
+                on_packet(header, packet);
+            }
+        });
+        self.has_received |= has_passed;
+        self.steering = Some(steering);
     }
 
     fn is_empty(&self) -> bool {
@@ -182,19 +218,22 @@ impl Buffers {
     fn for_each(
         &mut self,
         received: usize,
-        local_addr: SocketAddr,
+        (local_addr, is_server): (SocketAddr, bool),
         mut on_packet: impl FnMut(Header<Tuple>, &mut [u8]),
     ) {
         for (slot, meta) in self.slots.chunks_exact_mut(SLOT_BYTES).zip(&self.metas[..received]) {
             if !can_be_answered(meta) {
                 continue;
             }
-            let mut local = local_addr;
+            let (mut remote, mut local) = (meta.addr, local_addr);
+            if is_server {
+                system_ports::hide(&mut remote, &mut local);
+            }
             if let Some(ip) = meta.dst_ip {
                 local.set_ip(ip);
             }
             let path = Tuple {
-                remote_address: SocketAddress::from(meta.addr).into(),
+                remote_address: SocketAddress::from(remote).into(),
                 local_address: SocketAddress::from(local).into(),
             };
             let ecn = ecn(meta);

@@ -19,7 +19,7 @@ use tokio::io::{
     unix::{AsyncFd, AsyncFdReadyGuard},
 };
 
-use super::{batch::Batch, refusals::Peers};
+use super::{batch::Batch, refusals::Peers, system_ports};
 
 /// A socket that is registered with tokio.
 pub(super) struct Socket {
@@ -38,13 +38,22 @@ pub(super) struct RawSocket {
     local_addr: SocketAddr,
     /// The peers whose connections are notified of send errors. Empty on a server.
     peers: Peers,
+    /// The index of the interface of the latest peer with a link-local address, or 0. s2n-quic's addresses have no
+    /// zone, so a socket reaches such peers on one interface only.
+    interface: AtomicU32,
 }
 
 impl Socket {
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
-        Self::register(Arc::new(RawSocket { socket, state, local_addr, peers: Peers::default() }))
+        Self::register(Arc::new(RawSocket {
+            socket,
+            state,
+            local_addr,
+            peers: Peers::default(),
+            interface: AtomicU32::new(0),
+        }))
     }
 
     /// Registers the socket with tokio until the returned value is dropped.
@@ -99,6 +108,7 @@ impl Socket {
             if RECEIVES_BATCHES && received < slots_max { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
         };
         let result = if is_direct { read(self.raw()) } else { self.socket.try_io(Interest::READABLE, read) };
+        metas[..received].iter().for_each(|meta| self.use_interface_of(meta.addr));
         // Errors other than `WouldBlock` usually concern a single packet, so there may be more packets to receive.
         (received, !matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock))
     }
@@ -127,6 +137,16 @@ impl RawSocket {
         &self.peers
     }
 
+    /// Makes packets to link-local addresses leave through the interface that `peer` names, if it names one.
+    #[inline]
+    pub(super) fn use_interface_of(&self, peer: SocketAddr) {
+        if let SocketAddr::V6(peer) = peer
+            && peer.scope_id() != 0
+        {
+            self.interface.store(peer.scope_id(), Ordering::Relaxed);
+        }
+    }
+
     pub(super) fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
@@ -150,9 +170,16 @@ impl RawSocket {
     /// established are notified, through [`Refusals`](super::Refusals). Established connections wait until the route is
     /// available again.
     pub(super) fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
-        let local_ip = SocketAddr::from(*batch.path.local_address).ip();
+        let local = SocketAddr::from(*batch.path.local_address);
+        let (local_ip, mut destination) =
+            (local.ip(), system_ports::reveal((*batch.path.remote_address).into(), local));
+        if let SocketAddr::V6(destination) = &mut destination
+            && destination.ip().is_unicast_link_local()
+        {
+            destination.set_scope_id(self.interface.load(Ordering::Relaxed));
+        }
         let transmit = Transmit {
-            destination: SocketAddr::from(*batch.path.remote_address),
+            destination,
             ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8),
             contents: bytes,
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),

@@ -9,11 +9,11 @@ use super::*;
 
 const TAGS: [Tag; 2] = [Tag([1; 4]), Tag([2; 4])];
 
-fn open(socket: &UdpSocket, tag: Tag, routes: Vec<Route>, is_waiting: bool) -> (SharedReceiver, ReadControl) {
+fn open(socket: &UdpSocket, routes: Vec<Route>, is_waiting: bool) -> (SharedReceiver, ReadControl) {
     let control = ReadControl::default();
     let socket = Arc::new(Socket::new(socket.try_clone().expect("a copy")).expect("a socket"));
-    let participation = HandoverSettings { tag, routes, is_waiting, control: control.clone() };
-    (SharedReceiver::new(socket, participation), control)
+    let participation = HandoverSettings { routes, is_waiting, control: control.clone() };
+    (SharedReceiver::new(socket, participation, None), control)
 }
 
 /// Returns a packet of an established connection.
@@ -45,7 +45,7 @@ async fn hands_port_over_and_back_without_packet_loss() {
     let client = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     let (to, from) = (port.local_addr().expect("bound"), client.local_addr().expect("bound"));
     let send = |tag, number| client.send_to(&packet(tag, number), to).expect("sent");
-    let (mut old, control) = open(&port, TAGS[0], Vec::new(), false);
+    let (mut old, control) = open(&port, Vec::new(), false);
     send(TAGS[0], 1);
     assert_eq!(receive(&mut old).await, [(from, to, 1)]);
 
@@ -53,7 +53,7 @@ async fn hands_port_over_and_back_without_packet_loss() {
     send(TAGS[0], 2);
     let (to_send, to_read) = open_relay().expect("a relay");
     let route = Route::new(TAGS[0], to_send);
-    let (mut new, new_control) = open(&port, TAGS[1], vec![route], true);
+    let (mut new, new_control) = open(&port, vec![route], true);
     let mut switched = std::pin::pin!(control.read_relay(to_read));
     assert!(futures::poll!(&mut switched).is_pending());
     assert!(is_idle(&mut old) && is_idle(&mut new));
