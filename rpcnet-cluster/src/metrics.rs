@@ -28,7 +28,15 @@ pub const METRICS: &[MetricDefinition] = &[ATTEMPT_DURATION, WORKERS, WORKER_EVE
 
 const ATTEMPT_DURATION: MetricDefinition = MetricDefinition::seconds(
     "rpcnet.cluster.attempt.duration",
-    &["rpc.system.name", "rpc.method", "rpc.status_code", "rpc.response.status_code", "error.type", "attempt"],
+    &[
+        "rpc.system.name",
+        "rpc.method",
+        "rpc.status_code",
+        "rpc.response.status_code",
+        "error.type",
+        "error.class",
+        "attempt",
+    ],
     "Duration of attempts by cluster clients. `attempt` is `first`, `retry` or `hedge`",
 );
 const WORKERS: MetricDefinition =
@@ -88,7 +96,7 @@ impl ClientObserver for MetricsObserver {
             AttemptResult::Failed(error) => Some(RpcError::kind(error)),
             AttemptResult::Cancelled => Some(ErrorKind::Cancelled),
         };
-        durations.record_by_name(attempt.method, error, attempt.elapsed);
+        durations.record_by_name(attempt.method, error, attempt.error_class, attempt.elapsed);
     }
 
     fn on_worker(&self, event: &WorkerEvent<'_>) {

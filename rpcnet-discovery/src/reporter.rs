@@ -10,7 +10,6 @@ use crate::outage::OutageLog;
 #[derive(Debug)]
 pub(crate) struct Reporter {
     workers: WorkerSink,
-    has_reported: bool,
     is_truncated: bool,
     outage: OutageLog,
 }
@@ -18,19 +17,29 @@ pub(crate) struct Reporter {
 impl Reporter {
     /// Creates a reporter. Log messages contain `request`, which describes the requests of the source.
     pub(crate) fn new(request: String, workers: WorkerSink) -> Self {
-        Self { workers, has_reported: false, is_truncated: false, outage: OutageLog::new(request) }
+        Self { workers, is_truncated: false, outage: OutageLog::new(request) }
     }
 
-    /// Replaces the workers, and records a successful request.
-    pub(crate) fn set(&mut self, workers: impl IntoIterator<Item = WorkerInfo>) {
-        let mut workers = workers.into_iter();
-        self.workers.set(workers.by_ref().take(WORKERS_MAX));
+    /// Replaces the workers, and records a successful request. If there are none, the errors of calls contain
+    /// `if_empty`.
+    pub(crate) fn set(&mut self, workers: impl IntoIterator<Item = WorkerInfo>, if_empty: &str) {
+        let mut workers = workers.into_iter().peekable();
+        match workers.peek() {
+            Some(_) => self.workers.set(workers.by_ref().take(WORKERS_MAX)),
+            None => self.workers.set_empty(format_args!("{}: {if_empty}", self.outage.request())),
+        }
         let is_truncated = workers.next().is_some();
         if is_truncated && !self.is_truncated {
             tracing::warn!(request = self.outage.request(), used = WORKERS_MAX, "too many workers: ignoring the rest");
         }
-        (self.has_reported, self.is_truncated) = (true, is_truncated);
+        self.is_truncated = is_truncated;
         self.on_success();
+    }
+
+    /// See [`WorkerSink::wait_for_refresh`].
+    #[cfg(feature = "dns-srv")]
+    pub(crate) async fn wait_for_refresh(&self, interval: Duration) {
+        self.workers.wait_for_refresh(interval).await;
     }
 
     /// Records a successful request.
@@ -42,10 +51,7 @@ impl Reporter {
     ///
     /// If no workers were reported yet, this reports an empty list, so that calls fail instead of waiting.
     pub(crate) fn on_failure(&mut self, error: &dyn Display) -> Duration {
-        if !self.has_reported {
-            self.has_reported = true;
-            self.workers.set([]);
-        }
+        self.workers.set_error(format_args!("cannot get the {}: {error}", self.outage.request()));
         self.outage.on_failure(error)
     }
 }
@@ -70,7 +76,7 @@ mod tests {
         assert_eq!(*known.borrow(), None);
         reporter.on_failure(&"unreachable");
         assert_eq!(*known.borrow(), Some(vec![]), "calls must not wait");
-        reporter.set([worker(1)]);
+        reporter.set([worker(1)], "");
         reporter.on_failure(&"unreachable");
         assert_eq!(*known.borrow(), Some(vec![worker(1)]));
     }
@@ -78,7 +84,7 @@ mod tests {
     #[test]
     fn limits_the_number_of_workers() {
         let (updates, known) = WorkerSink::channel();
-        Reporter::new("test".into(), updates).set((0..).map(worker).take(2 * WORKERS_MAX));
+        Reporter::new("test".into(), updates).set((0..).map(worker).take(2 * WORKERS_MAX), "");
         assert_eq!(known.borrow().as_ref().map(Vec::len), Some(WORKERS_MAX));
     }
 }

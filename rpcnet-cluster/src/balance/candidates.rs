@@ -55,7 +55,8 @@ pub struct CandidateOptions {
     /// Without it, that strategy ignores zones.
     pub local_zone: Option<String>,
     /// How the callers are distributed over the zones, as pairs of a zone and a weight. A zone with more callers
-    /// than capacity then sends a fixed share of its calls to others. If empty, calls leave a zone only when they queue.
+    /// than capacity then sends a fixed share of its calls to others. If empty, calls leave a zone only when they
+    /// queue.
     pub callers_by_zone: Vec<(String, f64)>,
     /// The subset of the workers to use, or `None` to use all. A subset saves connections if thousands of clients call
     /// thousands of workers.

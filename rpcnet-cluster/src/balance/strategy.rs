@@ -37,10 +37,10 @@ pub enum LoadBalancingStrategy {
     /// multiplied by the calls in flight, relative to the worker's `capacity`. This is the default.
     ///
     /// Reacts to busy workers immediately, and to slow ones after a single call. Compares all workers if there are up
-    /// to 64, or if their capacities differ. Otherwise, it compares two random workers ("power of two choices", Mitzenmacher 2001). Clients have
-    /// different latency samples, so they don't all pick the same worker. The calls of other clients count if the
-    /// worker reported them recently, and a worker without a recent report counts as slightly busier than average. Load
-    /// reports received by gossip are ignored, because they are too old.
+    /// to 64, or if their capacities differ. Otherwise, it compares two random workers ("power of two choices",
+    /// Mitzenmacher 2001). Clients have different latency samples, so they don't all pick the same worker. The calls of
+    /// other clients count if the worker reported them recently, and a worker without a recent report counts as
+    /// slightly busier than average. Load reports received by gossip are ignored, because they are too old.
     #[default]
     #[doc(alias = "PowerOfTwo")]
     PeakEwma,
@@ -119,8 +119,10 @@ fn zone_aware(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usiz
         let stats = &candidates.entries()[index].stats;
         stats.latency.get(request.now, 0.0).max(stats.stalled_us(request.now))
     };
+    let waiting = (candidates.entries()[near].stats.timed() as f32 + 1.0) / candidates.entries()[near].weight();
     let is_better = |other: &usize| {
         load(near) > ZONE_LOAD_FACTOR * load(*other) && latency(near) > ZONE_LATENCY_FACTOR * latency(*other)
+            || waiting > ZONE_WAITING_FACTOR * load(*other)
     };
     least_loaded::pick(candidates, request).filter(is_better).or(Some(near))
 }
@@ -130,6 +132,8 @@ const ZONE_LOAD_FACTOR: f32 = 3.0;
 /// The worker must also have more than this many times the latency of the other one, which shows that its calls queue.
 /// Load alone does not: many calls can run at the same time, and streams may be idle.
 const ZONE_LATENCY_FACTOR: f32 = 1.5;
+/// With this many times the calls that wait for a response, latencies do not count, since slow methods distort them.
+const ZONE_WAITING_FACTOR: f32 = 32.0;
 
 fn lowest_cost(
     candidates: &Candidates,

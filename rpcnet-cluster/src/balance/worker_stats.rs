@@ -118,6 +118,11 @@ impl WorkerStats {
         self.timed.load(Ordering::Relaxed) + self.untimed.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of calls in flight whose latency is measured.
+    pub(crate) fn timed(&self) -> u32 {
+        self.timed.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn begin_untimed(&self) {
         self.untimed.fetch_add(1, Ordering::Relaxed);
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rpcnet::{
     __channel::{Response, StreamingCall},
-    ErrorKind, RpcError,
+    ErrorClass, ErrorKind, RpcError,
 };
 use tokio::time::Instant;
 
@@ -49,6 +49,7 @@ pub(super) struct Attempt<'a> {
     timed: Option<BorrowedCall<'a>>,
     number: u32,
     hedge: bool,
+    error_class: Option<ErrorClass>,
 }
 
 impl<'a> Attempts<'a> {
@@ -108,7 +109,7 @@ impl<'a> Attempts<'a> {
         let number = self.state.begin(worker);
         let timed = Some(worker.begin_borrowed_call(self.now));
         let (shared, group, method, version_id) = (self.shared, self.group, self.method, self.version_id);
-        Attempt { shared, group, method, version_id, worker, timed, number, hedge }
+        Attempt { shared, group, method, version_id, worker, timed, number, hedge, error_class: None }
     }
 
     /// Removes the last attempt, because it was not sent.
@@ -174,6 +175,14 @@ impl<'a> Attempts<'a> {
         has_attempts && has_candidates() && has_budget()
     }
 
+    /// Returns whether the call could not move away from this worker, so that it should wait if the worker is silent.
+    pub(super) fn is_last_chance(&self, picked: &Picked) -> bool {
+        let mut tried = *self.state.failed();
+        tried.insert(&picked.worker);
+        self.state.counted() + 1 >= self.shared.settings.attempts_max
+            || self.group.snapshot().availability(self.version_id, &tried) == Availability::Exhausted
+    }
+
     /// Returns a permit for a hedged attempt, if one is allowed now.
     pub(super) fn may_hedge(&mut self, hedging: &Hedging, began: Instant, within: Duration) -> Option<HedgePermit> {
         self.refresh_clock();
@@ -194,7 +203,10 @@ impl Attempt<'_> {
         let (outcome, decision) = decide(result, idempotent);
         if let Some(timed) = self.timed.take() {
             let failure = match &decision {
-                Decision::Done(Ok(response)) => response.error().filter(|error| error.kind() != ErrorKind::Application),
+                Decision::Done(Ok(response)) if !response.is_ok() => {
+                    self.error_class = response.error_class();
+                    response.error().filter(|error| error.kind() != ErrorKind::Application)
+                }
                 _ => None,
             };
             let result = match &decision {
@@ -241,6 +253,7 @@ impl Attempt<'_> {
                 hedge: self.hedge,
                 elapsed: now.since(began),
                 result,
+                error_class: self.error_class,
             });
         }
     }
@@ -291,7 +304,8 @@ mod tests {
         let error = client.ping().await.expect_err("refused").rpc_error().expect("no application error").clone();
         let timed = Some(worker.begin_borrowed_call(Time::ZERO));
         let (shared, group, method, version_id) = (&shared, &*group, "", 0);
-        let attempt = Attempt { shared, group, method, version_id, worker, timed, number: 1, hedge: false };
+        let attempt =
+            Attempt { error_class: None, shared, group, method, version_id, worker, timed, number: 1, hedge: false };
         attempt.finish(Err(error), false);
         let stats = worker.stats();
         assert_eq!((stats.in_flight(), stats.latency.get(Time::ZERO, 0.0)), (0, 1.0));

@@ -164,7 +164,7 @@ impl Connector {
         // The duration of the last handshake.
         let mut handshake = None;
         let was_reached = self.first_attempts.reached.lock().as_ref() == Some(&self.endpoint);
-        let mut is_first = true;
+        let (mut is_first, mut is_silent) = (true, false);
         loop {
             if handshake.is_some() || self.endpoint.node.is_none() || was_reached {
                 let pause = backoff.next(since.elapsed(), super::unit()).idle;
@@ -181,9 +181,11 @@ impl Connector {
                 }
                 sleep(pause).await;
             }
-            match self.dial(handshake).await {
+            // A silent worker gets one attempt at a time, because its old connection may still need a socket, too.
+            match self.dial(handshake.filter(|_| !is_silent)).await {
                 Ok((connection, took)) => {
                     handshake = Some(took);
+                    let established = Arc::downgrade(&connection);
                     let (connected_at, closed) = (Instant::now(), connection.drained());
                     if !self.send(ConnectionState::Connected(connection)).await {
                         return;
@@ -197,6 +199,7 @@ impl Connector {
                         }
                     };
                     self.log_loss(&reason);
+                    is_silent = established.upgrade().is_some_and(|connection| connection.is_silent());
                     if !self.send(ConnectionState::Connecting).await {
                         return;
                     }
@@ -207,6 +210,7 @@ impl Connector {
                     }
                 }
                 Err(error) => {
+                    is_silent = !error.is_refusal();
                     // The server may just be starting, so refused connections are only reported after the connect
                     // timeout.
                     let may_start = error.is_refusal() && since.elapsed() < self.connect_timeout;
@@ -241,6 +245,8 @@ impl Connector {
         };
         let (connection, handshake) = dialed?;
         self.endpoint.check(connection.node())?;
+        // Each call decides whether it has another worker.
+        connection.set_substitute();
         if connection.node().is_some() {
             *self.first_attempts.reached.lock() = Some(self.endpoint.clone());
         }

@@ -188,10 +188,22 @@ impl ConnectionManager {
             connection.connections += 1;
         }
         connection.state = event.state.clone();
+        // A worker that stays unreachable causes further lookups only while calls have no other worker.
+        if !matches!(event.state, ConnectionState::Connected(_)) && (changes || !self.has_substitute(&event.worker)) {
+            self.shared.source.request_refresh();
+        }
         if self.shared.observer().is_some() {
             self.unreported.push(event);
         }
         changes
+    }
+
+    /// Returns whether another worker is connected in a group to which this worker belongs.
+    fn has_substitute(&self, id: &NodeId) -> bool {
+        let Ok(index) = self.workers.binary_search_by(|worker| worker.id().cmp(id)) else { return false };
+        let groups = self.shared.groups();
+        let mut groups = groups.values().filter(|group| group.filter.matches(self.workers[index].tags()));
+        groups.any(|group| group.snapshot().workers().iter().any(|other| other.id() != id))
     }
 
     /// Reports pending events to the observer, after the groups were updated.

@@ -6,7 +6,7 @@ use std::{pin::pin, time::Duration};
 use futures::future::{Either, select};
 use rpcnet::{
     __channel::{Encode, ResponseFuture, UnaryCall},
-    RpcError,
+    ErrorClass, RpcError,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -144,6 +144,10 @@ where
 fn is_over(attempts: &mut Attempts<'_>, picked: &Picked, decision: Decision) -> Option<Decision> {
     match decision {
         Decision::Done(Ok(answer)) if answer.is_ok() => Some(Decision::Done(Ok(answer))),
+        Decision::Done(Ok(answer)) if answer.error_class() == Some(ErrorClass::Unavailable) => {
+            attempts.on_failure(picked, answer.error()?);
+            None
+        }
         Decision::Done(_) => {
             attempts.state.on_abandoned();
             Some(decision)

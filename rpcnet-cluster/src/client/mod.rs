@@ -105,6 +105,10 @@ use shared::{Handle, Shared};
 /// So a call of a method that is not `idempotent` runs at most once. [`RpcError::executed`] tells whether any handler
 /// may have run, and [`RpcError::worker`] names the last worker.
 ///
+/// If a worker acknowledges no packets for about half a second, it gets no new calls, and its `idempotent` calls move
+/// to another worker if there is one. Its other calls wait for up to 12 s, because it may only be paused
+/// ([`with_in_flight_probe_interval`](rpcnet::ClientConfigBuilder::with_in_flight_probe_interval)).
+///
 /// If no worker is connected, a call waits for the first connection attempt and fails with [`ErrorKind::NoWorker`] if
 /// that fails. It keeps waiting if [`wait_for_ready`](rpcnet::ClientConfigBuilder::with_wait_for_ready) is enabled,
 /// unless the call was already sent to a worker and failed. If all workers are at their concurrency limit, the call
@@ -186,7 +190,7 @@ impl ClusterClient {
 
     fn run(source: impl WorkerSource, config: ClientConfig, settings: Settings) -> Self {
         let shared = Arc::new(Shared::new(config, settings));
-        let (updates, known) = WorkerSink::channel();
+        let (updates, known) = WorkerSink::with_status(Arc::clone(&shared.source));
         let connections = ConnectionManager::new(Arc::clone(&shared), known, WorkerTracker::new(random()));
         let connections = tokio::spawn(connections.run()).abort_handle();
         let source = tokio::spawn(source.run(updates)).abort_handle();
@@ -280,8 +284,8 @@ fn closed() -> RpcError {
     RpcError::of_channel(ErrorKind::Connection, Executed::No, message)
 }
 
-fn deadline_exceeded() -> RpcError {
-    let message = "the deadline passed before a worker was available";
+fn deadline_exceeded(reason: &str) -> RpcError {
+    let message = format!("the deadline passed before a worker was available: {reason}");
     RpcError::of_channel(ErrorKind::DeadlineExceeded, Executed::No, message)
 }
 

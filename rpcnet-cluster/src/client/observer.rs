@@ -54,6 +54,8 @@ pub struct AttemptEvent<'a> {
     pub elapsed: Duration,
     /// The result of the attempt.
     pub result: AttemptResult<'a>,
+    /// The class of the handler's error, if it has one.
+    pub error_class: Option<rpcnet::ErrorClass>,
 }
 
 /// The result of an attempt.

@@ -19,7 +19,7 @@ use super::{
     resilience::Resilience,
     worker_group::Group,
 };
-use crate::{Filter, balance::Worker, membership::Time};
+use crate::{Filter, balance::Worker, discovery::SourceStatus, membership::Time};
 
 /// The handle that a client and its channels share. When the last clone is dropped, the client's tasks end.
 pub(super) struct Handle {
@@ -37,6 +37,7 @@ pub(super) struct Shared {
     pub(super) clock: Clock,
     /// All workers, as last reported by the source.
     pub(super) workers: ArcSwap<Vec<Worker>>,
+    pub(super) source: Arc<SourceStatus>,
     groups: ArcSwap<HashMap<Filter, Arc<Group>>>,
     /// Locked while the groups are changed.
     groups_lock: Mutex<()>,
@@ -69,6 +70,7 @@ impl Shared {
             settings,
             clock: Clock { started: Instant::now() },
             workers: ArcSwap::default(),
+            source: Arc::default(),
             groups: ArcSwap::default(),
             groups_lock: Mutex::default(),
             outdated: Notify::new(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rpcnet::{
     __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall},
-    ErrorKind, Executed, RpcError,
+    ErrorClass, ErrorKind, Executed, RpcError,
 };
 use tokio::{task::yield_now, time::Instant};
 
@@ -59,6 +59,7 @@ impl ClusterChannel {
                     permit
                 }
             };
+            call.set_stays(attempts.may_repeat && attempts.is_last_chance(&picked));
             let watch = StreamTracker::new(handle, group, &picked, call);
             match picked.connection.start_streaming(permit, call, first).await {
                 Ok((sink, receiver)) => {
@@ -122,6 +123,7 @@ struct StreamTracker {
     lasting: Option<CallGuard>,
     /// The time by which the response must begin, or `None` for uploads without a deadline.
     begins_by: Option<Instant>,
+    error_class: Option<ErrorClass>,
 }
 
 impl StreamTracker {
@@ -147,6 +149,7 @@ impl StreamTracker {
             timed,
             lasting,
             begins_by,
+            error_class: None,
         }
     }
 
@@ -170,8 +173,8 @@ impl StreamTracker {
         self.group.resilience.on_attempt(self.version_id, now, outcome, is_draining);
         if let Some(observer) = self.shared().observer() {
             let (worker, method, number) = (self.worker.id(), self.method, self.number);
-            let elapsed = now.since(self.began);
-            observer.on_attempt(&AttemptEvent { method, worker, number, hedge: false, elapsed, result });
+            let (elapsed, error_class) = (now.since(self.began), self.error_class);
+            observer.on_attempt(&AttemptEvent { method, worker, number, hedge: false, elapsed, result, error_class });
         }
     }
 
@@ -194,6 +197,7 @@ impl StreamObserver for StreamTracker {
         }
         let outcome = failure.map_or(CallOutcome::Success, outcome_of);
         if self.is_starting {
+            self.error_class = failure.and_then(RpcError::class);
             let failure = failure.filter(|error| error.kind() != ErrorKind::Application);
             self.on_start_or_failure(outcome, failure.map_or(AttemptResult::Responded, AttemptResult::Failed));
         } else if failure.is_some_and(is_failure_after_start) {

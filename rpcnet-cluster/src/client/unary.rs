@@ -57,6 +57,9 @@ impl ClusterChannel {
                 }
             };
             call.timeline().sent();
+            if attempts.may_repeat {
+                call.set_stays(attempts.is_last_chance(&picked));
+            }
             let attempt = attempts.begin(&picked, false);
             let now = attempts.instant;
             let hedge = hedging.as_deref().map(|hedging| (hedging, HedgeTimer::new(hedging, call, now)));
@@ -176,7 +179,9 @@ impl ClusterChannel {
                     {
                         return Err(match attempts.state.take_failure() {
                             Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
-                            None if !is_unknown => snapshot.unconnected.error(&group.filter),
+                            None if !is_unknown => {
+                                snapshot.unconnected.error(&group.filter, self.shared().source.problem())
+                            }
                             _ => attempts
                                 .state
                                 .with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
@@ -188,7 +193,10 @@ impl ClusterChannel {
             match timeout_at(deadline, changes.changed()).await {
                 // The channel can't be closed, since the sender lives as long as the client.
                 Ok(Ok(()) | Err(_)) => {}
-                Err(_) => return Err(attempts.state.with_last_peer(super::deadline_exceeded())),
+                Err(_) => {
+                    let reason = group.snapshot().unconnected.reason(&group.filter, self.shared().source.problem());
+                    return Err(attempts.state.with_last_peer(super::deadline_exceeded(&reason)));
+                }
             }
         }
     }

@@ -159,18 +159,30 @@ impl Unconnected {
         if expected { Availability::Pending } else { Availability::Exhausted }
     }
 
-    /// Returns the error for a call that found no worker.
-    pub(super) fn error(&self, filter: &Filter) -> RpcError {
-        let message = match (self.matching, &self.failure) {
-            (0, _) if *filter == Filter::any() => "there are no workers: check that one is running".to_owned(),
-            (0, _) => format!("no worker matches the filter `{filter}`: check the tags of the running workers"),
+    /// Returns the error for a call that found no worker. `problem` is the source's.
+    pub(super) fn error(&self, filter: &Filter, problem: Option<String>) -> RpcError {
+        RpcError::of_channel(ErrorKind::NoWorker, Executed::No, self.reason(filter, problem))
+    }
+
+    /// Returns the reason why no worker is available.
+    pub(super) fn reason(&self, filter: &Filter, problem: Option<String>) -> String {
+        let advice = |default: &str| problem.clone().unwrap_or_else(|| default.to_owned());
+        match (self.matching, &self.failure) {
+            _ if !self.known => "the source has not reported its workers yet".to_owned(),
+            (0, _) if *filter == Filter::any() => {
+                format!("there are no workers: {}", advice("check that one is running"))
+            }
+            (0, _) => {
+                format!("no worker matches the filter `{filter}`: {}", advice("check the tags of the running workers"))
+            }
             (matching, failure) => {
                 let which = restriction("that match", filter);
                 let example = failure.as_ref().map_or_else(String::new, |failure| format!("; one of them: {failure}"));
-                format!("cannot reach any of the {matching} workers{which}{example}")
+                let outdated =
+                    problem.map_or_else(String::new, |problem| format!("; the list may be outdated: {problem}"));
+                format!("cannot reach any of the {matching} workers{which}{example}{outdated}")
             }
-        };
-        RpcError::of_channel(ErrorKind::NoWorker, Executed::No, message)
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use rpcnet::__channel::LogLimit;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{WorkerSink, WorkerSource};
 use crate::{ConfigError, Seed, Tags, balance::WorkerInfo};
@@ -15,7 +15,8 @@ use crate::{ConfigError, Seed, Tags, balance::WorkerInfo};
 /// workers get no calls.
 ///
 /// The system's resolver does not return the TTL of its results, so the interval is set with
-/// [`with_interval`](Self::with_interval).
+/// [`with_interval`](Self::with_interval). The name is also resolved when the client loses a worker, at most once per
+/// second.
 #[derive(Clone, Debug)]
 pub struct DnsWorkers {
     host: Arc<str>,
@@ -79,24 +80,19 @@ impl DnsWorkers {
         F: Future<Output = io::Result<Vec<SocketAddr>>>,
     {
         let log_limit = LogLimit::new();
-        let mut known = false;
         loop {
             match lookup().await {
                 Ok(addrs) => {
-                    known = true;
                     workers.set(addrs.into_iter().map(|addr| self.worker(addr)));
                 }
                 Err(error) => {
                     if let Some(suppressed) = log_limit.next_line("cannot resolve the workers' host name") {
                         tracing::warn!(host = %self.host, %error, suppressed, "cannot resolve the workers' host name");
                     }
-                    if !known {
-                        // Report an empty list, so that calls fail instead of waiting for DNS.
-                        workers.set([]);
-                    }
+                    workers.set_error(format_args!("cannot resolve {}: {error}", self.host));
                 }
             }
-            sleep(self.interval).await;
+            workers.wait_for_refresh(self.interval).await;
         }
     }
 }
@@ -155,5 +151,29 @@ mod tests {
             () = source.follow(lookup, updates) => unreachable!("it never ends"),
         }
         assert!(known.borrow().as_ref().is_some_and(|workers| workers.is_empty()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_worker_brings_the_next_lookup_forward() {
+        let source = DnsWorkers::new("workers.example:7443").expect("valid").with_interval(Duration::from_secs(60));
+        let status = Arc::<crate::discovery::SourceStatus>::default();
+        let (updates, _known) = WorkerSink::with_status(Arc::clone(&status));
+        let (began, lookups) = (Instant::now(), RefCell::new(Vec::new()));
+        let lookup = || {
+            lookups.borrow_mut().push(began.elapsed().as_millis());
+            std::future::ready(Err(io::Error::other("no such name")))
+        };
+        let lose_workers = async {
+            for pause_ms in [2500, 100, 100, 5000] {
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                status.request_refresh();
+            }
+        };
+        tokio::select! {
+            () = lose_workers => {}
+            () = source.follow(lookup, updates) => unreachable!("it never ends"),
+        }
+        assert_eq!(*lookups.borrow(), [0, 2500, 3500]);
+        assert_eq!(status.problem().as_deref(), Some("cannot resolve workers.example: no such name"));
     }
 }

@@ -31,7 +31,16 @@ async fn follow(cluster: &ClusterMembership, filter: &Filter, workers: &WorkerSi
     while let Ok(view) = cluster.wait_until(|view| seen != Some(view.version())).await {
         seen = Some(view.version());
         let serving = view.members().filter(|node| node.addr().port() != 0 && filter.matches(&node.tags));
-        workers.set(serving.map(|node| WorkerInfo::from(&**node)));
+        let serving: Vec<_> = serving.map(|node| WorkerInfo::from(&**node)).collect();
+        match (serving.len(), view.member_count()) {
+            (0, 0 | 1) => workers.set_empty("this node knows no other member: check its seeds and its cluster key"),
+            (0, members) if *filter == Filter::any() => {
+                workers.set_empty(format_args!("none of the cluster's {members} members has a server"));
+            }
+            (0, members) => workers
+                .set_empty(format_args!("none of the cluster's {members} members has a server and matches `{filter}`")),
+            _ => workers.set(serving),
+        }
         limiter.record();
         if let Some(next) = limiter.next_permitted() {
             sleep_until(next).await;

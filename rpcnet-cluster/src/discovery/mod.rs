@@ -2,16 +2,15 @@
 
 mod dns;
 mod gossip;
+mod sink;
 mod static_workers;
 
 use std::future::Future;
 
-use tokio::sync::watch;
-
 pub use dns::DnsWorkers;
+pub use sink::WorkerSink;
+pub(crate) use sink::{KnownWorkers, SourceStatus};
 pub use static_workers::StaticWorkers;
-
-use crate::balance::WorkerInfo;
 
 /// A source of workers for a [`ClusterClient`](crate::ClusterClient).
 ///
@@ -42,53 +41,4 @@ pub trait WorkerSource: Send + 'static {
     ///
     /// Calls wait for the first report, so it should come soon, even if there are no workers.
     fn run(self, workers: WorkerSink) -> impl Future<Output = ()> + Send;
-}
-
-/// The sender through which a [`WorkerSource`] reports its workers.
-#[derive(Debug)]
-pub struct WorkerSink(watch::Sender<Option<Vec<WorkerInfo>>>);
-
-/// The receiver of the workers that a source reports.
-pub(crate) type KnownWorkers = watch::Receiver<Option<Vec<WorkerInfo>>>;
-
-impl WorkerSink {
-    /// Creates a sender and its receiver, for tests that run a source without a client. The received value is `None`
-    /// until the first report.
-    pub fn channel() -> (Self, watch::Receiver<Option<Vec<WorkerInfo>>>) {
-        let (sender, receiver) = watch::channel(None);
-        (Self(sender), receiver)
-    }
-
-    /// Replaces all workers. If several workers have the same name, the first one is used.
-    pub fn set(&self, workers: impl IntoIterator<Item = WorkerInfo>) {
-        let mut workers: Vec<_> = workers.into_iter().collect();
-        workers.sort_by(|one, other| one.id.cmp(&other.id));
-        workers.dedup_by(|one, other| one.id == other.id);
-        self.0.send_if_modified(|known| {
-            let changed = known.as_ref() != Some(&workers);
-            if changed {
-                *known = Some(workers);
-            }
-            changed
-        });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ignores_duplicate_workers_and_unchanged_lists() {
-        let (updates, mut known) = WorkerSink::channel();
-        let info = |port: u16| WorkerInfo::at(([127, 0, 0, 1], port).into());
-        let mut twin = info(1);
-        twin.draining = true;
-        updates.set([info(2), info(1), twin]);
-        assert_eq!(known.borrow_and_update().as_deref(), Some(&[info(1), info(2)][..]));
-        updates.set([info(1), info(2)]);
-        assert!(!known.has_changed().expect("it lives"));
-        updates.set([]);
-        assert!(known.has_changed().expect("it lives"));
-    }
 }

@@ -41,7 +41,11 @@ impl FromIterator<SocketAddr> for StaticWorkers {
 
 impl WorkerSource for StaticWorkers {
     async fn run(self, workers: WorkerSink) {
-        workers.set(self.0);
+        if self.0.is_empty() {
+            workers.set_empty("the list of `StaticWorkers` is empty")
+        } else {
+            workers.set(self.0)
+        }
         pending().await
     }
 }

@@ -11,7 +11,7 @@ use std::{
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{
-    Request, Uri,
+    Request, StatusCode, Uri,
     body::{Bytes, Incoming},
     header::CONTENT_TYPE,
 };
@@ -97,7 +97,10 @@ impl EtcdClient {
         }
         let body = Limited::new(response.into_body(), ERROR_BYTES_MAX).collect().await;
         let message = body.map_or_else(|error| describe(&*error), |body| messages::failure(&body.to_bytes()));
-        Err(self.fail(member, &format!("{status}: {message}")))
+        // An unknown lease has the same status, but a message.
+        let is_disabled = status == StatusCode::NOT_FOUND && message.is_empty();
+        let advice = "etcd's JSON gateway is disabled: set `enable-grpc-gateway: true` in its configuration file";
+        Err(self.fail(member, &format!("{status}: {}", if is_disabled { advice } else { &message })))
     }
 
     fn member(&self) -> usize {

@@ -24,10 +24,20 @@ pub(super) struct RangeResponse {
     pub(super) kvs: Vec<KeyValue>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
 pub(super) struct Header {
     #[serde(default, deserialize_with = "number")]
+    pub(super) cluster_id: u64,
+    #[serde(default, deserialize_with = "number")]
     pub(super) revision: Revision,
+}
+
+impl Header {
+    /// Returns whether this response comes from another etcd than the `earlier` one, or from one that has lost its
+    /// data.
+    pub(super) fn is_reset_since(self, earlier: Self) -> bool {
+        self.cluster_id != earlier.cluster_id || self.revision < earlier.revision
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -167,7 +177,7 @@ mod tests {
     fn decodes_responses() {
         let decode = |text: &str| serde_json::from_str::<StreamMessage<WatchResponse>>(text).expect(text);
         let created = decode(r#"{"result":{"header":{"cluster_id":"1","revision":"7"},"created":true}}"#);
-        assert!(matches!(created, StreamMessage::Result(WatchResponse { header: Header { revision: 7 }, .. })));
+        assert!(matches!(created, StreamMessage::Result(WatchResponse { header: Header { revision: 7, .. }, .. })));
         let compacted = decode(r#"{"result":{"header":{"raft_term":"2"},"canceled":true,"compact_revision":"3"}}"#);
         assert!(matches!(compacted, StreamMessage::Result(WatchResponse { canceled: true, compact_revision: 3, .. })));
         let StreamMessage::Result(changed) = decode(

@@ -27,8 +27,8 @@ pub use source::EtcdWorkers;
 
 /// The members of an etcd cluster (version 3.4 or later), and how to connect to them. Cloning is cheap.
 ///
-/// rpcnet uses etcd's JSON interface, which is enabled by default. It does not support etcd's users and roles: restrict
-/// access by client certificates or a firewall.
+/// rpcnet uses etcd's JSON interface, which a configuration file of etcd must enable with `enable-grpc-gateway: true`.
+/// It does not support etcd's users and roles: restrict access by client certificates or a firewall.
 #[derive(Clone, Debug)]
 pub struct Etcd {
     client: EtcdClient,

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::{
     Etcd,
     client::EtcdClient,
-    messages::{self, Bytes, EventKind, KeyValue, RangeResponse, Revision, WatchResponse},
+    messages::{self, Bytes, EventKind, Header, KeyValue, RangeResponse, WatchResponse},
     record,
 };
 use crate::{
@@ -21,8 +21,9 @@ use crate::{
 /// Workers are called at the address that they have registered. Their certificates must contain this address, unless
 /// the client has a [server name](rpcnet::ClientConfigBuilder::with_server_name).
 ///
-/// While etcd is unreachable, the known workers are kept. After a reconnect, the source continues from the last change.
-/// If etcd has already [compacted] the changes since then, it reads all workers again.
+/// While etcd is unreachable, the known workers are kept. The source reads all workers again after a reconnect and once
+/// a minute, because a watch can miss changes. If etcd was replaced or has lost its data, the known workers are kept
+/// for another 10 s, so that they can register again.
 ///
 /// ```
 /// use rpcnet::ClientConfig;
@@ -36,8 +37,6 @@ use crate::{
 /// let cluster = ClusterClient::new(workers, ClientConfig::development().build()?);
 /// # let _ = cluster; Ok(()) }
 /// ```
-///
-/// [compacted]: https://etcd.io/docs/v3.6/op-guide/maintenance/
 #[derive(Clone, Debug)]
 pub struct EtcdWorkers {
     etcd: Etcd,
@@ -55,7 +54,7 @@ impl WorkerSource for EtcdWorkers {
     async fn run(self, workers: WorkerSink) {
         let reporter = Reporter::new(format!("workers in etcd at {}", self.prefix), workers);
         let (client, workers) = (self.etcd.client, BTreeMap::new());
-        Watch { client, prefix: self.prefix, workers, revision: None, reporter }.run().await;
+        Watch { client, prefix: self.prefix, workers, latest: None, reporter }.run().await;
     }
 }
 
@@ -64,8 +63,8 @@ struct Watch {
     client: EtcdClient,
     prefix: String,
     workers: BTreeMap<Bytes, WorkerInfo>,
-    /// The revision of the last change that `workers` contains, or `None` if all workers must be read again.
-    revision: Option<Revision>,
+    /// The header of etcd's last response.
+    latest: Option<Header>,
     reporter: Reporter,
 }
 
@@ -73,11 +72,7 @@ impl Watch {
     /// Reports the workers whenever they change. Never returns.
     async fn run(mut self) {
         loop {
-            let result = match self.revision {
-                None => self.list().await,
-                Some(revision) => self.watch(revision).await,
-            };
-            sleep(match result {
+            sleep(match self.list_and_watch().await {
                 Ok(()) => REQUEST_PAUSE,
                 Err(error) => self.reporter.on_failure(&error),
             })
@@ -85,53 +80,56 @@ impl Watch {
         }
     }
 
-    /// Reads all workers, and replaces the known ones with them.
-    async fn list(&mut self) -> Result<(), String> {
+    /// Reads all workers, replaces the known ones with them, and applies changes until the watch ends.
+    async fn list_and_watch(&mut self) -> Result<(), String> {
         let response: RangeResponse = self.client.request("kv/range", &messages::range(&self.prefix)).await?;
+        if self.latest.replace(response.header).is_some_and(|earlier| response.header.is_reset_since(earlier)) {
+            tracing::warn!(
+                prefix = self.prefix,
+                "etcd was replaced or has lost its data: waiting for the workers to register again"
+            );
+            sleep(REGISTRATION_TIME).await;
+            return Ok(());
+        }
         self.workers.clear();
         response.kvs.into_iter().for_each(|entry| self.insert(entry));
-        self.revision = Some(response.header.revision);
-        self.reporter.set(self.workers.values().cloned());
-        Ok(())
+        self.report();
+        self.watch(response.header).await
     }
 
-    /// Applies the changes after `revision`, until etcd or this source ends the watch.
-    async fn watch(&mut self, revision: Revision) -> Result<(), String> {
-        let mut changes = self.client.open("watch", &messages::watch(&self.prefix, revision + 1)).await?;
+    /// Applies the changes after the list with this header, until etcd or this source ends the watch.
+    async fn watch(&mut self, listed: Header) -> Result<(), String> {
+        let mut changes = self.client.open("watch", &messages::watch(&self.prefix, listed.revision + 1)).await?;
         let end = Instant::now() + WATCH_TIME.mul_f64(rand::random_range(0.8..1.0));
         while let Ok(response) = timeout_at(end, changes.next::<WatchResponse>()).await {
-            let Some(response) = response? else { break };
+            let response = response?.ok_or("etcd has ended the watch")?;
             if response.compact_revision > 0 {
-                self.revision = None;
                 return Ok(());
             }
             if response.canceled {
-                self.revision = None;
                 return Err(format!("the watch was cancelled: {}", response.cancel_reason));
             }
-            // A lower revision means that etcd has lost its data. This watch would report no changes until etcd reaches
-            // the old revision again.
-            if response.header.revision < revision {
-                self.revision = None;
-                sleep(REGISTRATION_TIME).await;
+            if response.header.is_reset_since(listed) {
                 return Ok(());
             }
+            self.latest = Some(response.header);
             self.reporter.on_success();
             if response.events.is_empty() {
                 continue;
             }
             for event in response.events {
-                // The revision in the header may be too high, because etcd can split the changes up to that revision
-                // into several responses.
-                self.revision = self.revision.max(Some(event.kv.mod_revision));
                 match event.kind {
                     EventKind::Put => self.insert(event.kv),
                     EventKind::Delete => drop(self.workers.remove(&event.kv.key)),
                 }
             }
-            self.reporter.set(self.workers.values().cloned());
+            self.report();
         }
         Ok(())
+    }
+
+    fn report(&mut self) {
+        self.reporter.set(self.workers.values().cloned(), "no worker is registered: check the prefix");
     }
 
     fn insert(&mut self, entry: KeyValue) {
@@ -148,7 +146,8 @@ impl Watch {
     }
 }
 
-/// The maximum duration of a watch. The next watch continues from the last change.
+/// The maximum duration of a watch. The workers are then read again, because etcd 3.4 can lose a deletion at the
+/// revision of a compaction (etcd-io/etcd#18089).
 ///
 /// Regular new watches detect a suspended etcd member: its connections stay open, but it does not respond to a new
 /// watch. The source then uses the next member.

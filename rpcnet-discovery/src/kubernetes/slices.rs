@@ -33,6 +33,11 @@ impl Slices {
         self.0.remove(&name(slice));
     }
 
+    /// Returns whether there are no slices. Even a service without pods has one.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns whether the service has pods, but none of its slices has a port with this name.
     pub(super) fn lack_port(&self, name: &str) -> bool {
         let mut slices = self.0.values().filter(|slice| slice.endpoints.as_ref().is_some_and(|all| !all.is_empty()));

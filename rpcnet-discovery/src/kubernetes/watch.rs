@@ -26,7 +26,8 @@ pub(super) struct Watch<'a> {
     /// The resource version from which the watch continues, or `None` if the slices must be listed first.
     version: Option<String>,
     listed: Instant,
-    lacks_port: bool,
+    /// The mistake in the source's settings that was last logged.
+    mistake: Option<&'static str>,
     reporter: Reporter,
 }
 
@@ -34,16 +35,17 @@ pub(super) struct Watch<'a> {
 enum Failure {
     /// The connection was lost, or there was no response.
     Connection(String),
-    /// The API server has rejected the request, or its response is invalid. Repeating the request would not help, for
-    /// example because the API server no longer has the changes since the last version.
+    /// The API server has rejected the request, or its response is invalid. Repeating the request would not help.
     Response(String),
+    /// The API server no longer has the changes since the last version, which is routine.
+    Expired,
 }
 
 impl<'a> Watch<'a> {
     pub(super) fn new(client: Client, namespace: &str, name: &str, service: Service<'a>, reporter: Reporter) -> Self {
         let (api, selector) = (Api::namespaced(client, namespace), format!("kubernetes.io/service-name={name}"));
         let (slices, listed) = (Slices::default(), Instant::now());
-        Self { api, selector, service, slices, version: None, listed, lacks_port: false, reporter }
+        Self { api, selector, service, slices, version: None, listed, mistake: None, reporter }
     }
 
     /// Reports the workers whenever they change. Never returns.
@@ -56,6 +58,10 @@ impl<'a> Watch<'a> {
             let pause = match result {
                 Ok(()) => REQUEST_PAUSE,
                 Err(Failure::Connection(error)) => self.reporter.on_failure(&error),
+                Err(Failure::Expired) => {
+                    self.version = None;
+                    REQUEST_PAUSE
+                }
                 Err(Failure::Response(error)) => {
                     self.version = None;
                     self.reporter.on_failure(&error)
@@ -80,7 +86,7 @@ impl<'a> Watch<'a> {
         let params = WatchParams::default().labels(&self.selector).timeout(WATCH_SECONDS);
         let started = timeout(RESPONSE_TIMEOUT, self.api.watch(&params, version)).await;
         let mut events = pin!(started.map_err(|_| Failure::timeout())??);
-        self.reporter.on_success();
+        self.report();
         while let Some(event) = events.next().await {
             match event? {
                 WatchEvent::Added(slice) | WatchEvent::Modified(slice) => {
@@ -103,16 +109,17 @@ impl<'a> Watch<'a> {
     }
 
     fn report(&mut self) {
-        let lacks_port = self.slices.lack_port(self.service.port_name);
-        if lacks_port && !self.lacks_port {
-            tracing::warn!(
-                selector = self.selector,
-                port = self.service.port_name,
-                "cannot find workers: the service has no UDP port with this name"
-            );
+        let mistake = if self.slices.is_empty() {
+            Some("the service does not exist: check its name and its namespace")
+        } else {
+            self.slices.lack_port(self.service.port_name).then_some("the service has no UDP port with this name")
+        };
+        if let Some(mistake) = mistake.filter(|_| mistake != self.mistake) {
+            let (service, port) = (&*self.service.server_name, self.service.port_name);
+            tracing::warn!(service, port, "cannot find workers: {mistake}");
         }
-        self.lacks_port = lacks_port;
-        self.reporter.set(self.slices.workers(&self.service));
+        self.mistake = mistake;
+        self.reporter.set(self.slices.workers(&self.service), mistake.unwrap_or("no pod is ready"));
     }
 }
 
@@ -126,6 +133,7 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let message = describe(&error);
         match error {
+            Error::Api(status) if status.code == 410 => Self::Expired,
             Error::Api(_) | Error::SerdeError(_) => Self::Response(message),
             _ => Self::Connection(message),
         }
@@ -146,3 +154,18 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection may be silent before it is considered lost. Must be longer than a watch, because a watch
 /// without changes may be silent.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 10);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_expired_version_is_routine() {
+        let failure = |code: u16| {
+            let status = serde_json::from_value(serde_json::json!({"status": "Failure", "code": code}));
+            Failure::from(Error::Api(status.expect("a status")))
+        };
+        assert!(matches!(failure(410), Failure::Expired));
+        assert!(matches!(failure(500), Failure::Response(_)));
+    }
+}

@@ -26,7 +26,9 @@ use resolver::Resolver;
 /// | TTL | the records are looked up again afterwards, but at least 1 s and at most 5 minutes later |
 /// | the target `.` | there are no workers |
 ///
-/// If a lookup fails or returns no records, the known workers are kept.
+/// The records are also looked up when the client loses a worker. If a lookup fails or returns no records, the known
+/// workers are kept. Lookups use TCP, because servers such as Consul shorten a response over UDP without marking it.
+/// They fall back to UDP if there is no response over TCP.
 ///
 /// Priorities above the lowest number are not distinguished: while no worker with the lowest number is connected, all
 /// other workers get calls, including workers whose calls fail.
@@ -90,21 +92,23 @@ impl SrvWorkers {
     async fn follow<F, E>(&self, mut lookup: impl FnMut() -> F, updates: WorkerSink)
     where
         F: Future<Output = Result<Answer, E>>,
-        E: std::fmt::Display,
+        E: std::fmt::Display + Send,
     {
         let mut reporter = Reporter::new(format!("SRV records of {}", self.name), updates);
         let mut records = Vec::new();
         loop {
-            let pause = match lookup().await {
+            match lookup().await {
                 Ok(mut answer) => {
                     fill_in_addrs(&mut answer.records, &records);
                     records = answer.records;
-                    reporter.set(workers(&records, &self.server_name, &self.tags));
-                    answer.ttl.clamp(LOOKUP_INTERVAL_MIN, LOOKUP_INTERVAL_MAX)
+                    reporter.set(workers(&records, &self.server_name, &self.tags), "no target has an address");
+                    reporter.wait_for_refresh(answer.ttl.clamp(LOOKUP_INTERVAL_MIN, LOOKUP_INTERVAL_MAX)).await;
                 }
-                Err(error) => reporter.on_failure(&error).max(LOOKUP_INTERVAL_MIN),
-            };
-            sleep(pause).await;
+                Err(error) => {
+                    let pause = reporter.on_failure(&error).max(LOOKUP_INTERVAL_MIN);
+                    sleep(pause).await;
+                }
+            }
         }
     }
 }
@@ -118,7 +122,7 @@ impl WorkerSource for SrvWorkers {
 
 /// Returns the name without its leading labels that start with an underscore, which are the service and the protocol.
 fn server_name(name: &str) -> Result<Arc<str>, String> {
-    resolver::check(name)?;
+    resolver::parse(name)?;
     let mut domain = name.trim_end_matches('.');
     while domain.starts_with('_') {
         domain = domain.split_once('.').ok_or("it has no domain")?.1;

@@ -9,12 +9,14 @@ use std::{
 use futures::{StreamExt, stream};
 use hickory_resolver::{
     TokioResolver,
-    config::{NameServerConfig, ResolverConfig},
+    config::{NameServerConfig, ProtocolConfig, ResolverConfig, ResolverOpts},
+    lookup::Lookup,
     net::{DnsError, NetError, runtime::TokioRuntimeProvider},
     proto::{
         self,
         rr::{Name, RData, RecordType},
     },
+    system_conf::read_system_conf,
 };
 use tokio::time::{self, timeout, timeout_at};
 
@@ -28,9 +30,9 @@ pub(super) struct Resolver<'a> {
     servers: &'a [SocketAddr],
 }
 
-/// Checks that `name` is a valid DNS name.
-pub(super) fn check(name: &str) -> Result<(), String> {
-    Name::from_utf8(name).map(drop).map_err(|error| error.to_string())
+/// Parses a DNS name. Labels may contain underscores, as the names of Consul's services often do.
+pub(super) fn parse(name: &str) -> Result<Name, String> {
+    Name::from_str_relaxed(name).map_err(|error| error.to_string())
 }
 
 impl<'a> Resolver<'a> {
@@ -41,9 +43,8 @@ impl<'a> Resolver<'a> {
     /// Looks up the records, and then the addresses of their targets. If the lookup of a target fails or takes too
     /// long, its addresses are `None`.
     pub(super) async fn lookup(&self) -> Result<Answer, String> {
-        let resolver = self.start().map_err(|error| error.to_string())?;
-        let found = timeout(LOOKUP_TIMEOUT, resolver.lookup(self.name, RecordType::SRV)).await;
-        let found = found.map_err(|_| no_response())?.map_err(|error| error.to_string())?;
+        let resolver = self.start(false).map_err(|error| error.to_string())?;
+        let found = self.records(&resolver).await?;
         let mut ttl = remaining(found.valid_until());
         let srv_of = |record: &proto::rr::Record| match &record.data {
             // The target `.` means that the service does not exist.
@@ -91,21 +92,33 @@ impl<'a> Resolver<'a> {
         Ok(Answer { records, ttl })
     }
 
+    /// Looks up the SRV records over TCP. Uses `fallback` if no server responds that way.
+    async fn records(&self, fallback: &TokioResolver) -> Result<Lookup, String> {
+        let (name, tcp) = (parse(self.name)?, self.start(true).map_err(|error| error.to_string())?);
+        let found = match timeout(LOOKUP_TIMEOUT / 2, tcp.lookup(name.clone(), RecordType::SRV)).await {
+            Ok(found @ (Ok(_) | Err(NetError::Dns(_)))) => found,
+            _ => timeout(LOOKUP_TIMEOUT, fallback.lookup(name, RecordType::SRV)).await.map_err(|_| no_response())?,
+        };
+        found.map_err(|error| error.to_string())
+    }
+
     /// Creates a resolver, which reads the system's current configuration.
-    fn start(&self) -> Result<TokioResolver, NetError> {
-        let mut builder = if self.servers.is_empty() {
-            TokioResolver::builder_tokio()?
+    fn start(&self, is_tcp_only: bool) -> Result<TokioResolver, NetError> {
+        let (mut config, mut options) = if self.servers.is_empty() {
+            read_system_conf()?
         } else {
             let servers = self.servers.iter().map(|addr| {
                 let mut server = NameServerConfig::udp_and_tcp(addr.ip());
                 server.connections.iter_mut().for_each(|connection| connection.port = addr.port());
                 server
             });
-            let config = ResolverConfig::from_name_servers(servers.collect());
-            TokioResolver::builder_with_config(config, TokioRuntimeProvider::default())
+            (ResolverConfig::from_name_servers(servers.collect()), ResolverOpts::default())
         };
-        builder.options_mut().timeout = ATTEMPT_TIMEOUT;
-        builder.build()
+        for server in &mut config.name_servers {
+            server.connections.retain(|connection| !is_tcp_only || matches!(connection.protocol, ProtocolConfig::Tcp));
+        }
+        options.timeout = ATTEMPT_TIMEOUT;
+        TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).with_options(options).build()
     }
 }
 

@@ -1,29 +1,21 @@
 //! Tests with an etcd server, which Debian's package `etcd-server` contains. Run them with `--ignored`.
 
-use std::{
-    io,
-    net::{Ipv4Addr, SocketAddr},
-    process::{Child, Command, Stdio},
-    sync::{
-        Arc,
-        atomic::{AtomicU16, Ordering},
-    },
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use rpcnet::{Server, ServerConfig, ShutdownOutcome};
-use rpcnet_cluster::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
+use rpcnet_cluster::{NodeId, Tags, WorkerInfo};
 use rpcnet_discovery::{Etcd, EtcdRegistration, EtcdWorkers};
 use tempfile::TempDir;
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional},
+    io::copy_bidirectional,
     net::{TcpListener, TcpStream},
     runtime::Runtime,
     sync::watch,
     task::yield_now,
-    time::timeout,
 };
+
+use crate::common::{EtcdServer, Workers, no_worker_error, reserved_addr, until_ok, within};
 
 const PREFIX: &str = "/test/workers/";
 
@@ -31,7 +23,7 @@ const PREFIX: &str = "/test/workers/";
 #[ignore = "needs the program `etcd`"]
 async fn workers_are_registered_until_their_server_shuts_down() {
     let etcd = EtcdServer::start();
-    let mut workers = Workers::at(etcd.client);
+    let mut workers = workers_at(etcd.client);
     assert_eq!(workers.next().await, [""; 0]);
     let server = serve().await;
     assert!(server.readiness().is_ok());
@@ -65,7 +57,7 @@ async fn workers_are_registered_until_their_server_shuts_down() {
 #[ignore = "needs the program `etcd`"]
 async fn deleted_entries_are_registered_again_by_the_latest_process() {
     let etcd = EtcdServer::start();
-    let mut workers = Workers::at(etcd.client);
+    let mut workers = workers_at(etcd.client);
     assert_eq!(workers.next().await, [""; 0]);
     let servers = [serve().await, serve().await];
     let register = |process: u8| {
@@ -91,7 +83,7 @@ async fn deleted_entries_are_registered_again_by_the_latest_process() {
 #[ignore = "needs the program `etcd`"]
 async fn killed_worker_disappears_when_its_lease_expires() {
     let etcd = EtcdServer::start();
-    let mut workers = Workers::at(etcd.client);
+    let mut workers = workers_at(etcd.client);
     assert_eq!(workers.next().await, [""; 0]);
     // Stopping the runtime ends the worker as abruptly as killing its process.
     let process = Runtime::new().expect("threads");
@@ -109,7 +101,7 @@ async fn killed_worker_disappears_when_its_lease_expires() {
 #[ignore = "needs the program `etcd`"]
 async fn workers_remain_while_etcd_restarts() {
     let mut etcd = EtcdServer::start();
-    let mut workers = Workers::at(etcd.client);
+    let mut workers = workers_at(etcd.client);
     assert_eq!(workers.next().await, [""; 0]);
     let servers = [serve().await, serve().await];
     EtcdRegistration::new(&connect(etcd.client), PREFIX, worker("one", 1)).start(&servers[0]);
@@ -124,7 +116,7 @@ async fn workers_remain_while_etcd_restarts() {
 #[ignore = "needs the program `etcd`"]
 async fn workers_remain_while_they_register_again_after_a_loss_of_data() {
     let mut etcd = EtcdServer::start();
-    let mut workers = Workers::at(etcd.client);
+    let mut workers = workers_at(etcd.client);
     assert_eq!(workers.next().await, [""; 0]);
     // Increases the revision, because the source detects the loss of data by a lower revision.
     for _ in 0..10 {
@@ -148,13 +140,13 @@ async fn workers_remain_while_they_register_again_after_a_loss_of_data() {
 async fn reads_all_workers_again_after_a_compaction() {
     let etcd = EtcdServer::start();
     let proxy = Proxy::start(etcd.client).await;
-    let mut workers = Workers::at(proxy.addr);
+    let mut workers = workers_at(proxy.addr);
     assert_eq!(workers.next().await, [""; 0]);
     let servers = [serve().await, serve().await];
     EtcdRegistration::new(&connect(etcd.client), PREFIX, worker("one", 1)).start(&servers[0]);
     assert_eq!(workers.next().await, ["one 10.0.0.1:7443"]);
     proxy.is_open.send_replace(false);
-    let mut direct = Workers::at(etcd.client);
+    let mut direct = workers_at(etcd.client);
     assert_eq!(direct.next().await, ["one 10.0.0.1:7443"]);
     within(servers[0].shutdown_now()).await;
     assert_eq!(direct.next().await, [""; 0]);
@@ -182,30 +174,47 @@ async fn connects_with_certificates() {
     let etcd = etcd.expect("valid files");
     let server = serve().await;
     EtcdRegistration::new(&etcd, PREFIX, worker("one", 1)).start(&server);
-    let mut workers = Workers::of(&etcd);
+    let mut workers = Workers::of(EtcdWorkers::new(&etcd, PREFIX));
     while workers.next().await != ["one 10.0.0.1:7443"] {}
 }
 
-/// The workers that a source reports.
-struct Workers(watch::Receiver<Option<Vec<WorkerInfo>>>);
-
-impl Workers {
-    fn at(addr: SocketAddr) -> Self {
-        Self::of(&connect(addr))
+#[tokio::test]
+#[ignore = "needs the program `etcd`"]
+async fn reads_all_workers_again_from_a_replaced_etcd_with_a_later_revision() {
+    let mut old = EtcdServer::start();
+    let mut workers = workers_at(old.client);
+    assert_eq!(workers.next().await, [""; 0]);
+    let servers = [serve().await, serve().await];
+    EtcdRegistration::new(&connect(old.client), PREFIX, worker("one", 1))
+        .with_ttl(Duration::from_secs(3600))
+        .start(&servers[0]);
+    assert_eq!(workers.next().await, ["one 10.0.0.1:7443"]);
+    // The new etcd gets its data at another address, and then also takes the address of the old one.
+    let mut new = EtcdServer::start();
+    for _ in 0..10 {
+        until_ok(async || new.request("kv/put", r#"{"key":"YQ==","value":"YQ=="}"#).await).await;
     }
+    EtcdRegistration::new(&connect(new.client), PREFIX, worker("two", 2)).start(&servers[1]);
+    let mut direct = workers_at(new.client);
+    while direct.next().await.is_empty() {}
+    new.kill();
+    old.kill();
+    new.command.args(["--listen-client-urls", &format!("http://{},http://{}", new.client, old.client)]);
+    new.run();
+    assert_eq!(workers.next().await, ["two 10.0.0.2:7443"]);
+}
 
-    fn of(etcd: &Etcd) -> Self {
-        let (updates, known) = WorkerSink::channel();
-        tokio::spawn(EtcdWorkers::new(etcd, PREFIX).run(updates));
-        Self(known)
-    }
+#[tokio::test]
+#[ignore = "needs the program `etcd`"]
+async fn the_error_of_a_call_names_a_disabled_gateway() {
+    let etcd = EtcdServer::start_at(reserved_addr(), "http", &["--enable-grpc-gateway=false"]);
+    until_ok(async || TcpStream::connect(etcd.client).await).await;
+    let error = no_worker_error(EtcdWorkers::new(&connect(etcd.client), PREFIX)).await;
+    assert!(error.contains("enable-grpc-gateway"), "{error}");
+}
 
-    /// Waits for a change, and returns the name and address of each worker.
-    async fn next(&mut self) -> Vec<String> {
-        within(self.0.changed()).await.expect("the source runs");
-        let workers = self.0.borrow_and_update();
-        workers.iter().flatten().map(|worker| format!("{} {}", worker.id, worker.addr)).collect()
-    }
+fn workers_at(addr: SocketAddr) -> Workers {
+    Workers::of(EtcdWorkers::new(&connect(addr), PREFIX))
 }
 
 fn connect(addr: SocketAddr) -> Etcd {
@@ -219,71 +228,6 @@ fn worker(name: &str, last: u8) -> WorkerInfo {
 async fn serve() -> Server {
     let config = ServerConfig::development().build().expect("a valid configuration");
     Server::builder(config).start().await.expect("a free port")
-}
-
-async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(Duration::from_secs(30), future).await.expect("it takes too long")
-}
-
-/// A process of etcd with a temporary directory.
-struct EtcdServer {
-    client: SocketAddr,
-    command: Command,
-    process: Child,
-    data: TempDir,
-}
-
-impl EtcdServer {
-    fn start() -> Self {
-        Self::start_at(reserved_addr(), "http", &[])
-    }
-
-    fn start_at(client: SocketAddr, scheme: &str, args: &[&str]) -> Self {
-        let data = TempDir::new().expect("space for a directory");
-        let (url, peer) = (format!("{scheme}://{client}"), format!("http://{}", reserved_addr()));
-        let mut command = Command::new("etcd");
-        command.arg("--data-dir").arg(data.path()).args(args);
-        command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args(["--initial-cluster", &format!("default={peer}")]).stdout(Stdio::null()).stderr(Stdio::null());
-        let process = command.spawn().expect("etcd is installed: run `apt-get install etcd-server`");
-        Self { client, command, process, data }
-    }
-
-    fn kill(&mut self) {
-        self.process.kill().and_then(|()| self.process.wait()).expect("it runs");
-    }
-
-    /// Starts the killed server again, with its data.
-    fn run(&mut self) {
-        self.process = self.command.spawn().expect("it has run before");
-    }
-
-    /// Sends a request to the JSON interface.
-    async fn request(&self, path: &str, body: &str) -> io::Result<()> {
-        let mut stream = TcpStream::connect(self.client).await?;
-        let head =
-            format!("POST /v3/{path} HTTP/1.1\r\nhost: etcd\r\nconnection: close\r\ncontent-length: {}", body.len());
-        stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).await?;
-        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
-        Ok(())
-    }
-}
-
-impl Drop for EtcdServer {
-    fn drop(&mut self) {
-        self.kill();
-    }
-}
-
-/// Returns an address that stays free while etcd restarts: no other process uses its IP address, and the system does
-/// not assign its port.
-fn reserved_addr() -> SocketAddr {
-    static GIVEN: AtomicU16 = AtomicU16::new(0);
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    (Ipv4Addr::new(127, high | 0x80, middle, low), 7_900 + GIVEN.fetch_add(1, Ordering::Relaxed)).into()
 }
 
 /// A TCP proxy. Forwards connections to a server while `is_open` is true.

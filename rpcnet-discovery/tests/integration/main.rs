@@ -1,5 +1,8 @@
 //! Tests of each source of workers against a server on loopback.
 
+mod common;
+#[cfg(feature = "dns-srv")]
+mod consul;
 #[cfg(feature = "etcd")]
 mod etcd;
 #[cfg(feature = "kubernetes")]

@@ -5,7 +5,6 @@ use std::{
     io,
     net::{Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 
 use hickory_resolver::proto::{
@@ -18,8 +17,9 @@ use rpcnet_discovery::SrvWorkers;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, UdpSocket},
-    time::timeout,
 };
+
+use crate::common::{Workers, within};
 
 const SERVICE: &str = "_work._udp.workers.example.";
 
@@ -137,6 +137,17 @@ async fn stops_looking_up_targets_when_there_are_too_many_workers() {
     source.abort();
 }
 
+#[tokio::test]
+async fn finds_workers_with_a_server_that_has_only_udp() {
+    let dns = DnsServer::start().await;
+    dns.set(SERVICE, [srv(0, 1, "a.example.")]);
+    dns.set("a.example.", [address([10, 0, 0, 1])]);
+    let addr = crate::common::reserved_addr();
+    tokio::spawn(serve_udp(UdpSocket::bind(addr).await.expect("a free port"), Arc::clone(&dns.zone)));
+    let mut workers = Workers::of(dns.workers().with_name_servers([addr]));
+    assert_eq!(workers.next().await, ["10.0.0.1:1 10.0.0.1:1"]);
+}
+
 async fn serve(name: &'static str) -> Server {
     let config = ServerConfig::development().build().expect("a valid configuration");
     Server::builder(config).service(WorkServer::new(Worker(name))).start().await.expect("a free port")
@@ -152,10 +163,6 @@ fn address(addr: [u8; 4]) -> RData {
 
 fn addrs(workers: Option<&[WorkerInfo]>) -> Vec<String> {
     workers.unwrap_or_default().iter().map(|worker| worker.addr.to_string()).collect()
-}
-
-async fn within<T>(future: impl Future<Output = T>) -> T {
-    timeout(Duration::from_secs(30), future).await.expect("it takes too long")
 }
 
 /// A DNS server for UDP and TCP. It fails for unknown names, and does not respond for `silent.example`.

@@ -318,3 +318,39 @@ async fn workers_in_the_clients_zone_are_preferred() {
         assert_eq!(client.name().await.expect("a response"), "near");
     }
 }
+
+/// A source that polls once an hour.
+struct Polled(watch::Receiver<Vec<WorkerInfo>>);
+
+impl WorkerSource for Polled {
+    async fn run(self, workers: WorkerSink) {
+        loop {
+            workers.set(self.0.borrow().clone());
+            workers.wait_for_refresh(Duration::from_secs(3600)).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_has_lost_its_worker_asks_the_source_again() {
+    let [old, new] = ["old", "new"].map(Worker::new);
+    let (old_server, new_server) = (serve_plain(&old).await, serve_plain(&new).await);
+    let (published, source) = watch::channel(vec![WorkerInfo::new(old.id(), old_server.local_addr())]);
+    let cluster = ClusterClient::builder(Polled(source), client_config()).with_connect_timeout(Duration::from_secs(20));
+    let client = connected(&cluster.start(), "", 1).await;
+    published.send_replace(vec![WorkerInfo::new(new.id(), new_server.local_addr())]);
+    old_server.shutdown(Duration::from_secs(5)).await;
+    assert_eq!(client.name().await.expect("a response"), "new");
+}
+
+#[tokio::test]
+async fn the_error_says_why_a_source_has_no_workers() {
+    let clients = [
+        (ClusterClient::new(StaticWorkers::new([]), client_config()), "the list of `StaticWorkers` is empty"),
+        (ClusterClient::new(start(config("alone")).await, client_config()), "knows no other member: check its seeds"),
+    ];
+    for (cluster, reason) in clients {
+        let error = cluster.call_worker("echo", "", "role=worker").await.expect_err("no worker");
+        assert!(error.kind() == ErrorKind::NoWorker && error.to_string().contains(reason), "{error}");
+    }
+}

@@ -116,3 +116,26 @@ async fn missed_deadline_names_the_worker_and_its_address() {
     let expected = format!("Work.wait_once: at one: {} after ", server.local_addr());
     assert!(error.to_string().starts_with(&expected), "{error}");
 }
+
+#[tokio::test]
+async fn calls_that_cannot_move_wait_for_a_silent_worker() {
+    let [silent, other] = ["silent", "other"].map(Worker::new);
+    let (server, other_server) = (serve_plain(&silent).await, serve_plain(&other).await);
+    let proxy = Proxy::to(server.local_addr());
+    let mut alone = WorkerInfo::new(silent.id(), proxy.addr());
+    alone.tags = alone.tags.with("role", "alone").expect("a valid tag");
+    let workers = StaticWorkers::new([alone, WorkerInfo::new(other.id(), other_server.local_addr())]);
+    let (seen, config) = (EventCounter::new(), rpcnet::ClientConfig::development().build().expect("valid"));
+    let cluster = ClusterClient::builder(workers, config).with_observer(seen.clone()).start();
+    let (client, _others) = (connected(&cluster, "role=alone", 1).await, connected(&cluster, "", 2).await);
+    let calls = [tokio::spawn(client.wait_once()), tokio::spawn(client.wait())];
+    until("the calls to arrive", || silent.begun() == 2).await;
+    proxy.swallow(true);
+    seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("silent")).await;
+    proxy.swallow(false);
+    silent.release(2);
+    for call in calls {
+        assert_eq!(within("a response", call).await.expect("no panic").expect("a response"), "silent");
+    }
+    assert_eq!(silent.begun(), 2);
+}

@@ -1,0 +1,120 @@
+//! The link between a source of workers and its client.
+
+use std::{fmt::Display, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{Notify, watch},
+    time::{sleep, timeout},
+};
+
+use crate::balance::WorkerInfo;
+
+/// The sender through which a [`WorkerSource`] reports its workers.
+#[derive(Debug)]
+pub struct WorkerSink {
+    workers: watch::Sender<Option<Vec<WorkerInfo>>>,
+    status: Arc<SourceStatus>,
+}
+
+/// The state that a source shares with its client, apart from the workers.
+#[derive(Debug, Default)]
+pub(crate) struct SourceStatus {
+    problem: Mutex<Option<String>>,
+    refresh: Notify,
+}
+
+impl SourceStatus {
+    /// Asks the source to look for workers, because one was lost.
+    pub(crate) fn request_refresh(&self) {
+        self.refresh.notify_one();
+    }
+
+    /// Returns the reason why the source's list is empty or may be outdated.
+    pub(crate) fn problem(&self) -> Option<String> {
+        self.problem.lock().clone()
+    }
+}
+
+/// The receiver of the workers that a source reports.
+pub(crate) type KnownWorkers = watch::Receiver<Option<Vec<WorkerInfo>>>;
+
+impl WorkerSink {
+    /// Creates a sender and its receiver, for tests that run a source without a client. The received value is `None`
+    /// until the first report.
+    pub fn channel() -> (Self, watch::Receiver<Option<Vec<WorkerInfo>>>) {
+        Self::with_status(Arc::default())
+    }
+
+    pub(crate) fn with_status(status: Arc<SourceStatus>) -> (Self, KnownWorkers) {
+        let (workers, receiver) = watch::channel(None);
+        (Self { workers, status }, receiver)
+    }
+
+    /// Reports that there are no workers. The errors of calls contain `reason`, until the next report.
+    pub fn set_empty(&self, reason: impl Display) {
+        *self.status.problem.lock() = Some(reason.to_string());
+        self.replace([]);
+    }
+
+    /// Reports that the source has failed to get the workers. The client keeps the last known ones, and calls stop
+    /// waiting for a first report. The errors of calls that find no worker contain `error`, until the next report.
+    pub fn set_error(&self, error: impl Display) {
+        *self.status.problem.lock() = Some(error.to_string());
+        if self.workers.borrow().is_none() {
+            self.replace([]);
+        }
+    }
+
+    /// Waits for `interval`, for a source that polls. Returns earlier, but not within a second, if the client has lost
+    /// a worker.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe.
+    pub async fn wait_for_refresh(&self, interval: Duration) {
+        sleep(interval.min(REFRESH_INTERVAL_MIN)).await;
+        let _ = timeout(interval.saturating_sub(REFRESH_INTERVAL_MIN), self.status.refresh.notified()).await;
+    }
+
+    /// Replaces all workers. If several workers have the same name, the first one is used.
+    pub fn set(&self, workers: impl IntoIterator<Item = WorkerInfo>) {
+        *self.status.problem.lock() = None;
+        self.replace(workers);
+    }
+
+    fn replace(&self, workers: impl IntoIterator<Item = WorkerInfo>) {
+        let mut workers: Vec<_> = workers.into_iter().collect();
+        workers.sort_by(|one, other| one.id.cmp(&other.id));
+        workers.dedup_by(|one, other| one.id == other.id);
+        self.workers.send_if_modified(|known| {
+            let changed = known.as_ref() != Some(&workers);
+            if changed {
+                *known = Some(workers);
+            }
+            changed
+        });
+    }
+}
+
+/// The minimum time between two lookups that failures cause. Calls wait twice as long for a worker that was lost.
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ignores_duplicate_workers_and_unchanged_lists() {
+        let (updates, mut known) = WorkerSink::channel();
+        let info = |port: u16| WorkerInfo::at(([127, 0, 0, 1], port).into());
+        let mut twin = info(1);
+        twin.draining = true;
+        updates.set([info(2), info(1), twin]);
+        assert_eq!(known.borrow_and_update().as_deref(), Some(&[info(1), info(2)][..]));
+        updates.set([info(1), info(2)]);
+        assert!(!known.has_changed().expect("it lives"));
+        updates.set([]);
+        assert!(known.has_changed().expect("it lives"));
+    }
+}
