@@ -41,6 +41,7 @@ pub(crate) struct ConnectionOptions {
 
     /// Trust the authorities of the operating system
     #[arg(long, group = "trust", env = "RPCNET_CLIENT_SYSTEM_ROOTS")]
+    #[arg(value_parser = |text: &str| Value::from_variable(text).parse::<bool>())]
     system_roots: bool,
 
     /// PEM file or text with the client's certificate, for servers that require one
@@ -124,6 +125,9 @@ impl ConnectionOptions {
     }
 
     fn config(&self) -> Result<ClientConfig, ConfigError> {
+        if self.server_name.is_some() && !self.verifies_server() {
+            return Err(invalid("--server-name")("no certificate is trusted: pass `--ca FILE`".to_owned()));
+        }
         let mut builder = if self.verifies_server() { ClientConfig::builder() } else { ClientConfig::development() };
         builder = builder.with_system_roots(self.system_roots);
         if let Some(ca) = &self.ca {
