@@ -186,7 +186,10 @@ fn no_empty_setting_turns_a_protection_off() {
 fn a_variable_can_have_the_pem_text_of_one_trust_domain() {
     let authority = Identity::self_signed(["a.example"]).expect("a valid name").certificate_pem();
     for text in [format!("prod={authority}"), format!("prod={}", authority.replace('\n', "\\n"))] {
-        let loaded = client::load(&input("", &[("RPCNET_CLIENT_TRUST_DOMAINS", &text)]));
+        let loaded = client::load(&input(
+            "[client]\nserver_name = 'spiffe://prod/a'",
+            &[("RPCNET_CLIENT_TRUST_DOMAINS", &text)],
+        ));
         loaded.and_then(ClientConfigBuilder::build).expect("valid");
     }
 }
