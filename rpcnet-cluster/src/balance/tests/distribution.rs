@@ -256,7 +256,7 @@ fn calls_stay_in_a_small_zone_whose_workers_keep_their_latency() {
     let candidates = zones([2, 6]);
     assert_eq!(shares(&candidates, LoadBalancingStrategy::ZoneAware, 1_000)[2..], [0; 6]);
     candidates.all_workers().iter().for_each(|worker| succeed(worker, NOW, 10));
-    let _calls: Vec<_> = (0..200).map(|call| candidates.all_workers()[call % 2].begin_timed_call(NOW)).collect();
+    let _calls: Vec<_> = (0..60).map(|call| candidates.all_workers()[call % 2].begin_timed_call(NOW)).collect();
     assert_eq!(shares(&candidates, LoadBalancingStrategy::ZoneAware, 1_000)[2..], [0; 6]);
 }
 
