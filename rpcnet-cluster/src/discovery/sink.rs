@@ -24,6 +24,9 @@ pub(crate) struct SourceStatus {
     refresh: Notify,
 }
 
+// A panic cannot leave the status half changed.
+impl std::panic::RefUnwindSafe for SourceStatus {}
+
 impl SourceStatus {
     /// Asks the source to look for workers, because one was lost.
     pub(crate) fn request_refresh(&self) {
