@@ -162,6 +162,17 @@ async fn metrics_in_prometheus_equal_the_counts_of_the_load_generator() -> Resul
     prometheus.expect("rpcnet_cluster_nodes > 0", &["state"], &nodes).await?;
     prometheus.expect("sum(rpcnet_server_connections) - sum(rpcnet_client_connections)", &[], &only(0.0)).await?;
     prometheus.expect("count(rpcnet_client_certificate_expiry_seconds > time())", &[], &only(1.0)).await?;
+    // Only a server and a client that verify each other have authorities.
+    let identity = Identity::self_signed(["127.0.0.1"])?;
+    let config =
+        ServerConfig::builder().with_identity(identity.clone()).with_client_ca_cert(identity.certificate_pem());
+    let verifying = Server::builder(config.build()?).start().await?;
+    let config = ClientConfig::trusting(&identity).with_identity(identity).build()?;
+    let _client = Client::connect(verifying.local_addr(), config).await?;
+    verifying.monitor().record_metrics();
+    for side in ["server", "client"] {
+        prometheus.expect(&format!("count(rpcnet_{side}_authority_expiry_seconds > time())"), &[], &only(1.0)).await?;
+    }
     check_existence(&prometheus).await?;
     Ok(())
 }
