@@ -10,7 +10,7 @@ use tokio::{
 
 use crate::balance::WorkerInfo;
 
-/// The sender through which a [`WorkerSource`] reports its workers.
+/// The sender through which a [`WorkerSource`](super::WorkerSource) reports its workers.
 #[derive(Debug)]
 pub struct WorkerSink {
     workers: watch::Sender<Option<Vec<WorkerInfo>>>,
