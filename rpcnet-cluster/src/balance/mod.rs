@@ -11,13 +11,14 @@
 //! use std::time::Duration;
 //!
 //! let mut pool = WorkerTracker::new(7);
-//! let info = |name: &str| Ok::<_, Box<dyn std::error::Error>>(WorkerInfo::new(NodeId::new(name)?,
-//! "127.0.0.1:8948".parse()?)); let workers = pool.set_workers(Time::ZERO, [info("one")?, info("two")?]); let
-//! candidates = Candidates::new(workers.iter().cloned(), &CandidateOptions::default());
+//! let info = |name: &str| Ok::<_, Box<dyn std::error::Error>>(WorkerInfo::new(NodeId::new(name)?, "127.0.0.1:8948".parse()?));
+//! let workers = pool.set_workers(Time::ZERO, [info("one")?, info("two")?]);
+//! let candidates = Candidates::new(workers.iter().cloned(), &CandidateOptions::default());
 //!
 //! let now = Time::ZERO + Duration::from_millis(20);
-//! let worker = candidates.pick_or_fallback(&LoadBalancingStrategy::PeakEwma, &PickRequest::new(now)).ok_or("no
-//! workers")?; let call = worker.begin_timed_call(now); call.end(now + Duration::from_millis(3), CallOutcome::Success);
+//! let worker = candidates.pick_or_fallback(&LoadBalancingStrategy::PeakEwma, &PickRequest::new(now)).ok_or("no workers")?;
+//! let call = worker.begin_timed_call(now);
+//! call.end(now + Duration::from_millis(3), CallOutcome::Success);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
