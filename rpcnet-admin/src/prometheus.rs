@@ -53,7 +53,7 @@ impl Calls {
         difference
     }
 
-    /// Adds the calls of a method to a total, whose latencies are those of unary calls.
+    /// Adds the calls of a method to a total. Only unary calls count towards its latencies.
     pub(crate) fn add(&mut self, other: &Self) {
         for (bucket, more) in self.buckets.iter_mut().zip(other.buckets).filter(|_| !other.is_streaming) {
             *bucket += more;

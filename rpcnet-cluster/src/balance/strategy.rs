@@ -127,7 +127,7 @@ fn zone_aware(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usiz
     least_loaded::pick(candidates, request).filter(is_better).or(Some(near))
 }
 
-/// A call leaves its zone only if the worker there has more than this many times the load of another worker.
+/// A call leaves its zone if the worker there has more than this many times the load of another worker.
 const ZONE_LOAD_FACTOR: f32 = 3.0;
 /// The worker must also have more than this many times the latency of the other one, which shows that its calls queue.
 /// Load alone does not: many calls can run at the same time, and streams may be idle.

@@ -159,7 +159,7 @@ impl Unconnected {
         if expected { Availability::Pending } else { Availability::Exhausted }
     }
 
-    /// Returns the error for a call that found no worker. `problem` is the source's.
+    /// Returns the error for a call that found no worker. `problem` is the reason that the source has reported.
     pub(super) fn error(&self, filter: &Filter, problem: Option<String>) -> RpcError {
         RpcError::of_channel(ErrorKind::NoWorker, Executed::No, self.reason(filter, problem))
     }

@@ -348,7 +348,8 @@ impl ClientConfigBuilder {
     /// use a new connection.
     ///
     /// - **By default**, the interval is 100 ms, and calls in flight wait another 12 s, because the server may only be
-    ///   paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available.
+    ///   paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available, unless
+    ///   their response has begun.
     /// - **After a call of this method**, the client closes the connection to a silent server at once.
     ///
     /// When the connection closes, calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are sent

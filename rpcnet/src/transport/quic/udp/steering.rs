@@ -19,7 +19,7 @@ use s2n_quic_core::{inet::datagram::Header, path::Tuple};
 
 use crate::transport::quic::Tag;
 
-/// The place of one endpoint among those of a server.
+/// Exchanges packets between one endpoint and the server's other endpoints.
 #[derive(Clone)]
 pub(crate) struct Steering {
     /// The tag of the first endpoint as a number. The others have the following numbers.
