@@ -1,7 +1,7 @@
 //! The fuzz target for the gateway. It panics if an invariant is violated.
 //!
-//! The crate in `fuzz/` calls it with the fuzzer's input, and the test below with input from proptest. It is not part
-//! of the public API: the feature `fuzzing` only exists for `fuzz/`.
+//! The crate in `testing/fuzz/` calls it with the fuzzer's input, and the test below with input from proptest. It is
+//! not part of the public API: the feature `fuzzing` only exists for `testing/fuzz/`.
 
 use std::{
     cell::LazyCell,

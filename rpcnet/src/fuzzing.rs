@@ -1,7 +1,7 @@
 //! Fuzz targets for the decoders of network data. Each function panics if an invariant is violated.
 //!
-//! The crate in `fuzz/` calls them with the fuzzer's input, and the tests below with input from proptest. They are not
-//! part of the public API: the feature `fuzzing` only exists for `fuzz/`.
+//! The crate in `testing/fuzz/` calls them with the fuzzer's input, and the tests below with input from proptest. They
+//! are not part of the public API: the feature `fuzzing` only exists for `testing/fuzz/`.
 
 use bytes::{Bytes, BytesMut};
 

@@ -17,8 +17,8 @@ fn sources(root: &Path, path: &str) -> String {
         "rpcnet/tests/integration/failures",
         "rpcnet/tests/integration/interceptors",
         "rpcnet-cluster/tests/integration/calls",
-        "cluster-simulation/tests/integration",
-        "simulation-tests/tests/integration",
+        "testing/cluster-simulation/tests/integration",
+        "testing/simulation-tests/tests/integration",
     ];
     let files = folders.iter().map(|folder| root.join(folder).join(module).with_extension("rs"));
     files.filter_map(|file| fs::read_to_string(file).ok()).collect()

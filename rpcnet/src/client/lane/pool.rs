@@ -113,7 +113,7 @@ const LONG_RTT: Duration = Duration::from_millis(2);
 /// The number of lanes of a connection with a long round-trip time. With 1% loss and a round trip of 4 ms, four lanes
 /// had a lower 99th-percentile latency than one lane (`examples/lossy_path`). In the simulator, the latency with 1, 4,
 /// 8 and 16 lanes is about the same as with a separate stream for each call
-/// (`simulation-tests/examples/lossy_path_simulated`).
+/// (`testing/simulation-tests/examples/lossy_path_simulated`).
 const LANES_FOR_LONG_RTT: usize = 4;
 
 #[cfg(test)]
