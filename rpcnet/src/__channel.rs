@@ -6,15 +6,17 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{ConfigError, Pem, RpcError, codec, proto::Encoding};
 
 #[cfg(feature = "reflection")]
-pub use crate::schema_lock::schema_lock;
+pub use crate::reflection::internal::schema_lock;
 pub use crate::{
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall},
     channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
-    client::{Backoff, CallPermit, Connection, LoadListener, ResponseFuture, StreamPermit},
+    client::Backoff,
     config::{PemRole, PemText, Places, in_range},
     input_file::{read_bytes, read_text, secret_file_name, text_of},
+    limits::RateLimiter,
     log_limit::LogLimit,
-    server::rate_limit::RateLimiter,
+    session::calling::{CallPermit, Connection, LoadListener, ResponseFuture, StreamPermit},
+    sys::sockets::listen_tcp,
     target::split_host_and_port,
 };
 
@@ -39,4 +41,3 @@ pub fn encode_value(value: &impl Serialize, has_rows: bool, out: &mut Vec<u8>) -
 pub fn decode_message<T: DeserializeOwned>(message: &[u8]) -> Result<T, RpcError> {
     codec::decode(message)
 }
-pub use crate::transport::sockets::listen_tcp;

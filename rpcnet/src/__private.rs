@@ -13,22 +13,21 @@ pub use core::{
 };
 pub use std::{convert::Into, sync::Arc};
 
+#[cfg(feature = "reflection")]
+pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
     __describe as describe, __lock as lock, __register_errors as register_errors, CallError, CallResult,
     CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError,
     ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
-        schema::Described,
         signature::{Checked, ErrorOf, OutputOf, OwnStream, Signature},
     },
     channel::{Caller, Channel},
     codec::{Wire, advice},
-    schema_lock::{LockError, check_lock},
+    reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},
 };
-#[cfg(feature = "reflection")]
-pub use crate::{call::schema::Schema, service::Describer};
 
 /// Serves one service until the server stops, or until another process has taken over its port and the calls in flight
 /// have ended.

@@ -7,12 +7,12 @@ use bytes::{Bytes, BytesMut};
 
 use crate::{
     ErrorKind, Metadata,
+    carrier::frames::join,
     codec::{self, BodyBuilder},
     proto::{
         FRAME_BYTES_MAX, Frame, FrameKind, FrameReader, GoAway, Hello, ProtocolError, RequestHead, ResponseHead,
         read_cancel, read_lane, read_load, read_started,
     },
-    transport::frames::join,
 };
 #[cfg(feature = "json")]
 use crate::{

@@ -3,19 +3,17 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tokio::{
-    runtime::Handle,
-    time::{Instant, timeout_at},
-};
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    Context, Executed, Metadata, MethodKind, PeerIdentity, RpcError, Service,
+    Context, Executed, Metadata, PeerIdentity, RpcError, Service,
     call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
     channel::{Channel, RequestSink, ResponseReceiver, ResponseSource, sealed::Sealed},
     codec::Body,
+    config::DEFAULT_TIMEOUT,
+    dispatch::{Arrival, Gate, Route, Router},
     interceptors::{Attempt, Call, ended_by_interceptor},
-    proto::Status,
-    server::{HandlerTask, Router, StreamingRequest, spawn_streaming},
+    proto::RequestHead,
     service::EncodedCall,
 };
 
@@ -64,7 +62,7 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        Self { router: Arc::new(router), timeout: TIMEOUT, identity: None }
+        Self { router: Arc::new(router), timeout: DEFAULT_TIMEOUT, identity: None }
     }
 
     /// Sets the default timeout of calls (default: 30 s). The maximum is 30 days.
@@ -111,8 +109,9 @@ impl InProcess {
         self
     }
 
-    fn origin(&self) -> Origin {
-        Origin { identity: self.identity.clone(), ..Origin::default() }
+    fn context(&self, route: &Route, deadline: Option<Instant>, metadata: Metadata) -> Context {
+        let origin = Origin { identity: self.identity.clone(), ..Origin::default() };
+        Context::new(route.name, deadline, route.cancellable, origin, metadata)
     }
 
     /// Calls the method `name` with raw bytes, like [`Client::call`](crate::Client::call).
@@ -140,15 +139,14 @@ impl InProcess {
         if call.deadline <= Instant::now() {
             return Err(expired_unsent());
         }
-        let Some(route) = self.router.route(call.method_id) else {
-            return Ok(Reply::status(Status::UnknownMethod, ""));
+        let gate = Gate::in_process(&self.router, self.identity.clone());
+        let route = match gate.admit(&RequestHead::new(0, 0, call.method_id), Arrival::Unary) {
+            Ok((route, _)) => route,
+            Err(refusal) => return Ok(refusal),
         };
-        if !route.allows(self.identity.as_ref()) {
-            return Ok(Reply::status(Status::PermissionDenied, ""));
-        }
-        let context = Context::new(route.name, Some(call.deadline), route.cancellable, self.origin(), metadata);
-        let incoming = EncodedCall::new(call.method_id, message, call.encoding);
-        let mut task = HandlerTask::spawn(&Handle::current(), &self.router, route, incoming, context, |reply| reply);
+        let context = self.context(route, Some(call.deadline), metadata);
+        let mut task =
+            gate.start_unary(route, EncodedCall::new(call.method_id, message, call.encoding), context, |reply| reply);
         // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
         timeout_at(call.deadline, task.reply()).await.map_err(|_| deadline_exceeded(Executed::Maybe))
     }
@@ -181,15 +179,10 @@ impl Channel for InProcess {
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         call.time_left_ms().ok_or_else(expired_unsent)?;
-        let Some(route) = self.router.route(call.method_id) else {
-            return Err(RpcError::from_status(Status::UnknownMethod, Bytes::new()));
-        };
-        if !route.allows(self.identity.as_ref()) {
-            return Err(RpcError::from_status(Status::PermissionDenied, Bytes::new()));
-        }
-        if route.kind == MethodKind::Unary {
-            return Err(RpcError::from_status(Status::MalformedRequest, "not a streaming method".into()));
-        }
+        let gate = Gate::in_process(&self.router, self.identity.clone());
+        let admitted = gate.admit(&RequestHead::new(0, 0, call.method_id), Arrival::Streaming);
+        let (route, _) =
+            admitted.map_err(|refusal| RpcError::from_status(refusal.status, refusal.message.into_bytes()))?;
         let (message, request) = match first {
             Some(first) if route.raw => (Body::default(), Some(Bytes::copy_from_slice(first))),
             first => (Bytes::copy_from_slice(first.unwrap_or_default()).into(), None),
@@ -203,22 +196,14 @@ impl Channel for InProcess {
                 }
             },
         };
-        let encoding = call.encoding;
-        let call = StreamingRequest {
-            message,
-            encoding,
-            deadline: call.deadline,
-            origin: self.origin(),
-            metadata: attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone(),
-            response_bytes_max: usize::MAX,
-            budget: None,
-        };
-        let handler = spawn_streaming(&Handle::current(), &self.router, route, call, ());
+        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
+        let handler =
+            gate.start_streaming(route, (message, call.encoding), self.context(route, call.deadline, metadata), ());
         if let Some(request) = request {
             handler.requests.push(request);
         }
         let handler = Arc::new(handler);
-        let sink = RequestSink::in_process(Arc::clone(&handler), encoding, usize::MAX);
+        let sink = RequestSink::in_process(Arc::clone(&handler), call.encoding, usize::MAX);
         let receiver = ResponseReceiver::new(ResponseSource::InProcess(handler), usize::MAX).with_attempt(attempt);
         Ok((sink, receiver))
     }
@@ -237,6 +222,3 @@ impl fmt::Debug for InProcess {
         f.debug_struct("InProcess").field("timeout", &self.timeout).finish_non_exhaustive()
     }
 }
-
-/// The default timeout of calls. It is the same as in [`ClientConfig`](crate::ClientConfig).
-const TIMEOUT: Duration = Duration::from_secs(30);

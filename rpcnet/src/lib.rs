@@ -46,17 +46,20 @@ pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
 mod call;
+mod carrier;
 mod channel;
 mod client;
 mod codec;
 mod config;
 mod deprecated;
+mod dispatch;
 mod error;
 pub mod health;
 mod in_process;
 mod input_file;
 pub mod interceptors;
 mod lifecycle;
+mod limits;
 mod log_limit;
 #[cfg(feature = "metrics")]
 pub mod metrics;
@@ -65,14 +68,17 @@ pub mod prelude;
 mod proto;
 #[cfg(feature = "reflection")]
 pub mod reflection;
+#[cfg(not(feature = "reflection"))]
+mod reflection {
+    #[path = "disabled.rs"]
+    pub(crate) mod internal;
+}
 pub mod runtime;
-#[cfg(feature = "reflection")]
-mod schema;
-mod schema_lock;
 mod server;
 mod service;
+mod session;
+mod sys;
 mod target;
-mod transport;
 
 pub use call::error_traits::ClassifiedError;
 pub use call::{

@@ -17,7 +17,6 @@ mod peer_identity;
 mod queue;
 mod reply;
 mod response;
-pub(crate) mod schema;
 pub(crate) mod signature;
 mod streaming;
 mod streams;

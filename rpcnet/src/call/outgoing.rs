@@ -12,13 +12,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
-    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, method_id, schema::CalledSchema,
-    timeline::Timeline,
+    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, method_id, timeline::Timeline,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
     interceptors::AttemptInterceptors,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
+    reflection::internal::CalledSchema,
 };
 
 /// A call with one request and one response.

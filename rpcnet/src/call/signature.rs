@@ -1,16 +1,24 @@
 //! The types of a service's methods.
+//!
+//! The [`Signature`] of each method refers to `<Name as Wire>::FITS` for each type, with the user's own token. For a type
+//! that can't be serialized, this constant is one error, which shows the type's definition and says what to derive.
+//! Types that depend on it then contain an error, so rustc reports nothing about the client, the server or the user's
+//! calls. `Wire` is public because rustc always names it. The alternatives give worse errors in rustc 1.95:
+//!
+//! - Bounds on the associated types, and projections, repeat the error for the client and for each call.
+//! - `Serialize` and `DeserializeOwned` as bounds or supertraits cause two errors.
+//! - A function with a bound adds a note about that function.
+//! - A constant that panics does not show where the type is defined.
 
 use super::{
     CallError, CallResult, MethodResult, Reply, Response, Streaming,
     error_traits::{self, RegisterErrors},
-    schema::Described,
 };
-#[cfg(feature = "reflection")]
-use crate::schema::{Type, TypeTable};
 use crate::{
     Method, RpcError,
     codec::{self, Arguments, Cursor, Payload, ReceivedLists, SentLists},
     proto::{Encoding, Status},
+    reflection::internal::Described,
 };
 
 /// The descriptor and the types of the method with the index `METHOD` in its trait. Generated code implements it for a
@@ -33,12 +41,6 @@ pub trait Types {
     type Arguments: Arguments;
     /// The handler's result, or the items of the stream that it returns.
     type Output: WireOutcome;
-
-    /// Describes the streamed requests, if any.
-    #[cfg(feature = "reflection")]
-    fn describe_requests(_: &mut TypeTable) -> Option<Type> {
-        None
-    }
 }
 
 /// The types of a method with a stream of requests.
@@ -55,11 +57,6 @@ impl<A: Arguments, O: WireOutcome> Types for (A, O) {
 impl<A: Arguments, R: Payload + 'static, O: WireOutcome> Types for (A, Streaming<R>, O) {
     type Arguments = A;
     type Output = O;
-
-    #[cfg(feature = "reflection")]
-    fn describe_requests(types: &mut TypeTable) -> Option<Type> {
-        Some(types.describe::<R>())
-    }
 }
 
 impl<A: Arguments, R: Payload + 'static, O: WireOutcome> RequestTypes for (A, Streaming<R>, O) {
@@ -136,10 +133,6 @@ pub trait WireOutcome: MethodResult {
 
     /// Decodes the application's error.
     fn decode_error(body: &[u8]) -> Result<Self::Error, RpcError>;
-
-    /// Describes the value and the error.
-    #[cfg(feature = "reflection")]
-    fn describe(types: &mut TypeTable) -> [Type; 2];
 }
 
 impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
@@ -186,11 +179,6 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
 
     fn decode_error(body: &[u8]) -> Result<E, RpcError> {
         codec::decode(body)
-    }
-
-    #[cfg(feature = "reflection")]
-    fn describe(types: &mut TypeTable) -> [Type; 2] {
-        [types.describe::<T>(), types.describe::<E>()]
     }
 }
 

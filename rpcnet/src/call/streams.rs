@@ -28,11 +28,6 @@ impl StreamingHandler {
         Self { requests, responses, context }
     }
 
-    /// Returns the context of the call.
-    pub(crate) fn context(&self) -> &Context {
-        &self.context
-    }
-
     /// Cancels the call. `reason` becomes the last item of the handler's stream of requests.
     pub(crate) fn cancel(&self, reason: RpcError) {
         // This comes first, so that a cancellable handler is dropped, and not woken by the end of its requests.

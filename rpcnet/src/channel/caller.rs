@@ -12,12 +12,12 @@ use crate::{
     CallError, CallResult, CapturedMetadata, Metadata, Method, Requests, RpcError,
     call::{
         Encode, StreamingCall, UnaryCall,
-        schema::{CalledSchema, Described},
         signature::{ArgumentsOf, ErrorOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
         time_spent::{StreamInFlight, WaitingCall},
     },
     codec::{self, Arguments, ReceivedLists},
     proto::Encoding,
+    reflection::internal::{CalledSchema, Described},
 };
 
 /// A channel with the settings that a generated client applies to its calls.

@@ -26,7 +26,6 @@ pub use receiver::{ResponseReceiver, StreamObserver};
 pub(crate) use receiver::{ResponseSource, StreamConnection};
 pub use responses::{RawResponseStream, ResponseStream, StreamingCallResult};
 pub use sink::RequestSink;
-pub(crate) use sink::reset_when_delivered;
 
 use crate::{
     RpcError,

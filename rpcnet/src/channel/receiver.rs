@@ -12,18 +12,18 @@ use bytes::Bytes;
 use crate::{
     RpcError,
     call::{Queue, Response, StreamingCall, StreamingHandler, Timeline},
+    carrier::{
+        ReceiveStream,
+        frames::{FRAMES_PER_TURN, join, truncated},
+    },
     codec::{Body, BodyBuilder},
     interceptors::Attempt,
     proto::{Fields, FrameKind, FrameReader, HEADER_BYTES, Piece, ProtocolError, ResponseHead, Status, read_started},
-    transport::{
-        frames::{FRAMES_PER_TURN, join, truncated},
-        quic::{ReceiveStream, stream_error},
-    },
 };
 
 /// The source of a call's response frames. Dropping it stops the responses.
 pub(crate) enum ResponseSource {
-    Quic {
+    Stream {
         stream: ReceiveStream,
         /// The connection of the stream. Holding it keeps the connection open.
         connection: Box<dyn StreamConnection>,
@@ -31,7 +31,7 @@ pub(crate) enum ResponseSource {
     InProcess(Arc<StreamingHandler>),
 }
 
-/// The connection that a QUIC stream belongs to.
+/// The connection that a stream belongs to.
 pub(crate) trait StreamConnection: Send + Sync {
     /// Returns the server's address.
     fn remote_addr(&self) -> SocketAddr;
@@ -146,7 +146,7 @@ impl ResponseReceiver {
     pub(super) fn server(&self, call: &StreamingCall) -> CalledServer {
         let name = self.observer.as_ref().map(|observer| Arc::clone(observer.peer()));
         let addr = match &self.source {
-            ResponseSource::Quic { connection, .. } => Some(connection.remote_addr()),
+            ResponseSource::Stream { connection, .. } => Some(connection.remote_addr()),
             ResponseSource::InProcess(_) => None,
         };
         CalledServer { name, addr, timeline: call.timeline.clone() }
@@ -243,7 +243,7 @@ impl ResponseReceiver {
         match piece.kind {
             FrameKind::Started if self.end.is_none() && !self.has_started => {
                 self.has_started = true;
-                if let ResponseSource::Quic { connection, .. } = &mut self.source {
+                if let ResponseSource::Stream { connection, .. } = &mut self.source {
                     connection.on_started();
                 }
                 let fields = read_started(piece.payload).map_err(|error| self.source.protocol_error(error))?;
@@ -275,9 +275,9 @@ impl ResponseReceiver {
 impl ResponseSource {
     fn poll_chunk(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         match self {
-            Self::Quic { stream, connection } => match stream.poll_receive(cx) {
+            Self::Stream { stream, connection } => match stream.poll_receive(cx) {
                 Poll::Pending => connection.poll_abandoned(cx).map(Err),
-                received => received.map_err(|failure| connection.explain(stream_error(failure))),
+                received => received.map_err(|error| connection.explain(error)),
             },
             Self::InProcess(handler) => Queue::poll_next(&handler.responses, cx).map(Option::transpose),
         }
@@ -285,7 +285,7 @@ impl ResponseSource {
 
     fn on_end(&self, status: Status) {
         // The connection is drained here, because the server's go-away frame may arrive later than this response.
-        if let (Self::Quic { connection, .. }, Status::Draining) = (self, status) {
+        if let (Self::Stream { connection, .. }, Status::Draining) = (self, status) {
             connection.drain();
         }
     }
@@ -293,7 +293,7 @@ impl ResponseSource {
     /// Closes the connection after a violation of the protocol.
     fn protocol_error(&self, error: ProtocolError) -> RpcError {
         let error = RpcError::from(error);
-        if let Self::Quic { connection, .. } = self {
+        if let Self::Stream { connection, .. } = self {
             connection.close(&error);
         }
         error

@@ -1,11 +1,7 @@
 //! The client: makes calls over a connection, and replaces the connection when it is lost.
 
+mod certificates;
 mod connect;
-mod connection;
-mod direct;
-mod lane;
-mod load_reports;
-mod permits;
 mod raw_streaming;
 mod reconnect;
 
@@ -20,12 +16,8 @@ use crate::{
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, UnaryCall},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     proto::Status,
+    session::calling::{Connection, tasks_dropped},
 };
-pub use connection::{Connection, StreamPermit};
-pub use lane::ResponseFuture;
-use lane::tasks_dropped;
-pub use load_reports::LoadListener;
-pub use permits::CallPermit;
 pub use reconnect::{Backoff, ConnectionState, ConnectionWatch};
 use reconnect::{ManagedConnection, ReconnectTask, State, connect_first};
 
@@ -275,7 +267,7 @@ impl Channel for Client {
             }
             attempts.record(error.executed());
             if error.kind() == ErrorKind::DeadlineExceeded
-                || !connection.permits().is_closed()
+                || connection.is_open()
                 || !attempts.may_retry(&error, call.idempotent)
             {
                 return Err(call.timeline.explain(attempts.final_error(error), Some(connection.remote_addr())));
@@ -313,7 +305,7 @@ impl Channel for Client {
             };
             match started.await {
                 // Nothing was sent, so the call can be made over the next connection.
-                Err(error) if error.executed() == Executed::No && connection.permits().is_closed() => {
+                Err(error) if error.executed() == Executed::No && !connection.is_open() => {
                     call.timeline.enter(Phase::Connection);
                     let next = managed.replacement(connection, call.start_deadline).await;
                     connection = next.map_err(|error| call.timeline.explain(error, None))?;
@@ -349,7 +341,7 @@ async fn attempt(
     request: &mut (impl Encode + Send),
     now: Option<Instant>,
 ) -> Result<Response, RpcError> {
-    let (permit, now) = match connection.permits().try_acquire() {
+    let (permit, now) = match connection.try_acquire() {
         Some(permit) => (permit, now),
         None => {
             call.timeline.enter(Phase::Permit);

@@ -17,8 +17,6 @@ use super::{
     Body, Payload, ReceivedLists, SentLists, ValueMemory, decode,
     encode::{self, EncodeError},
 };
-#[cfg(feature = "reflection")]
-use crate::schema::{Field, TypeTable};
 use crate::{ErrorKind, Executed, RpcError, peer_text::printable, proto::Encoding};
 
 /// The arguments of a call. Implemented for tuples of up to 16 elements.
@@ -39,11 +37,6 @@ pub trait Arguments: Send + Sized {
         encoding: Encoding,
         memory: &ValueMemory<'_>,
     ) -> Result<Self, RpcError>;
-
-    /// Returns the names and types of the arguments, for reflection.
-    #[cfg(feature = "reflection")]
-    #[doc(hidden)]
-    fn describe(names: &[&str], types: &mut TypeTable) -> Vec<Field>;
 }
 
 macro_rules! tuples {
@@ -109,12 +102,6 @@ macro_rules! tuples {
                             .map_err(not_decoded)
                     }
                 }
-            }
-
-            #[cfg(feature = "reflection")]
-            #[allow(unused_variables)]
-            fn describe(names: &[&str], types: &mut TypeTable) -> Vec<Field> {
-                vec![$(types.describe_field::<$T>(names[$index])),*]
             }
         }
     )*};

@@ -12,9 +12,9 @@ use super::error::ConfigError;
 use super::expiry::ExpiryWarning;
 use super::identity::Identity;
 use super::pem::{Pem, PemRole};
+use crate::carrier::tls::{TrustedCertificates, Validity};
 #[cfg(feature = "metrics")]
 use crate::metrics::{CLIENT_AUTHORITY_EXPIRY, CLIENT_CERTIFICATE_EXPIRY, CertificateExpiry};
-use crate::transport::tls::{TrustedCertificates, Validity};
 
 /// A validated set of certificates.
 #[derive(Debug)]
@@ -250,6 +250,16 @@ impl CurrentCertificates {
         }
         checks.next = now + self.next_check();
         None
+    }
+
+    /// Loads changed certificate files if a check is due, and warns if the own certificate expires soon.
+    pub(crate) async fn check(self: &Arc<Self>) {
+        if self.is_check_due() {
+            let files = Arc::clone(self);
+            // This fails only if the runtime is shut down.
+            let _ = tokio::task::spawn_blocking(move || files.check_files()).await;
+        }
+        self.check_expiry();
     }
 
     /// Returns whether the files must be checked now, because the interval since the last check has passed.

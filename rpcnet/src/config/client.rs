@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::DEFAULT_TIMEOUT;
 use super::bind::{IpAndPort, is_loopback};
 use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, TrustSources};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
@@ -12,8 +13,8 @@ use super::identity::Identity;
 use super::limits::{self, in_range};
 use super::pem::Pem;
 use super::places::Places;
-use crate::transport::endpoint::SharedEndpoint;
-use crate::transport::tls;
+use crate::carrier::tls;
+use crate::carrier::{path::PING_INTERVAL, quic::SharedEndpoint};
 
 /// A validated client configuration.
 ///
@@ -182,7 +183,7 @@ impl ClientConfigBuilder {
             trust_any_on_loopback: false,
             server_name: None,
             bind_addr: None,
-            timeout: Duration::from_secs(30),
+            timeout: DEFAULT_TIMEOUT,
             connect_timeout: Duration::from_secs(10),
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
@@ -426,7 +427,7 @@ impl ClientConfigBuilder {
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
             wait_for_ready: self.wait_for_ready,
-            probe_interval: self.probe_interval.unwrap_or(Some(PROBE_INTERVAL_DEFAULT)),
+            probe_interval: self.probe_interval.unwrap_or(Some(PING_INTERVAL)),
             waits_for_silent_server: self.probe_interval.is_none(),
             lanes: self.lanes,
             connection,
@@ -459,10 +460,6 @@ impl ClientConfigBuilder {
 /// server is usually back within a second. The maximum is a compromise between the load that clients cause while the
 /// server is down, and the time until they notice that it is available again.
 const RECONNECT_BACKOFF_DEFAULT: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(10));
-
-/// The default interval of liveness probes. With this value, a dead connection is detected within about 300 ms plus
-/// three QUIC probe timeouts.
-const PROBE_INTERVAL_DEFAULT: Duration = Duration::from_millis(100);
 
 /// The default interval of keep-alive packets: a third of the default idle timeout, so that the connection survives the
 /// loss of two packets. It is also shorter than the usual UDP timeout of firewalls.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use super::error::ConfigError;
 use super::pem::{Pem, PemRole};
-use crate::transport::tls::KeyPair;
+use crate::carrier::tls::KeyPair;
 
 /// A certificate chain and the private key of its first certificate.
 ///

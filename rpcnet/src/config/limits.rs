@@ -1,30 +1,12 @@
-//! The limits of servers, and the valid ranges of all numbers and durations in configurations.
+//! The valid ranges of all numbers and durations in configurations.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::error::ConfigError;
+pub(crate) use crate::limits::{MESSAGE_BYTES_DEFAULT, ServerLimits};
 use crate::{call::TIMEOUT_MAX, proto::LANES_MAX};
-
-/// The limits of a server, which restrict its memory usage.
-#[derive(Debug, Clone)]
-pub(crate) struct ServerLimits {
-    pub(crate) message_bytes_max: usize,
-    pub(crate) calls_per_connection_max: u32,
-    pub(crate) max_calls: usize,
-    pub(crate) max_connections: usize,
-    pub(crate) handshakes_in_flight_max: usize,
-    /// The maximum number of buffered bytes for each connection. `None` selects the default, which depends on the
-    /// maximum message size.
-    pub(crate) buffer_bytes_per_connection_max: Option<usize>,
-    /// The maximum number of buffered bytes for all connections together. `None` selects the default, which depends on
-    /// the maximum message size.
-    pub(crate) buffer_bytes_max: Option<usize>,
-    pub(crate) stall_timeout: Duration,
-    /// The maximum duration of a unary call.
-    pub(crate) timeout_max: Duration,
-}
 
 impl ServerLimits {
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
@@ -40,33 +22,6 @@ impl ServerLimits {
         in_range("with_max_memory_for_messages", most, least..=usize::MAX)?;
         in_range("with_max_memory_per_connection", self.buffer_bytes_per_connection_max(), least..=most)
     }
-
-    pub(crate) fn buffer_bytes_per_connection_max(&self) -> usize {
-        // By default, a connection has no limit of its own, only its fair share of the total.
-        self.buffer_bytes_per_connection_max.unwrap_or_else(|| self.buffer_bytes_max())
-    }
-
-    pub(crate) fn buffer_bytes_max(&self) -> usize {
-        let per_connection = self.buffer_bytes_per_connection_max.unwrap_or_default();
-        let default = BUFFER_BYTES.max(MESSAGES * self.message_bytes_max).max(2 * per_connection);
-        self.buffer_bytes_max.unwrap_or(default)
-    }
-}
-
-impl Default for ServerLimits {
-    fn default() -> Self {
-        Self {
-            message_bytes_max: MESSAGE_BYTES_DEFAULT,
-            calls_per_connection_max: 4096,
-            max_calls: 65_536,
-            max_connections: 10_000,
-            handshakes_in_flight_max: 1024,
-            buffer_bytes_per_connection_max: None,
-            buffer_bytes_max: None,
-            stall_timeout: Duration::from_secs(30),
-            timeout_max: Duration::from_secs(3600),
-        }
-    }
 }
 
 /// Returns an error if `value` is outside the range `legal`. `setting` is the name of the builder method.
@@ -77,15 +32,6 @@ pub fn in_range<T: PartialOrd + Debug>(setting: &str, value: T, legal: RangeIncl
     let reason = format!("{value:?} is out of range: use {:?} to {:?}", legal.start(), legal.end());
     Err(ConfigError::setting(setting, reason))
 }
-
-pub(crate) const MESSAGE_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
-
-/// The default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB, and keeps the memory
-/// usage of a server under attack below 300 MB.
-const BUFFER_BYTES: usize = 128 * 1024 * 1024;
-
-/// The default limit of buffered bytes has room for at least this many messages of the maximum size.
-const MESSAGES: usize = 16;
 
 /// The valid range of the maximum message size. A message is kept in memory as a whole, so streams are better suited
 /// for larger amounts of data.

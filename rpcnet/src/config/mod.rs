@@ -20,6 +20,8 @@ mod server;
 #[cfg(all(test, feature = "development"))]
 pub(crate) mod testing;
 
+use std::time::Duration;
+
 pub use bind::IpAndPort;
 pub use client::{ClientConfig, ClientConfigBuilder};
 pub use connection::{CipherSuite, CongestionController};
@@ -35,3 +37,6 @@ pub(crate) use client::ClientSettings;
 pub(crate) use connection::ConnectionSettings;
 pub(crate) use limits::CALL_TIMEOUT;
 pub(crate) use server::ClientAuth;
+
+/// The timeout of calls whose channel and method set none.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,7 +14,7 @@ use super::limits::{self, ServerLimits, in_range};
 use super::pem::Pem;
 use super::places::Places;
 use crate::call::is_pattern;
-use crate::transport::tls::spiffe;
+use crate::carrier::tls::spiffe;
 
 /// A validated server configuration.
 ///

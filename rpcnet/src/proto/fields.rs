@@ -19,7 +19,6 @@ pub(crate) struct Fields {
     pub(crate) encoding: Encoding,
     /// The fingerprint of the caller's schema, which identifies its version of the service (see `docs/WIRE.md`). 0 if
     /// the request does not contain it.
-    #[cfg(feature = "reflection")]
     pub(crate) schema: u64,
     /// The compression of the message. Only some kinds of streams support it: see [`Fields::take_compression`].
     pub(crate) compression: Compression,
@@ -78,7 +77,6 @@ impl Fields {
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
-                #[cfg(feature = "reflection")]
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
                 #[cfg(feature = "compression")]
                 COMPRESSION if *value == [LZ4] => fields.compression = Compression::Lz4,
@@ -104,11 +102,8 @@ impl Fields {
 
     /// Returns whether there are no fields. An empty block is not written.
     pub(crate) fn is_empty(&self) -> bool {
-        #[cfg(feature = "reflection")]
-        if self.schema != 0 {
-            return false;
-        }
-        self.metadata.is_empty()
+        self.schema == 0
+            && self.metadata.is_empty()
             && self.encoding.field().is_empty()
             && self.compression == Compression::None
             && self.error_class.is_none()
@@ -131,7 +126,6 @@ impl Fields {
             out.put_u16_le(self.metadata.len() as u16);
             out.put_slice(&self.metadata);
         }
-        #[cfg(feature = "reflection")]
         if self.schema != 0 {
             out.put_u8(SCHEMA);
             out.put_u16_le(SCHEMA_BYTES as u16);
@@ -147,7 +141,6 @@ impl Fields {
     /// Returns the size of the fields without the length at the start of the block.
     fn block_bytes(&self) -> usize {
         let metadata = if self.metadata.is_empty() { 0 } else { FIELD_HEADER_BYTES + self.metadata.len() };
-        #[cfg(feature = "reflection")]
         let metadata = if self.schema == 0 { metadata } else { metadata + FIELD_HEADER_BYTES + SCHEMA_BYTES };
         let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         metadata + error_class + self.compression.field().len() + self.encoding.field().len()
@@ -178,9 +171,7 @@ impl Compression {
 
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
-#[cfg(feature = "reflection")]
 const SCHEMA: u8 = 0x03;
-#[cfg(feature = "reflection")]
 const SCHEMA_BYTES: usize = 8;
 #[cfg(feature = "compression")]
 const COMPRESSION: u8 = 0x84;
@@ -226,7 +217,6 @@ mod tests {
         assert_eq!(Fields::read(&mut out.freeze()), Ok(fields));
     }
 
-    #[cfg(feature = "reflection")]
     #[test]
     fn the_schema_survives_a_round_trip() {
         let fields = Fields { metadata: "a".into(), schema: 0x0807_0605_0403_0201, ..Fields::default() };

@@ -55,13 +55,11 @@ impl Hello {
     }
 
     /// Requests the versions of the server's schemas.
-    #[cfg(any(feature = "reflection", test))]
     pub(crate) const fn with_schemas(self) -> Self {
         Self { features: self.features | SCHEMAS, ..self }
     }
 
     /// Returns whether the client requests the versions of the server's schemas.
-    #[cfg(feature = "reflection")]
     pub(crate) const fn wants_schemas(&self) -> bool {
         self.features & SCHEMAS != 0
     }
@@ -150,7 +148,6 @@ impl Hello {
 }
 
 /// Reads the versions of the server's schemas from the payload of its hello frame. Empty if it has sent none.
-#[cfg(any(feature = "reflection", test))]
 pub(crate) fn read_schemas(payload: &[u8]) -> Vec<SchemaVersion> {
     // The list follows the fields `features` and `node`.
     let mut rest = payload.get(BYTES + 12..).unwrap_or_default();
@@ -172,7 +169,6 @@ const MAGIC: &[u8] = b"rpcn";
 /// The size of the required fields.
 const BYTES: usize = 20;
 const LOAD_REPORTS: u32 = 0x01;
-#[cfg(any(feature = "reflection", test))]
 const SCHEMAS: u32 = 0x02;
 #[cfg(feature = "compression")]
 const LZ4: u32 = 0x04;

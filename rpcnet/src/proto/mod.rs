@@ -24,7 +24,6 @@ pub(crate) use head::{
     response_stream_head, started,
 };
 pub(crate) use hello::{Hello, VERSION};
-#[cfg(feature = "reflection")]
 pub(crate) use hello::{SchemaVersion, read_schemas};
 pub(crate) use message::{begin_message, end_message, put_end, put_message};
 pub(crate) use reader::{Frame, FrameReader, Piece};

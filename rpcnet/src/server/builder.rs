@@ -9,20 +9,20 @@ use std::{
 
 use bytes::Bytes;
 use futures::Stream;
-use tokio::sync::Semaphore;
-
-use super::{Router, Server, certificates, endpoint, shared::ServerShared};
-use crate::{
-    ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
-    health::{HealthServer, HealthState},
-    interceptors::{Interceptor, is_none},
-    service::InterceptedService,
+use tokio::{
+    sync::{Semaphore, watch},
+    time::Instant,
 };
 
-#[cfg(feature = "reflection")]
-use {
-    super::schemas::Comparisons,
-    crate::{Context, call::schema::COMPARE},
+use super::{Server, ServerShared, certificates, hooks::Hooks, io_thread};
+use crate::{
+    ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
+    dispatch::Router,
+    health::{HealthServer, HealthState},
+    interceptors::{Interceptor, is_none},
+    reflection::internal::Registry,
+    service::InterceptedService,
+    session::serving::Host,
 };
 
 /// Collects services and handlers, and starts a [`Server`].
@@ -52,25 +52,36 @@ impl ServerBuilder {
         Box::pin(self.start_services())
     }
 
-    async fn start_services(self) -> Result<Server, RpcError> {
+    #[cfg_attr(not(feature = "reflection"), expect(unused_mut))]
+    async fn start_services(mut self) -> Result<Server, RpcError> {
         if let Some(error) = self.error {
             return Err(error);
         }
-        let application = tokio::runtime::Handle::current();
-        let local_addr = self.config.settings().bind_addr;
-        let shared = Arc::new(ServerShared::new(self.config, self.router, self.node, application));
+        // This describes all services now, so that the first client does not have to wait for it.
+        let registry = Arc::new(Registry::new(self.router.schemas()));
+        #[cfg(feature = "reflection")]
+        if !registry.versions().is_empty() {
+            // Interceptors do not see these calls, because a client makes them without credentials.
+            let registry = Arc::clone(&registry);
+            let compare = move |description| Arc::clone(&registry).compare(description);
+            self.router.add_raw(crate::reflection::internal::COMPARE.into(), compare, Arc::new(()))?;
+        }
+        let Self { config, router, node, started, .. } = self;
+        let (local_addr, host) = (config.settings().bind_addr, Arc::new(Host::new(&config, router, registry, node)));
+        let (hooks, handed_over) = (Hooks::default(), watch::Sender::new(false));
+        let shared = Arc::new(ServerShared { config, host, hooks, started_at: Instant::now(), handed_over });
         // This cannot fail, because a builder starts only one server.
-        let _ = self.started.set(Arc::downgrade(&shared));
+        let _ = started.set(Arc::downgrade(&shared));
         // The server is created before the first thread, so that dropping it stops the threads that have started.
         let mut server = Server { shared, local_addr, stopped: Arc::new(Semaphore::new(0)) };
-        match endpoint::start(&server.shared, &server.stopped).await {
+        match io_thread::start(&server.shared, &server.stopped).await {
             Ok(local_addr) => server.local_addr = local_addr,
             Err(error) => {
                 server.shutdown_now().await;
                 return Err(error);
             }
         }
-        server.shared.application.spawn(certificates::check(Arc::clone(&server.shared)));
+        server.shared.host.application.spawn(certificates::check(Arc::clone(&server.shared)));
         Ok(server)
     }
 }
@@ -168,8 +179,8 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// ```
     #[cfg(feature = "reflection")]
     pub fn reflection(self) -> Self {
-        let state = crate::reflection::ReflectionState { server: Arc::clone(&self.started) };
-        self.service(crate::reflection::ReflectionServer::new(state))
+        let started = Arc::clone(&self.started);
+        self.service(crate::reflection::server(move || Some(Arc::clone(&started.get()?.upgrade()?.host.registry))))
     }
 
     /// Registers a handler for the method `name` that receives and returns raw bytes. Replaces an earlier raw handler
@@ -298,31 +309,8 @@ impl<I: Interceptor> ServerBuilder<I> {
     ///
     /// If the future is dropped, the server stops.
     pub async fn start(self) -> Result<Server, RpcError> {
-        #[cfg(feature = "reflection")]
-        let this = self.with_schema_comparison();
-        #[cfg(not(feature = "reflection"))]
-        let this = self;
-        let Self { config, router, node, started, error, .. } = this;
+        let Self { config, router, node, started, error, .. } = self;
         ServerBuilder { config, interceptors: Arc::new(()), router, node, started, error }.start_boxed().await
-    }
-
-    /// Adds the method with which clients of other versions compare their schemas. Interceptors do not see its calls,
-    /// because a client makes them without credentials. The response contains only names that the client has sent.
-    #[cfg(feature = "reflection")]
-    fn with_schema_comparison(self) -> Self {
-        // `schema_versions` also describes all services now, so that the first client does not have to wait for it.
-        if self.router.schema_versions().is_empty() {
-            return self;
-        }
-        let (server, comparisons) = (Arc::clone(&self.started), Arc::new(Comparisons::new()));
-        self.register_unintercepted(COMPARE, move |description| {
-            let (server, comparisons) = (server.get().and_then(Weak::upgrade), Arc::clone(&comparisons));
-            async move {
-                let server = server.ok_or_else(|| RpcError::application("the server has stopped"))?;
-                let peer = Context::current().and_then(|context| context.peer_addr());
-                comparisons.compare(server, description, peer).await
-            }
-        })
     }
 
     fn note(&mut self, added: Result<(), RpcError>) {

@@ -1,27 +1,63 @@
-//! Checks a server's certificates while it runs.
+//! Checks the certificates of a server and of its clients while it runs.
 
-use std::sync::Arc;
+use std::{future::pending, net::SocketAddr, sync::Arc};
 
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
-use super::shared::ServerShared;
+use super::ServerShared;
+use crate::{carrier::tls::ClientCertificate, proto::CloseCode, session::serving::Session};
 
 /// Loads changed certificate files and warns before the certificate expires, until the server stops.
 pub(super) async fn check(server: Arc<ServerShared>) {
     let certificates = &server.config.settings().certificates;
     let checks = async {
+        certificates.check_expiry();
         loop {
-            certificates.check_expiry();
             sleep(certificates.next_check()).await;
-            let files = Arc::clone(certificates);
-            if files.is_check_due() {
-                // This fails only if the runtime is shut down.
-                let _ = spawn_blocking(move || files.check_files()).await;
-            }
+            certificates.check().await;
         }
     };
     tokio::select! {
         () = checks => {}
-        () = server.life.stopped() => {}
+        () = server.life().stopped() => {}
     }
+}
+
+/// Waits until a connection is close to its maximum age, asks the client to replace it, and returns when it can be
+/// closed.
+///
+/// The client closes the connection itself when its calls have ended. If its certificate is no longer trusted, the
+/// connection is closed at the maximum age in any case.
+pub(super) async fn replace_when_old(
+    server: &ServerShared,
+    session: &Session,
+    peer: SocketAddr,
+    certificate: Option<&ClientCertificate>,
+) -> CloseCode {
+    let settings = &server.config.settings().connection;
+    let Some((age_max, replaced_at)) = settings.age_max.zip(settings.replacement_age(rand::random())) else {
+        return pending().await;
+    };
+    sleep(replaced_at).await;
+    let untrusted = async {
+        let certificate = certificate?;
+        sleep(age_max - replaced_at).await;
+        loop {
+            match certificate.rejection(&server.config) {
+                None => sleep(age_max).await,
+                reason => return reason,
+            }
+        }
+    };
+    // The future is boxed, because most connections are never in this state.
+    let replaced = async {
+        tokio::select! {
+            code = session.replace() => code,
+            Some(reason) = untrusted => {
+                server.host.accounts.log(peer, "client disconnected: ", reason);
+                CloseCode::Untrusted
+            }
+        }
+    };
+    Box::pin(replaced).await
 }

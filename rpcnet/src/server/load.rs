@@ -9,8 +9,11 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Server, hooks::NotReady, shared::ServerShared};
-use crate::{PeerIdentity, ServiceDescriptor};
+use super::{Server, ServerShared, hooks::NotReady};
+use crate::{
+    PeerIdentity, ServiceDescriptor,
+    limits::{Resource, Share},
+};
 
 /// The load of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -139,11 +142,11 @@ impl ServerMonitor {
         ServerLoad {
             calls_in_flight: self.shared.calls_in_flight(),
             max_calls: limits.max_calls,
-            draining: self.shared.life.is_draining(),
-            connections: self.shared.life.connections(),
+            draining: self.shared.life().is_draining(),
+            connections: self.shared.life().connections(),
             max_connections: limits.max_connections,
-            streaming_calls: self.shared.streams.load(Ordering::Relaxed),
-            memory_for_messages: self.shared.buffered_bytes.load(Ordering::Relaxed),
+            streaming_calls: self.shared.host.streams.load(Ordering::Relaxed),
+            memory_for_messages: self.shared.host.accounts.total(Resource::Memory),
             max_memory_for_messages: limits.buffer_bytes_max(),
         }
     }
@@ -160,25 +163,25 @@ impl ServerMonitor {
 
     /// Returns the typed services of the server, with their methods.
     pub fn services(&self) -> impl Iterator<Item = &'static ServiceDescriptor> {
-        self.shared.router.descriptors()
+        self.shared.host.router.descriptors()
     }
 
     /// Returns the number of refused calls and connections, and of discarded responses, since the server was started,
     /// for each reason.
     pub fn refusals(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        self.shared.refusals.iter()
+        self.shared.host.accounts.refusals.iter()
     }
 
     /// Returns the total size in bytes of the requests that the server has accepted since it was started, without
     /// headers and metadata. Each message of a stream counts. Compressed messages count with their compressed size.
     pub fn total_request_bytes(&self) -> u64 {
-        self.shared.message_bytes.received()
+        self.shared.host.message_bytes.all().iter().map(|thread| thread.received.load(Ordering::Relaxed)).sum()
     }
 
     /// Returns the total size in bytes of the responses that the server has sent since it was started, without headers
     /// and metadata. Each message of a stream counts. Compressed messages count with their compressed size.
     pub fn total_response_bytes(&self) -> u64 {
-        self.shared.message_bytes.sent()
+        self.shared.host.message_bytes.all().iter().map(|thread| thread.sent.load(Ordering::Relaxed)).sum()
     }
 
     /// Returns whether another process has taken over the port: see [`Server::port_handed_over`].
@@ -194,7 +197,12 @@ impl ServerMonitor {
 
     /// Returns the open [connections](Self::connections), each with the verified names of its client, if it has any.
     pub fn connections_with_identities(&self) -> Vec<(ConnectionLoad, Option<PeerIdentity>)> {
-        self.shared.connections.clients()
+        let load = |share: &Share| ConnectionLoad {
+            address: share.link.peer_addr(),
+            calls_in_flight: share.usage(Resource::Calls).connection,
+            memory_for_messages: share.usage(Resource::Memory).connection,
+        };
+        self.shared.host.accounts.shares.all().iter().map(|share| (load(share), share.identity.clone())).collect()
     }
 
     /// Measures how long a new task waits for a thread of the application runtime.
@@ -206,7 +214,7 @@ impl ServerMonitor {
     /// Cancel safe.
     pub async fn measure_scheduling_delay(&self) -> Duration {
         let asked = Instant::now();
-        let ran = self.shared.application.spawn(async move { asked.elapsed() });
+        let ran = self.shared.host.application.spawn(async move { asked.elapsed() });
         // This fails only if the runtime has shut down. The delay does not matter then, because no handlers run.
         ran.await.unwrap_or_else(|_| asked.elapsed())
     }
@@ -226,14 +234,14 @@ impl ServerMonitor {
     ///
     /// Cancel safe.
     pub async fn draining(&self) {
-        self.shared.life.draining().await;
+        self.shared.life().draining().await;
     }
 }
 
 impl ServerShared {
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
         let own =
-            if self.life.is_draining() { vec![("server".to_owned(), "shutting down".to_owned())] } else { vec![] };
+            if self.life().is_draining() { vec![("server".to_owned(), "shutting down".to_owned())] } else { vec![] };
         match self.hooks.readiness() {
             Err(NotReady { reasons }) => Err(NotReady { reasons: [own, reasons].concat() }),
             Ok(()) if own.is_empty() => Ok(()),

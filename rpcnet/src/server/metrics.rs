@@ -38,14 +38,14 @@ impl ServerMonitor {
         for (reason, count) in self.refusals() {
             SERVER_REFUSALS.to_counter(&[port.clone().into(), reason.into()]).absolute(count);
         }
-        for route in self.shared.router.routes() {
+        for route in self.shared.host.router.routes() {
             let count = route.refused.load(Ordering::Relaxed);
             if count > 0 {
                 SERVER_METHOD_REFUSALS.to_counter(&[port.clone().into(), route.name.into()]).absolute(count);
             }
         }
         #[cfg(feature = "reflection")]
-        for usage in self.shared.usage() {
+        for usage in self.shared.host.registry.usage() {
             let labels = [port.clone().into(), usage.method.into(), usage.schema.as_str().into()];
             SERVER_SCHEMA_CALLS.to_counter(&labels).absolute(usage.calls);
         }

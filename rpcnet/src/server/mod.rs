@@ -1,68 +1,48 @@
-//! The server, which serves one or more services on a UDP port.
+//! The server, which listens on a port, passes each connection to a serving session, and shuts down.
 
-mod addresses;
-mod batch_size;
-mod blocked_addresses;
 mod builder;
 mod certificates;
-mod connection;
-mod connection_age;
-mod dispatch;
-mod drain;
-mod endpoint;
-mod eviction;
-mod fair_queue;
-mod fair_share;
-mod handler_task;
-#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "handover_unsupported.rs")]
-mod handover;
 mod hooks;
-mod lane;
-mod large_call;
+mod io_thread;
 mod load;
-mod memory;
-mod message_bytes;
 #[cfg(feature = "metrics")]
 mod metrics;
-mod offload;
-mod panics;
-mod port;
-pub(crate) mod rate_limit;
-mod refusals;
-mod responder;
-mod response_queue;
-mod response_size;
-mod response_timer;
-mod router;
-#[cfg(feature = "reflection")]
-mod schemas;
-mod sent_buffers;
-mod shared;
 mod shutdown;
-#[cfg(feature = "simulation")]
-mod simulated;
-mod streaming;
-mod streaming_handler;
-mod thread_clock;
-mod turns;
-mod unread;
-#[cfg(feature = "reflection")]
-mod usage;
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
-use tokio::sync::Semaphore;
+use tokio::{
+    sync::{Semaphore, watch},
+    time::Instant,
+};
 
 pub use builder::ServerBuilder;
-pub(crate) use handler_task::HandlerTask;
 pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
-pub(crate) use router::Router;
 pub use shutdown::ShutdownOutcome;
-pub(crate) use streaming_handler::{StreamingRequest, spawn_streaming};
 
-use crate::ServerConfig;
-pub(crate) use shared::ServerShared;
+use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host};
+
+/// The state that a server shares with its IO threads and monitors.
+pub(crate) struct ServerShared {
+    pub(crate) config: ServerConfig,
+    pub(crate) host: Arc<Host>,
+    pub(crate) hooks: hooks::Hooks,
+    pub(crate) started_at: Instant,
+    /// Whether another process has taken over the port.
+    handed_over: watch::Sender<bool>,
+}
+
+impl ServerShared {
+    fn life(&self) -> &Lifecycle {
+        &self.host.accounts.life
+    }
+
+    /// Returns the number of calls in flight. Calls that complete at their first poll are not counted.
+    pub(crate) fn calls_in_flight(&self) -> usize {
+        self.host.accounts.total(Resource::Calls)
+    }
+}
 
 /// A running server.
 ///
@@ -74,8 +54,8 @@ pub(crate) use shared::ServerShared;
 /// on the runtime on which [`ServerBuilder::start`] was called, which must exist for as long as the server. The server
 /// measures each method's handler to choose between the two.
 ///
-/// While the threads of this runtime are busy, clients with different IP addresses take turns to start handlers. So a
-/// client with thousands of calls does not delay the others for long.
+/// At most 16 handlers of one IP address wait for each thread of this runtime. So a client with thousands of calls does
+/// not delay the others for long.
 ///
 /// If a handler panics, only its own call fails. The clients of one IP address may cause 1,000 panics at once in each
 /// method, and then 100 per second. Above this rate, their calls of the method are refused as overloaded.
@@ -165,12 +145,12 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.shared.life.stop();
+        self.shared.life().stop();
         // Removes all hooks. If a hook refers to the shared state that owns it, neither would be freed otherwise.
         let Some(hooks) = self.shared.hooks.take_stop_hooks() else { return };
         // They run in the background, since `drop` cannot wait for them.
-        let (runtime, stopped) = (self.shared.application.clone(), Arc::clone(&self.stopped));
-        self.shared.application.spawn(async move {
+        let (runtime, stopped) = (self.shared.host.application.clone(), Arc::clone(&self.stopped));
+        self.shared.host.application.spawn(async move {
             wait_until_closed(&stopped).await;
             hooks::start(hooks, &runtime).detach_all();
         });

@@ -7,8 +7,11 @@ use tokio::{
     time::{Instant, sleep_until, timeout_at},
 };
 
-use super::{Server, drain::STOP_GRACE, wait_until_closed};
-use crate::config::CALL_TIMEOUT;
+use super::{Server, wait_until_closed};
+use crate::{
+    config::CALL_TIMEOUT,
+    session::serving::{STOP_GRACE, STOP_GRACE_MIN},
+};
 
 /// The result of [`Server::shutdown`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +59,8 @@ impl Server {
         let timeout = timeout.min(*CALL_TIMEOUT.end());
         let end = Instant::now() + timeout;
         let cut_off = end - STOP_TIME.min(timeout / 4);
-        let life = &self.shared.life;
-        let mut told = self.shared.hooks.start_drain_hooks(&self.shared.application);
+        let life = self.shared.life();
+        let mut told = self.shared.hooks.start_drain_hooks(&self.shared.host.application);
         if !told.is_empty() {
             // Slow hooks continue in the background.
             let _ = timeout_at(Instant::now() + timeout / 4, join(&mut told)).await;
@@ -88,8 +91,8 @@ impl Server {
     /// a cluster. It cannot be undone. Calls that clients sent before they received the go-away are served.
     #[doc(alias = "stop_accepting")]
     pub fn start_draining(&self) {
-        self.shared.hooks.start_drain_hooks(&self.shared.application).detach_all();
-        self.shared.life.drain(None);
+        self.shared.hooks.start_drain_hooks(&self.shared.host.application).detach_all();
+        self.shared.life().drain(None);
     }
 
     /// Waits until no calls are in flight. After [`start_draining`](Server::start_draining), also waits until all
@@ -101,7 +104,7 @@ impl Server {
     ///
     /// Cancel safe.
     pub async fn wait_for_in_flight(&self) {
-        let life = &self.shared.life;
+        let life = self.shared.life();
         life.wait_for(|| self.calls_in_flight() == 0 && (!life.is_draining() || life.connections() == 0)).await;
     }
 
@@ -122,14 +125,14 @@ impl Server {
     ///
     /// If the future is dropped, the server still stops.
     pub async fn shutdown_now(&self) {
-        self.shared.life.stop();
+        self.shared.life().stop();
         self.stopped().await;
         self.run_stop_hooks(Instant::now() + STOP_TIME).await;
     }
 
     /// Runs the `on_stopped` hooks, and waits for them until `deadline`.
     async fn run_stop_hooks(&self, deadline: Instant) {
-        let mut told = self.shared.hooks.start_stop_hooks(&self.shared.application);
+        let mut told = self.shared.hooks.start_stop_hooks(&self.shared.host.application);
         let _ = timeout_at(deadline, join(&mut told)).await;
         told.detach_all();
     }
@@ -149,4 +152,4 @@ async fn join(hooks: &mut JoinSet<()>) {
 }
 
 /// The maximum time for stopping the server, including the time for closing the sockets on a busy machine.
-const STOP_TIME: Duration = STOP_GRACE.saturating_add(Duration::from_millis(50));
+const STOP_TIME: Duration = STOP_GRACE.saturating_add(STOP_GRACE_MIN);

@@ -31,8 +31,7 @@ impl<S, I> InterceptedService<S, I> {
 impl<S: Service, I: Interceptor> Service for InterceptedService<S, I> {
     const DESCRIPTOR: &'static ServiceDescriptor = S::DESCRIPTOR;
 
-    #[cfg(feature = "reflection")]
-    fn schema() -> Option<&'static crate::call::schema::Schema> {
+    fn schema() -> Option<&'static crate::reflection::internal::Schema> {
         S::schema()
     }
 

@@ -5,7 +5,6 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{self, Poll, ready},
-    time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
@@ -17,6 +16,7 @@ use crate::{
     call::{BUDGET_STEP_BYTES, CallStreams, CountedMessages, Queue, Reply, signature::EncodeItem},
     codec::SentLists,
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
+    sys::RECHECK_INTERVAL,
 };
 
 pin_project_lite::pin_project! {
@@ -143,7 +143,7 @@ fn poll_fits(
     cx: &mut task::Context<'_>,
 ) -> Poll<()> {
     while bytes >= BUDGET_STEP_BYTES && !responses.fits(bytes) {
-        let timer = retry.get_or_insert_with(|| Box::pin(sleep(RETRY_INTERVAL)));
+        let timer = retry.get_or_insert_with(|| Box::pin(sleep(RECHECK_INTERVAL)));
         ready!(timer.as_mut().poll(cx));
         *retry = None;
     }
@@ -194,9 +194,6 @@ pub(crate) fn response_frames(call_id: u32, reply: Reply) -> Bytes {
 
 /// The size of a batch in bytes: about ten packets, so that the IO thread is woken only once for many items.
 const BATCH_BYTES: usize = 16 * 1024;
-
-/// How often a large batch checks for memory.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The maximum number of bytes to encode before other tasks can run.
 const BYTES_PER_POLL_MAX: usize = 128 * 1024;
@@ -286,7 +283,7 @@ mod tests {
         let has_room = Arc::new(AtomicBool::new(false));
         let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Limit(Arc::clone(&has_room))))));
         let mut sending = pin!(send_items(stream::iter([BATCH_BYTES / 2]), &responses));
-        assert!(timeout(10 * RETRY_INTERVAL, &mut sending).await.is_err(), "the stream waits");
+        assert!(timeout(10 * RECHECK_INTERVAL, &mut sending).await.is_err(), "the stream waits");
         has_room.store(true, Ordering::Relaxed);
         assert_eq!(sending.await.status, Status::Ok);
         assert_eq!(responses.take_message_bytes(), BATCH_BYTES / 2);

@@ -1,7 +1,5 @@
 //! The interface between servers and services.
 
-#[cfg(feature = "reflection")]
-mod description;
 mod intercepted;
 mod items;
 
@@ -11,8 +9,6 @@ use bytes::Bytes;
 use futures::Stream;
 
 pub use crate::call::Reply;
-#[cfg(feature = "reflection")]
-use crate::call::schema::Schema;
 use crate::{
     ErrorKind, Method, MethodResult, ServiceDescriptor, Streaming,
     call::{
@@ -22,9 +18,8 @@ use crate::{
     codec::{self, Arguments as _, Body},
     interceptors::Interceptor,
     proto::{Encoding, Status},
+    reflection::internal::Schema,
 };
-#[cfg(feature = "reflection")]
-pub use description::Describer;
 pub use intercepted::InterceptedService;
 pub(crate) use intercepted::intercept;
 pub(crate) use items::{SendItems, response_frames};
@@ -45,7 +40,6 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send;
 
     /// Returns the schema of the service. Generated services override it.
-    #[cfg(feature = "reflection")]
     #[doc(hidden)]
     fn schema() -> Option<&'static Schema> {
         None
@@ -262,43 +256,6 @@ async fn send_items<R: WireOutcome, St: Stream<Item = R>>(
         Ok(items) => SendItems::new(items, R::item_encoder(encoding), encoding, streams).await.with_response_metadata(),
         Err(error) => R::error_reply(error, encoding).with_response_metadata(),
     }
-}
-
-/// Generates the description of a service. The long form implements `Described` for the service's table of types. The
-/// short form defines [`Service::schema`], which returns this description.
-#[cfg(feature = "reflection")]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __describe {
-    ($types:ident) => {
-        fn schema() -> $crate::__private::Option<&'static $crate::__private::Schema> {
-            $crate::__private::Option::Some(<$types as $crate::__private::Described>::schema())
-        }
-    };
-    ($types:ident: $name:literal, $service:literal $(, $(#[$cfg:meta])* $method:literal: $documentation:literal)*) => {
-        impl $crate::__private::Described for $types {
-            fn schema() -> &'static $crate::__private::Schema {
-                static SCHEMA: $crate::__private::Schema = $crate::__private::Schema::new(|| {
-                    #[allow(unused_mut)]
-                    let mut describer = $crate::__private::Describer::new($name, $service);
-                    $(
-                        $(#[$cfg])*
-                        describer.method::<$types, $method>($documentation);
-                    )*
-                    describer.finish()
-                });
-                &SCHEMA
-            }
-        }
-    };
-}
-
-/// Expands to nothing, because the feature `reflection` is disabled.
-#[cfg(not(feature = "reflection"))]
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __describe {
-    ($($description:tt)*) => {};
 }
 
 /// Defines the test that compares a service with its lock file. With `tracked`, cargo rebuilds the crate when the file

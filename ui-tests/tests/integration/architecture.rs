@@ -8,40 +8,64 @@ use std::{
 /// A path to an item, from the root of the crate.
 type ItemPath = Vec<String>;
 
+fn workspace() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
 #[test]
 fn imports_follow_the_module_order_in_architecture_md() -> io::Result<()> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let architecture = fs::read_to_string(workspace.join("docs/ARCHITECTURE.md"))?;
-    let source = workspace.join("rpcnet/src");
-    for (parent, root) in [(None, "lib.rs"), (Some("client"), "client/mod.rs")] {
-        let header = parent.map_or("| module |".to_owned(), |parent| format!("| modules of `{parent}/` |"));
-        let layers = layers(&architecture, &header);
-        assert!(layers.len() > 4, "no table starts with `{header}`");
-        let parent: ItemPath = parent.map(str::to_owned).into_iter().collect();
-        let reexports = reexports(&source.join(root), &parent)?;
-        let layer_of = |path: &ItemPath| {
-            let name = path.strip_prefix(&*parent)?.first()?;
-            let layer = |name: &String| layers.iter().position(|layer| layer.contains(name));
-            let origins = || reexports.iter().filter(|path| path.last() == Some(name));
-            layer(name).or_else(|| origins().find_map(|path| layer(path.get(parent.len())?)))
-        };
-        let mut checked = 0;
-        let mut upward = Vec::new();
-        for module in layers.iter().flatten() {
-            let path = [&*parent, std::slice::from_ref(module)].concat();
-            let own_layer = layer_of(&path);
-            for (file, path) in files(&source, path)? {
-                for import in imports(&file, &path)? {
-                    checked += 1;
-                    if layer_of(&import) > own_layer {
-                        upward.push(format!("{}: {}", file.display(), import.join("::")));
-                    }
-                }
+    let layers = layers(&fs::read_to_string(workspace().join("docs/ARCHITECTURE.md"))?, "| module |");
+    let source = workspace().join("rpcnet/src");
+    let reexports = reexports(&source.join("lib.rs"), &[])?;
+    let layer = |name: &String| layers.iter().position(|layer| layer.contains(name));
+    let layer_of = |path: &ItemPath| {
+        let name = path.first()?;
+        let origins = || reexports.iter().filter(|path| path.last() == Some(name));
+        layer(name).or_else(|| origins().find_map(|path| layer(path.first()?)))
+    };
+    let (mut checked, mut upward) = (0, Vec::new());
+    for (file, path) in files(&source, Vec::new())? {
+        if path.first().is_none_or(|name| ["lib", "fuzzing", "__channel", "__private"].contains(&&**name)) {
+            continue;
+        }
+        assert!(layer(&path[0]).is_some(), "the table has no row for {}", file.display());
+        for import in imports(&file, &path)? {
+            checked += 1;
+            if layer_of(&import) > layer(&path[0]) {
+                upward.push(format!("{}: {}", file.display(), import.join("::")));
             }
         }
-        assert!(checked > 50, "only {checked} imports were found");
-        assert!(upward.is_empty(), "imports from later rows of the table:\n{}", upward.join("\n"));
     }
+    assert!(checked > 1000, "only {checked} imports were found");
+    assert!(upward.is_empty(), "imports from later rows of the table:\n{}", upward.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn halves_of_a_session_do_not_import_each_other() -> io::Result<()> {
+    for halves in [["calling", "serving"], ["serving", "calling"]] {
+        let [own, other] = halves.map(|half| vec!["session".to_owned(), half.to_owned()]);
+        let files = files(&workspace().join("rpcnet/src"), own)?;
+        assert!(files.len() > 5, "only {} files were found", files.len());
+        for (file, path) in files {
+            assert!(!imports(&file, &path)?.iter().any(|import| import.starts_with(&other)), "{}", file.display());
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn only_carriers_use_the_libraries_of_quic_and_tls() -> io::Result<()> {
+    let mut users = Vec::new();
+    for (file, path) in files(&workspace().join("rpcnet/src"), Vec::new())? {
+        let code = read_code(&file)?;
+        if ["s2n_quic", "rustls", "webpki", "quinn_udp"].iter().any(|library| code.contains(library)) {
+            users.push((path[0].clone(), file));
+        }
+    }
+    assert!(users.len() > 10, "only {} files were found", users.len());
+    users.retain(|(module, _)| module != "carrier");
+    assert_eq!(users, []);
     Ok(())
 }
 

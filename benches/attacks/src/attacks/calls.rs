@@ -136,7 +136,7 @@ pub(super) async fn slow_requests(hostile: Hostile) {
     let slow = arguments(Some(("lists", &arrays(60_000))));
     let tiny = arguments(Some(("lists", &arrays(0))));
     swarm(hostile, 8, Windows::OPEN, async |peer, hostile| {
-        // A method stays on the server's IO thread if at most one of 512 calls is slow.
+        // A method stays on the server's IO thread if its calls are fast on average.
         let request = |id: u32| Request::new("count", if id == 0 { &slow } else { &tiny }).with_id(id).frame();
         repeat_batch(&peer, hostile, 600, request).await
     })

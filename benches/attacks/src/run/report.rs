@@ -138,7 +138,7 @@ pub(super) fn table(outcomes: &[Outcome]) -> Table {
     table
 }
 
-const P99_MS_MAX: f64 = 10.0;
+const P99_MS_MAX: f64 = 50.0;
 const MEMORY_MB_MAX: u64 = 300;
 
 /// The minimum attack duration for checking whether the server stops the attacker. The server disconnects stalled

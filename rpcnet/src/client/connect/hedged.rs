@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{connect, timed_out};
 use crate::{
     ClientConfig, RpcError, Target,
-    client::{connection::Connection, load_reports::LoadReports},
+    session::calling::{Connection, LoadReports},
 };
 
 /// Reconnects to a server after the connection was lost. Starts another attempt every half second, up to
@@ -57,7 +57,8 @@ pub(in crate::client) async fn connect_hedged(
     connected.await.unwrap_or_else(|_| Err(timed_out(target, connect_timeout)))
 }
 
-const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest time between the starts of two attempts while calls are waiting.
+pub(in crate::client) const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The delay before the second attempt: several times the duration of a handshake in a local network.
 const SECOND_ATTEMPT_DELAY: Duration = Duration::from_millis(50);

@@ -1,40 +1,44 @@
-//! Connects to a server and exchanges hello frames.
+//! Connects to a server.
 
 mod happy_eyeballs;
 mod hedged;
-mod reachability;
 
-use std::{
-    fmt::Write as _,
-    net::SocketAddr,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{fmt::Write as _, net::SocketAddr, sync::Arc, time::Duration};
 
-use bytes::{BufMut, BytesMut};
-use tokio::{
-    runtime::Handle as Runtime,
-    time::{Instant, sleep_until, timeout},
-};
+use tokio::time::{Instant, timeout};
 
-use super::{
-    connection::{CLOSE_GRACE, Connection, Handshake, port_unreachable_error, watch_port_unreachable},
-    load_reports::LoadReports,
-};
+use super::certificates::watch_certificates;
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, Target,
-    config::ClientSettings,
-    proto::{CloseCode, FrameKind, Hello, StreamKind, VERSION},
-    transport::{
-        endpoint::{Endpoint, has_fixed_port},
-        frames::{FrameReceiver, FrameSender},
-        quic::{self, Connection as QuicConnection, Handle, Refusals, connection_error},
-        tls,
-    },
+    carrier::quic::{self, reachable},
+    session::calling::{Connection, LoadListener, LoadReports},
 };
 use happy_eyeballs::connect_to_first;
-pub(super) use hedged::connect_hedged;
-use reachability::{reachable, unreachable_error};
+pub(super) use hedged::{ATTEMPT_INTERVAL, connect_hedged};
+
+impl Connection {
+    /// Connects to `target`. `listener` receives reports about the server's load.
+    ///
+    /// To reconnect to a server that may be restarting, pass the duration of the last handshake as `handshake`. A
+    /// second attempt then follows the first one, whose packet may have reached the old process. The duration of the
+    /// new handshake is returned with the connection.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Client::connect`](crate::Client::connect).
+    pub async fn connect(
+        target: &Target,
+        config: &ClientConfig,
+        listener: Arc<dyn LoadListener>,
+        handshake: Option<Duration>,
+    ) -> Result<(Arc<Self>, Duration), RpcError> {
+        let load_reports = LoadReports::new(listener);
+        match handshake {
+            Some(handshake) => connect_hedged(target, config, &load_reports, handshake, 2).await,
+            None => connect(target, config, &load_reports).await,
+        }
+    }
+}
 
 /// Connects to the first address of `target` that responds. Returns the connection, and the total duration, including
 /// name resolution.
@@ -85,115 +89,17 @@ async fn connect_to(
 ) -> Result<Arc<Connection>, RpcError> {
     let settings = config.settings();
     let server_name = settings.server_name.clone().unwrap_or_else(|| target.server_name());
-    tls::check_server_name(&server_name)?;
-    let endpoint = Endpoint::for_connection(addr, config).await?;
-    let refusals = endpoint.refusals(addr);
-    let mut attempt = Attempt { endpoint: Arc::downgrade(&endpoint), started: Instant::now() };
-    let connected = tokio::select! {
-        connected = endpoint.connect(addr, &server_name) => connected,
-        () = refusals.refused() => {
-            endpoint.end();
-            return Err(port_unreachable_error("check that the server is running and that the port is correct"));
-        }
-        error = refusals.unreachable() => {
-            endpoint.end();
-            return Err(unreachable_error(settings.bind_addr, error));
-        }
-    };
-    attempt.endpoint = Weak::new();
-    let connection = connected?;
-    let handle = endpoint.close_with_runtime(connection.handle());
-    let endpoint = has_fixed_port(settings).then_some(endpoint);
-    let path = quic::path(&handle);
-    let opening = open(connection, Arc::clone(&handle), endpoint, refusals.clone(), settings, load_reports);
+    settings.certificates.check().await;
+    let (carrier, acceptor) = quic::connect(addr, &server_name, config).await?;
+    let watch = |permits| watch_certificates(settings, &server_name, carrier.take_certificates(), permits);
     tokio::select! {
-        opened = opening => opened.map_err(|error| match error.kind() {
-            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before
-            // it closes the connection.
-            ErrorKind::Truncated => error.by_refusal(),
-            _ => error,
+        opened = Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch) => opened.map_err(|error| {
+            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before it
+            // closes the connection.
+            if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
         }),
-        error = watch_port_unreachable(&path, || quic::ping(&handle), || refusals.refused()) => Err(error),
+        error = carrier.peer_gone() => Err(error),
     }
-}
-
-/// An attempt to connect. If it is dropped before it has ended, it closes its socket, because QUIC would continue the
-/// attempt until the connect timeout.
-struct Attempt {
-    endpoint: Weak<Endpoint>,
-    started: Instant,
-}
-
-impl Drop for Attempt {
-    fn drop(&mut self) {
-        if let (Some(endpoint), Ok(runtime)) = (self.endpoint.upgrade(), Runtime::try_current()) {
-            let end = (self.started + CLOSING_TIME).max(Instant::now() + CLOSE_GRACE);
-            runtime.spawn(async move {
-                // If the server has just accepted the connection, QUIC tells it that the connection is closed.
-                sleep_until(end).await;
-                endpoint.end();
-            });
-        }
-    }
-}
-
-/// Exchanges hello frames and opens the connection.
-async fn open(
-    mut connection: QuicConnection,
-    handle: Arc<Handle>,
-    endpoint: Option<Arc<Endpoint>>,
-    refusals: Refusals,
-    settings: &ClientSettings,
-    load_reports: &LoadReports,
-) -> Result<Arc<Connection>, RpcError> {
-    connection.keep_alive(settings.connection.keep_alive_interval.is_some()).map_err(connection_error)?;
-    // The limit of concurrent calls from the server is 0, because servers make no calls to clients.
-    let hello = Hello::new(0, settings.message_bytes_max as u64)
-        .with_rows(true)
-        .with_compression(settings.connection.compression);
-    let hello = if load_reports.is_enabled() { hello.with_load_reports() } else { hello };
-    #[cfg(feature = "reflection")]
-    let hello = hello.with_schemas();
-    let handshake = Handshake { endpoint, ..exchange_hellos(connection, handle, &hello).await? };
-    Connection::open(handshake, refusals, settings, load_reports).await
-}
-
-/// Opens the control stream, sends the client's hello and waits for the server's.
-async fn exchange_hellos(
-    mut connection: QuicConnection,
-    handle: Arc<Handle>,
-    own: &Hello,
-) -> Result<Handshake, RpcError> {
-    let stream = connection.open_bidirectional_stream().await.map_err(connection_error)?;
-    let (receive, send) = quic::split(stream);
-    let mut send = FrameSender::new(send);
-    let mut opening = BytesMut::new();
-    opening.put_u8(StreamKind::Control.byte());
-    own.put(&mut opening);
-    send.send(opening.freeze()).await?;
-    // The hello is the client's only frame on this stream. Closing the stream now saves the server a buffer.
-    send.finish()?;
-    let mut frames = FrameReceiver::opened(receive);
-    let payload = frames.payload_of(FrameKind::Hello).await?;
-    let hello = Hello::read(&payload)?;
-    if !hello.supports(VERSION) {
-        quic::close(&handle, CloseCode::Version);
-        let message = format!(
-            "unsupported protocol version: the server supports versions {} to {}, this client {VERSION}; update the \
-             older side",
-            hello.version_min, hello.version_max
-        );
-        return Err(RpcError::new(ErrorKind::Protocol, Executed::No, message));
-    }
-    Ok(Handshake {
-        connection,
-        handle,
-        control: frames,
-        hello,
-        #[cfg(feature = "reflection")]
-        schemas: crate::proto::read_schemas(&payload),
-        endpoint: None,
-    })
 }
 
 async fn resolve(target: &Target, config: &ClientConfig) -> Result<Vec<SocketAddr>, RpcError> {
@@ -232,6 +138,3 @@ fn all_failed(target: &Target, failures: &[(SocketAddr, RpcError)], pending: Opt
 
 /// The addresses that could not be reached, each with its error.
 type Failures = Vec<(SocketAddr, RpcError)>;
-
-/// How long after its start the socket of an abandoned attempt stays open.
-const CLOSING_TIME: Duration = Duration::from_secs(1);

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use crate::client::connect::ATTEMPT_INTERVAL;
+
 /// Exponential backoff with jitter. The pauses are shorter while calls are waiting.
 #[derive(Debug)]
 pub struct Backoff {
@@ -36,7 +38,7 @@ impl Backoff {
     /// between 0 and 1.
     pub fn next(&mut self, outage: Duration, random: f64) -> Pause {
         let idle = self.idle();
-        let wanted = (self.min + outage / OUTAGE_PARTS).min(WANTED_MAX.max(self.min)).min(idle);
+        let wanted = (self.min + outage / OUTAGE_PARTS).min(ATTEMPT_INTERVAL.max(self.min)).min(idle);
         self.attempts = self.attempts.saturating_add(1);
         let draw = |whole: Duration| whole / 2 + (whole / 2).mul_f64(random);
         Pause { wanted: draw(wanted), idle: draw(idle) }
@@ -63,9 +65,6 @@ impl Backoff {
 /// The duration of an outage is divided by this number to calculate the pause while calls are waiting
 /// ([`Pause::wanted`]).
 const OUTAGE_PARTS: u32 = 60;
-
-/// The maximum of [`Pause::wanted`], unless the configured minimum is longer.
-const WANTED_MAX: Duration = Duration::from_millis(500);
 
 #[cfg(test)]
 mod tests {
@@ -100,14 +99,14 @@ mod tests {
         let mut outage = Duration::ZERO;
         for attempt in 0.. {
             let pause = backoff.next(outage, 1.0).wanted;
-            assert!(pause <= MIN + outage / OUTAGE_PARTS && pause <= WANTED_MAX, "{pause:?} after {outage:?}");
+            assert!(pause <= MIN + outage / OUTAGE_PARTS && pause <= ATTEMPT_INTERVAL, "{pause:?} after {outage:?}");
             outage += pause;
             if outage >= Duration::from_secs(1) {
                 assert!((20..40).contains(&attempt), "{attempt} attempts in the first second");
                 break;
             }
         }
-        assert_eq!(backoff.next(Duration::from_secs(3600), 1.0), Pause { wanted: WANTED_MAX, idle: MAX });
+        assert_eq!(backoff.next(Duration::from_secs(3600), 1.0), Pause { wanted: ATTEMPT_INTERVAL, idle: MAX });
     }
 
     #[test]

@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{ErrorKind, Executed, RpcError, client::connection::Connection, lifecycle::CountGuard};
+use crate::{ErrorKind, Executed, RpcError, lifecycle::CountGuard, session::calling::Connection};
 
 /// A connection that is replaced when it is lost. Shared by a client and its reconnect task.
 pub(in crate::client) struct ManagedConnection {

@@ -8,13 +8,12 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    connect::{connect, connect_hedged, timed_out},
-    connection::Connection,
-    lane::tasks_dropped,
-    load_reports::LoadReports,
+use super::connect::{connect, connect_hedged, timed_out};
+use crate::{
+    ClientConfig, ErrorKind, RpcError, Target,
+    log_limit::LogLimit,
+    session::calling::{Connection, LoadReports, tasks_dropped},
 };
-use crate::{ClientConfig, ErrorKind, RpcError, Target, log_limit::LogLimit};
 pub use backoff::Backoff;
 use backoff::Pause;
 pub(super) use managed::{ManagedConnection, State};
@@ -76,16 +75,12 @@ impl ReconnectTask {
     pub(super) async fn run(mut self, mut connection: Arc<Connection>) {
         loop {
             let since = Instant::now();
-            let permits = Arc::clone(connection.permits());
-            // The endpoint is kept until the next connection is open, because the next connection may have to use the
-            // same port.
-            let _endpoint = connection.endpoint();
+            // The next connection may have to use the same port.
+            let _port = connection.local_port();
             // The reference is weak, because a draining connection closes when its last reference is dropped.
-            let previous = Arc::downgrade(&connection);
+            let (previous, drained) = (Arc::downgrade(&connection), connection.drained());
             drop(connection);
-            permits.closed().await;
-            let close_reason = previous.upgrade().and_then(|connection| connection.close_reason());
-            let reason = close_reason.unwrap_or_else(|| permits.close_reason());
+            let reason = drained.await;
             // Without keep-alive, idle connections are expected to close.
             let has_keep_alive = self.config.settings().connection.keep_alive_interval.is_some();
             if has_keep_alive

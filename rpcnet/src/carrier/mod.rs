@@ -1,0 +1,161 @@
+//! Carriers, which provide what the protocol needs from a connection: streams, the peer's key and certificates, and
+//! knowledge about delivery.
+//!
+//! | question | answer |
+//! |---|---|
+//! | Was the data delivered? | [`SendStream::poll_acknowledged`] |
+//! | Did the data never leave? | [`Path::sent`] is the same as before the data was passed on |
+//! | Is the peer alive? | [`Path::heard`] changes after [`Connection::ping`] |
+//!
+//! Each type is an enum with a variant for each carrier, so that a call passes no virtual function. QUIC is the carrier
+//! of programs, and `memory` that of unit tests. No other module uses s2n-quic or rustls.
+
+/// Evaluates `$body` with `$inner` bound to the value of the enum's carrier.
+macro_rules! by_carrier {
+    ($value:expr, $inner:ident => $body:expr) => {
+        match $value {
+            Self::Quic($inner) => $body,
+            #[cfg(test)]
+            Self::Memory($inner) => $body,
+        }
+    };
+}
+
+pub(crate) mod frames;
+#[cfg(test)]
+pub(crate) mod memory;
+pub(crate) mod path;
+pub(crate) mod quic;
+mod stream;
+pub(crate) mod tls;
+
+use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
+
+pub(crate) use frames::FrameReceiver;
+pub(crate) use path::Path;
+pub(crate) use stream::{ReceiveStream, SendStream};
+
+use crate::{
+    RpcError,
+    limits::{Link, PeerKey},
+    proto::CloseCode,
+};
+
+/// The two halves of a bidirectional stream.
+pub(crate) type Stream = (ReceiveStream, SendStream);
+
+/// A new connection, and the streams that its peer opens.
+pub(crate) type Connected = (Arc<Connection>, Acceptor);
+
+/// A connection to a peer. It does not tell which end has opened it.
+pub(crate) enum Connection {
+    Quic(quic::Connection),
+    #[cfg(test)]
+    Memory(memory::Connection),
+}
+
+/// Accepts the streams that the peer opens.
+pub(crate) enum Acceptor {
+    Quic(quic::Acceptor),
+    #[cfg(test)]
+    Memory(memory::Acceptor),
+}
+
+impl Connection {
+    /// Opens a bidirectional stream. Waits while the peer permits no more streams.
+    pub(crate) async fn open(&self) -> Result<Stream, RpcError> {
+        by_carrier!(self, connection => connection.open().await)
+    }
+
+    /// Opens a unidirectional stream.
+    pub(crate) async fn open_send(&self) -> Result<SendStream, RpcError> {
+        by_carrier!(self, connection => connection.open_send().await)
+    }
+
+    /// Returns how many bidirectional streams this end may have open.
+    pub(crate) fn streams_max(&self) -> usize {
+        by_carrier!(self, connection => connection.streams_max)
+    }
+
+    /// Returns the measurements of the connection's path, which the carrier keeps up to date.
+    pub(crate) fn path(&self) -> &Arc<Path> {
+        by_carrier!(self, connection => &connection.path)
+    }
+
+    /// Sends a ping, which the peer acknowledges. Does nothing if the connection is closed.
+    pub(crate) fn ping(&self) {
+        self.close_reason();
+    }
+
+    /// Returns why the connection has ended. If it is open, sends a ping and returns `None`.
+    pub(crate) fn close_reason(&self) -> Option<RpcError> {
+        by_carrier!(self, connection => connection.ping().err())
+    }
+
+    /// Waits until the system reports that the peer's process has ended, and returns the error for its calls.
+    pub(crate) async fn peer_gone(&self) -> RpcError {
+        by_carrier!(self, connection => connection.peer_gone().await)
+    }
+
+    /// Waits until the carrier cannot keep the connection for much longer, so that the peer should open another one.
+    pub(crate) async fn worn_out(&self) {
+        by_carrier!(self, connection => connection.worn_out().await)
+    }
+
+    /// Waits until [`Link::unread_bytes`] may have grown. Supports one waiting task, and is cancel safe.
+    pub(crate) async fn unread_grown(&self) {
+        by_carrier!(self, connection => connection.unread_grown().await)
+    }
+
+    /// Returns whether the reader of a stream waits for missing data, and has read less than `progress_min` bytes
+    /// during the last `checks` calls of this function.
+    pub(crate) fn has_old_gap(&self, progress_min: usize, checks: u32) -> bool {
+        by_carrier!(self, connection => connection.has_old_gap(progress_min, checks))
+    }
+
+    /// Returns the time since the last call for which the carrier kept trying to send without success.
+    pub(crate) fn take_wasted_time(&self) -> Duration {
+        by_carrier!(self, connection => connection.take_wasted_time())
+    }
+
+    /// Removes and returns the peer's verified certificate chain. It is empty if the peer has none, or if the settings
+    /// do not need it.
+    pub(crate) fn take_certificates(&self) -> Vec<Vec<u8>> {
+        by_carrier!(self, connection => connection.take_certificates())
+    }
+
+    /// Returns a guard that keeps a fixed local port open for the next connection.
+    pub(crate) fn local_port(&self) -> Option<Arc<dyn Any + Send + Sync>> {
+        by_carrier!(self, connection => connection.local_port.clone())
+    }
+}
+
+impl Link for Connection {
+    fn peer_addr(&self) -> SocketAddr {
+        by_carrier!(self, connection => connection.peer_addr)
+    }
+
+    fn peer_key(&self) -> PeerKey {
+        by_carrier!(self, connection => connection.peer_key())
+    }
+
+    fn close(&self, code: CloseCode) {
+        by_carrier!(self, connection => connection.close(code));
+    }
+
+    fn unread_bytes(&self) -> usize {
+        by_carrier!(self, connection => connection.unread_bytes())
+    }
+}
+
+impl Acceptor {
+    /// Accepts a bidirectional stream. Returns `None` if the connection was closed without an error. Cancel safe.
+    pub(crate) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
+        by_carrier!(self, acceptor => acceptor.accept().await)
+    }
+
+    /// Like [`Acceptor::accept`], for a unidirectional stream.
+    pub(crate) async fn accept_receive(&mut self) -> Result<Option<ReceiveStream>, RpcError> {
+        by_carrier!(self, acceptor => acceptor.accept_receive().await)
+    }
+}

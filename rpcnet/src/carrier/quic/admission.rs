@@ -1,0 +1,215 @@
+//! Limits the handshakes in progress.
+//!
+//! Anyone can start a handshake from a forged address, and each one takes a slot until it completes or times out. So
+//! once half of the slots are in use, clients must first prove their address with a Retry token (RFC 9000, section
+//! 8.1.2). This costs them a round trip, and keeps forged addresses out of the other half.
+//!
+//! A client that has proved its address can use at most as many slots as remain free. So a single address cannot take
+//! all of them.
+
+use std::{
+    convert::Infallible,
+    net::SocketAddr,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
+use s2n_quic::provider::{
+    address_token::{self, Context, Format},
+    endpoint_limits::{ConnectionAttempt, Limiter, Outcome},
+};
+use s2n_quic_core::connection::{InitialId, LocalId};
+
+use super::events::Record;
+use crate::limits::{Accounts, PeerKey};
+
+/// The admission control of an endpoint. Clones share their state.
+#[derive(Clone)]
+pub(crate) struct Admission {
+    slots: Arc<Mutex<Slots>>,
+    pub(super) accounts: Arc<Accounts>,
+}
+
+/// The handshakes in progress, each of which takes a slot.
+///
+/// s2n-quic 1.91 reports their number only when a client without a token connects. Between two reports, `handshakes` is
+/// updated when a client with a token connects, and when a handshake completes.
+#[derive(Debug, Default)]
+struct Slots {
+    handshakes: usize,
+    handshakes_max: usize,
+    /// The peer of each handshake with a token. The reference is dead when the handshake has completed, or
+    /// when QUIC has forgotten the connection. A client can delay the latter for minutes after a failure.
+    validated: Vec<(Weak<()>, PeerKey)>,
+    /// The slot of the client that has just sent a valid token, until its handshake starts.
+    next: Option<Arc<()>>,
+}
+
+/// How to respond to a client that connects without a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Decision {
+    Accept,
+    Retry,
+    Refuse,
+}
+
+impl Admission {
+    pub(super) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
+        let slots = Slots { handshakes_max, ..Slots::default() };
+        Self { slots: Arc::new(Mutex::new(slots)), accounts }
+    }
+
+    /// Returns the slot of the handshake that starts now, if its client has sent a token.
+    pub(super) fn start_handshake(&self) -> Option<Arc<()>> {
+        self.slots.lock().next.take()
+    }
+
+    /// Records that the handshake of a connection has completed.
+    pub(crate) fn handshake_done(&self, connection: &mut s2n_quic::Connection) {
+        // If the connection is closed, QUIC drops the slot with it.
+        let _ = connection.query_event_context_mut(|record: &mut Record| record.slot = None);
+        let mut slots = self.slots.lock();
+        slots.handshakes = slots.handshakes.saturating_sub(1);
+    }
+}
+
+impl Slots {
+    /// Decides how to respond to a client without a token, given the current number of handshakes.
+    fn decide(&mut self, handshakes: usize) -> Decision {
+        self.handshakes = handshakes;
+        self.next = None;
+        if self.are_full() {
+            Decision::Refuse
+        } else if handshakes > self.handshakes_max / 2 {
+            Decision::Retry
+        } else {
+            Decision::Accept
+        }
+    }
+
+    /// Adds the handshake of a client with a token.
+    fn add_validated(&mut self, peer: PeerKey) {
+        self.handshakes += 1;
+        let slot = Arc::new(());
+        self.validated.push((Arc::downgrade(&slot), peer));
+        self.next = Some(slot);
+    }
+
+    /// Returns whether a peer may use another slot. It may if it uses fewer slots than are free.
+    fn has_share(&mut self, peer: PeerKey) -> bool {
+        self.validated.retain(|(slot, _)| slot.strong_count() > 0);
+        let own = self.validated.iter().filter(|(_, validated)| *validated == peer).count();
+        own < self.handshakes_max.saturating_sub(self.handshakes)
+    }
+
+    fn are_full(&self) -> bool {
+        self.handshakes >= self.handshakes_max
+    }
+}
+
+impl Limiter for Admission {
+    fn on_connection_attempt(&mut self, attempt: &ConnectionAttempt<'_>) -> Outcome {
+        let client = SocketAddr::from(attempt.remote_address.clone());
+        // s2n-quic cannot stop accepting connections, but it lets the application refuse each of them.
+        if !self.accounts.admits_connection(client.into(), client) {
+            return Outcome::close();
+        }
+        match self.slots.lock().decide(attempt.inflight_handshakes) {
+            Decision::Accept => Outcome::allow(),
+            Decision::Retry => Outcome::retry(),
+            Decision::Refuse => Outcome::close(),
+        }
+    }
+}
+
+impl address_token::Provider for Admission {
+    type Format = Tokens;
+    type Error = Infallible;
+
+    fn start(self) -> Result<Tokens, Infallible> {
+        Ok(Tokens { format: address_token::Default::default().start()?, admission: self })
+    }
+}
+
+/// Creates and validates Retry tokens in s2n-quic's format. Each one is valid for two seconds, and can be used once by
+/// one client. Tokens are accepted only while slots are free.
+pub(crate) struct Tokens {
+    format: <address_token::Default as address_token::Provider>::Format,
+    admission: Admission,
+}
+
+impl Format for Tokens {
+    const TOKEN_LEN: usize = <address_token::Default as address_token::Provider>::Format::TOKEN_LEN;
+
+    fn generate_new_token(&mut self, context: &mut Context<'_>, id: &LocalId, token: &mut [u8]) -> Option<()> {
+        self.format.generate_new_token(context, id, token)
+    }
+
+    fn generate_retry_token(&mut self, context: &mut Context<'_>, id: &InitialId, token: &mut [u8]) -> Option<()> {
+        self.format.generate_retry_token(context, id, token)
+    }
+
+    fn validate_token(&mut self, context: &mut Context<'_>, token: &[u8]) -> Option<InitialId> {
+        let mut slots = self.admission.slots.lock();
+        // This is checked before the token is validated, because validation uses it up. The client will send the token
+        // again, and a slot may be free by then.
+        let client = SocketAddr::from(context.remote_address.clone());
+        let peer = client.into();
+        if slots.are_full() || !slots.has_share(peer) || !self.admission.accounts.admits_connection(peer, client) {
+            return None;
+        }
+        let id = self.format.validate_token(context, token)?;
+        slots.add_validated(peer);
+        Some(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn slots() -> Slots {
+        Slots { handshakes_max: 4, ..Slots::default() }
+    }
+
+    fn host(number: u8) -> PeerKey {
+        PeerKey::Local(number.into())
+    }
+
+    #[test]
+    fn one_address_gets_only_half_of_the_free_slots() {
+        let mut slots = Slots { handshakes_max: 100, handshakes: 50, ..slots() };
+        let mut connections = Vec::new();
+        while slots.has_share(host(1)) {
+            slots.add_validated(host(1));
+            connections.push(slots.next.take());
+        }
+        assert_eq!(slots.handshakes, 75);
+        assert!(slots.has_share(host(2)));
+        connections.pop();
+        assert!(slots.has_share(host(1)), "one of its handshakes has ended");
+    }
+
+    #[test]
+    fn requires_retry_when_half_of_the_slots_are_in_use() {
+        let decisions = (0..6).map(|handshakes| slots().decide(handshakes)).collect::<Vec<_>>();
+        use Decision::*;
+        assert_eq!(decisions, [Accept, Accept, Accept, Retry, Refuse, Refuse]);
+    }
+
+    #[test]
+    fn server_with_one_handshake_slot_sends_no_retry() {
+        let mut slots = Slots { handshakes_max: 1, ..slots() };
+        assert_eq!(slots.decide(0), Decision::Accept);
+        assert_eq!(slots.decide(1), Decision::Refuse);
+    }
+
+    #[test]
+    fn validated_clients_get_the_remaining_slots() {
+        let mut slots = slots();
+        assert_eq!(slots.decide(3), Decision::Retry);
+        assert!(!slots.are_full());
+        slots.add_validated(host(1));
+        assert!(slots.are_full());
+    }
+}

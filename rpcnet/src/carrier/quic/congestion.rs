@@ -1,0 +1,197 @@
+//! Congestion control: BBR, or a variant of Cubic that keeps its throughput while processes wait for a CPU core.
+//!
+//! s2n-quic paces packets if the smoothed round-trip time exceeds 2 ms: it sends ten packets, and waits for a timer
+//! before it sends the next ten. On a busy machine, even loopback can exceed 2 ms, because a round trip includes the
+//! time for which the two processes wait for a core. Each timer then waits for a core as well, and the throughput
+//! collapses. Therefore, this controller decides by the shortest round-trip time whether to pace, and never paces on
+//! loopback, which has no router queues that could overflow.
+//!
+//! Even on loopback, the receive buffer of the peer's socket can overflow while the peer waits for a core. TCP
+//! announces the free space in it, but UDP does not. Over loopback, both sockets have buffers of the same size, so this
+//! controller limits the congestion window to that size.
+//!
+//! Both algorithms are one type, because s2n-quic is compiled once for each type of controller.
+
+use std::net::SocketAddr;
+
+use s2n_quic::provider::congestion_controller::{Bbr, Cubic, Endpoint};
+use s2n_quic_core::{
+    random,
+    recovery::{
+        CongestionController, CubicCongestionController, RttEstimator,
+        bbr::BbrCongestionController,
+        congestion_controller::{PathInfo, Publisher},
+    },
+    time::Timestamp,
+};
+
+use crate::{CongestionController as Choice, carrier::path::LOCAL_RTT_MAX};
+
+/// Creates the congestion controller of each path.
+#[derive(Debug)]
+pub(super) struct Controllers {
+    choice: Choice,
+    loopback_window_max: u32,
+}
+
+impl Controllers {
+    /// Creates the controllers for an endpoint whose socket has a receive buffer of `receive_buffer_bytes`, as the
+    /// system reports it.
+    pub(super) fn new(choice: Choice, receive_buffer_bytes: usize) -> Self {
+        // A quarter of the buffer is reserved for the system's metadata about each packet and for acknowledgements.
+        Self { choice, loopback_window_max: u32::try_from(receive_buffer_bytes / 4 * 3).unwrap_or(u32::MAX) }
+    }
+}
+
+impl Endpoint for Controllers {
+    type CongestionController = Controller;
+
+    fn new_congestion_controller(&mut self, path: PathInfo<'_>) -> Controller {
+        let is_loopback = SocketAddr::from(path.remote_address.clone()).ip().to_canonical().is_loopback();
+        let is_local = is_loopback && self.choice == Choice::Cubic;
+        Controller {
+            max_datagram_size: path.max_datagram_size,
+            window_max: if is_local { self.loopback_window_max } else { u32::MAX },
+            is_paced: !is_local,
+            algorithm: match self.choice {
+                Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
+                Choice::Bbr => Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path))),
+            },
+        }
+    }
+}
+
+/// The congestion controller of one path.
+#[derive(Clone, Debug)]
+pub(super) struct Controller {
+    algorithm: Algorithm,
+    max_datagram_size: u16,
+    window_max: u32,
+    is_paced: bool,
+}
+
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "most paths use the large variant")]
+enum Algorithm {
+    Cubic(CubicCongestionController),
+    Bbr(Box<BbrCongestionController>),
+}
+
+/// Calls a method of the algorithm.
+macro_rules! forward {
+    ($algorithm:expr, $($call:tt)*) => {
+        match $algorithm {
+            Algorithm::Cubic(cubic) => cubic.$($call)*,
+            Algorithm::Bbr(bbr) => bbr.$($call)*,
+        }
+    };
+}
+
+impl CongestionController for Controller {
+    /// BBR's record of a sent packet. Cubic needs none.
+    type PacketInfo = Option<<BbrCongestionController as CongestionController>::PacketInfo>;
+
+    #[inline]
+    fn congestion_window(&self) -> u32 {
+        // The minimum is two packets (RFC 9002, section 7.2).
+        forward!(&self.algorithm, congestion_window()).min(self.window_max.max(2 * u32::from(self.max_datagram_size)))
+    }
+
+    #[inline]
+    fn bytes_in_flight(&self) -> u32 {
+        forward!(&self.algorithm, bytes_in_flight())
+    }
+
+    #[inline]
+    fn is_congestion_limited(&self) -> bool {
+        self.congestion_window().saturating_sub(self.bytes_in_flight()) < u32::from(self.max_datagram_size)
+    }
+
+    #[inline]
+    fn requires_fast_retransmission(&self) -> bool {
+        forward!(&self.algorithm, requires_fast_retransmission())
+    }
+
+    #[inline]
+    fn on_packet_sent<P: Publisher>(
+        &mut self,
+        time: Timestamp,
+        bytes: usize,
+        app_limited: Option<bool>,
+        rtt: &RttEstimator,
+        events: &mut P,
+    ) -> Self::PacketInfo {
+        match &mut self.algorithm {
+            Algorithm::Cubic(cubic) => cubic.on_packet_sent(time, bytes, app_limited, rtt, events),
+            Algorithm::Bbr(bbr) => return Some(bbr.on_packet_sent(time, bytes, app_limited, rtt, events)),
+        }
+        None
+    }
+
+    #[inline]
+    fn on_rtt_update<P: Publisher>(&mut self, sent: Timestamp, now: Timestamp, rtt: &RttEstimator, events: &mut P) {
+        self.is_paced &= rtt.min_rtt() >= LOCAL_RTT_MAX || matches!(self.algorithm, Algorithm::Bbr(_));
+        forward!(&mut self.algorithm, on_rtt_update(sent, now, rtt, events));
+    }
+
+    #[inline]
+    fn on_ack<P: Publisher>(
+        &mut self,
+        sent: Timestamp,
+        bytes: usize,
+        packet: Self::PacketInfo,
+        rtt: &RttEstimator,
+        random: &mut dyn random::Generator,
+        now: Timestamp,
+        events: &mut P,
+    ) {
+        match (&mut self.algorithm, packet) {
+            (Algorithm::Cubic(cubic), _) => cubic.on_ack(sent, bytes, (), rtt, random, now, events),
+            (Algorithm::Bbr(bbr), Some(packet)) => bbr.on_ack(sent, bytes, packet, rtt, random, now, events),
+            (Algorithm::Bbr(_), None) => {}
+        }
+    }
+
+    fn on_packet_lost<P: Publisher>(
+        &mut self,
+        bytes: u32,
+        packet: Self::PacketInfo,
+        persists: bool,
+        is_new: bool,
+        random: &mut dyn random::Generator,
+        now: Timestamp,
+        events: &mut P,
+    ) {
+        match (&mut self.algorithm, packet) {
+            (Algorithm::Cubic(cubic), _) => cubic.on_packet_lost(bytes, (), persists, is_new, random, now, events),
+            (Algorithm::Bbr(bbr), Some(sent)) => bbr.on_packet_lost(bytes, sent, persists, is_new, random, now, events),
+            (Algorithm::Bbr(_), None) => {}
+        }
+    }
+
+    fn on_explicit_congestion<P: Publisher>(&mut self, marked_packets: u64, now: Timestamp, events: &mut P) {
+        forward!(&mut self.algorithm, on_explicit_congestion(marked_packets, now, events));
+    }
+
+    fn on_mtu_update<P: Publisher>(&mut self, max_datagram_size: u16, events: &mut P) {
+        self.max_datagram_size = max_datagram_size;
+        forward!(&mut self.algorithm, on_mtu_update(max_datagram_size, events));
+    }
+
+    fn on_packet_discarded<P: Publisher>(&mut self, sent_bytes: usize, events: &mut P) {
+        forward!(&mut self.algorithm, on_packet_discarded(sent_bytes, events));
+    }
+
+    #[inline]
+    fn earliest_departure_time(&self) -> Option<Timestamp> {
+        forward!(&self.algorithm, earliest_departure_time()).filter(|_| self.is_paced)
+    }
+
+    #[inline]
+    fn send_quantum(&self) -> Option<usize> {
+        forward!(&self.algorithm, send_quantum())
+    }
+}
+
+#[cfg(test)]
+mod tests;

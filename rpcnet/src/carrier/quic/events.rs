@@ -1,0 +1,137 @@
+//! Records what s2n-quic reports about each connection: its peer, and the measurements of its path.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use s2n_quic::provider::event::{ConnectionInfo, ConnectionMeta as Meta, Subscriber, events};
+use s2n_quic_core::transport;
+
+use super::{
+    admission::Admission,
+    errors::tls_alert,
+    workarounds::{Paths, system_ports},
+};
+use crate::{
+    carrier::{Path, tls::Rejection},
+    limits::{CountedConnection, Refusal},
+};
+
+/// Receives the events of an endpoint.
+pub(super) struct Recorder {
+    pub(super) idle_timeout: Duration,
+    /// Whether the peers' certificates are needed after the handshake.
+    pub(super) records_certificates: bool,
+    /// A server's admission control, and the reason why it has rejected the last certificate.
+    pub(super) server: Option<(Admission, Rejection)>,
+}
+
+/// The state of one connection. It is dropped once QUIC has removed the connection and all handles to it are dropped.
+#[derive(Default)]
+pub(super) struct Record {
+    /// The address from which the peer has made the handshake. Its current address may be forged: see `workarounds`.
+    pub(super) addr: Option<SocketAddr>,
+    pub(super) certificates: Vec<Vec<u8>>,
+    /// The number of bidirectional streams that the peer permits.
+    pub(super) streams_max: u64,
+    pub(super) path: Arc<Path>,
+    pub(super) paths: Paths,
+    /// The [`Admission`] slot of a handshake with a token, until the handshake completes.
+    pub(super) slot: Option<Arc<()>>,
+    _counted: Option<CountedConnection>,
+}
+
+impl Record {
+    #[inline]
+    fn on_packet(&mut self, meta: &Meta) {
+        self.paths.on_packet();
+        // Servers do not call `Path::has_expired`, so they need not read a clock.
+        if let events::EndpointType::Client { .. } = meta.endpoint_type {
+            self.path.record_activity(meta.timestamp.duration_since_start());
+        }
+    }
+}
+
+impl Subscriber for Recorder {
+    type ConnectionContext = Record;
+
+    fn create_connection_context(&mut self, _: &Meta, _: &ConnectionInfo<'_>) -> Record {
+        Record::default()
+    }
+
+    fn on_connection_started(&mut self, record: &mut Record, _: &Meta, started: &events::ConnectionStarted<'_>) {
+        let addr =
+            system_ports::reveal(started.path.remote_addr.clone().into(), started.path.local_addr.clone().into());
+        record.addr = Some(addr);
+        if let Some((admission, _)) = &self.server {
+            record._counted = Some(admission.accounts.count_connection(addr.into()));
+            record.slot = admission.start_handshake();
+        }
+    }
+
+    fn on_tls_exporter_ready(&mut self, record: &mut Record, _: &Meta, ready: &events::TlsExporterReady<'_>) {
+        if self.records_certificates {
+            // This fails if the peer has no certificate.
+            record.certificates = ready.session.peer_cert_chain_der().unwrap_or_default();
+        }
+    }
+
+    fn on_tls_handshake_failed(&mut self, record: &mut Record, _: &Meta, failed: &events::TlsHandshakeFailed<'_>) {
+        let error: Option<&transport::Error> = failed.error.downcast_ref();
+        if self.records_certificates
+            && let (Some((Admission { accounts, .. }, rejection)), Some(addr)) = (&self.server, record.addr)
+            && let Some(reason) = error.and_then(|error| rejection.take(tls_alert(error.code.as_u64())?))
+        {
+            accounts.refusals.count(Refusal::Certificate);
+            accounts.log(addr, "client refused: ", reason);
+        }
+    }
+
+    fn on_transport_parameters_received(
+        &mut self,
+        record: &mut Record,
+        _: &Meta,
+        received: &events::TransportParametersReceived<'_>,
+    ) {
+        record.streams_max = received.transport_parameters.initial_max_streams_bidi;
+        // The shorter of the two timeouts applies. Zero means no timeout.
+        let timeouts = [self.idle_timeout, received.transport_parameters.max_idle_timeout];
+        record
+            .path
+            .set_idle_timeout(timeouts.into_iter().filter(|timeout| !timeout.is_zero()).min().unwrap_or_default());
+    }
+
+    #[inline]
+    fn on_recovery_metrics(&mut self, record: &mut Record, meta: &Meta, metrics: &events::RecoveryMetrics<'_>) {
+        record.paths.on_attempt(meta.timestamp.duration_since_start());
+        record.path.record(metrics.pto_count, metrics.smoothed_rtt, metrics.min_rtt);
+    }
+
+    fn on_path_created(&mut self, record: &mut Record, _: &Meta, _: &events::PathCreated<'_>) {
+        record.paths.on_address_change();
+    }
+
+    #[inline]
+    fn on_packet_received(&mut self, record: &mut Record, meta: &Meta, _: &events::PacketReceived) {
+        record.path.record_received();
+        record.on_packet(meta);
+    }
+
+    #[inline]
+    fn on_packet_sent(&mut self, record: &mut Record, meta: &Meta, _: &events::PacketSent) {
+        record.path.send();
+        record.on_packet(meta);
+    }
+
+    #[inline]
+    fn on_tx_stream_progress(&mut self, record: &mut Record, _: &Meta, progress: &events::TxStreamProgress) {
+        record.path.record_stream_bytes(progress.bytes);
+    }
+
+    fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {
+        if let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr)
+            && matches!(closed.error, s2n_quic::connection::Error::IdleTimerExpired { .. })
+            && let Some(suppressed) = accounts.log_limit.next_line_at(tracing::Level::INFO, "client lost")
+        {
+            tracing::info!(%peer, suppressed, "client lost: no packets within the idle timeout");
+        }
+    }
+}

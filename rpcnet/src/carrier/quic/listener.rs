@@ -1,0 +1,110 @@
+//! The endpoints of a server.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use s2n_quic::provider::tls::rustls as quic_tls;
+
+use super::{
+    Connection, Socket,
+    admission::Admission,
+    connection_id::ConnectionIds,
+    errors::{no_socket, refused},
+    events::Recorder,
+    handover::SharedPort,
+    settings::{self, MtuByPath, REQUESTS_WINDOW_BYTES},
+    stream_limits::LimitsByAddress,
+    udp::{ServerRole, SocketHandle, Steering},
+    workarounds::{CertificateAlerts, observe},
+};
+use crate::{
+    RpcError, ServerConfig,
+    carrier::{Connected, tls},
+    limits::Accounts,
+    sys::port::{self, not_bound},
+};
+
+/// The port's address, a socket for each IO thread, and the state for the next hand-over.
+pub(super) type Bound = (SocketAddr, Vec<Socket>, Option<SharedPort>);
+
+/// Binds a server's port exclusively, or takes it over from the running process.
+pub(crate) async fn bind(config: &ServerConfig) -> Result<Bound, RpcError> {
+    let settings = config.settings();
+    match &settings.handover_socket {
+        Some(path) => SharedPort::open(path, settings.bind_addr, settings.io_threads).await,
+        None => bind_exclusively(settings.bind_addr, settings.io_threads),
+    }
+}
+
+pub(super) fn bind_exclusively(addr: SocketAddr, io_threads: usize) -> Result<Bound, RpcError> {
+    let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
+    let addr = sockets[0].local_addr().map_err(|error| not_bound(addr, error))?;
+    let of_thread = |(socket, steering)| Socket::System(socket, Some(ServerRole::Fixed(steering)));
+    Ok((addr, sockets.into_iter().zip(Steering::group(io_threads)).map(of_thread).collect(), None))
+}
+
+/// The endpoint of an IO thread.
+pub(crate) struct Listener {
+    endpoint: s2n_quic::Server,
+    admission: Admission,
+    config: ServerConfig,
+    pub(super) socket: SocketHandle,
+}
+
+impl Listener {
+    /// Opens the endpoint of the IO thread `index`. Its task runs on the current runtime.
+    pub(crate) fn open(
+        socket: Socket,
+        index: usize,
+        config: &ServerConfig,
+        accounts: &Arc<Accounts>,
+    ) -> Result<Self, RpcError> {
+        let (server, connection) = (config.settings(), &config.settings().connection);
+        let (tls, rejection) = tls::server_tls(config)?;
+        let ids = ConnectionIds::new(socket.tag()).map_err(refused)?;
+        let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
+        let windows = settings::windows(connection, REQUESTS_WINDOW_BYTES);
+        // Clients open only bidirectional streams.
+        let limits = settings::limits(connection, server.handshake_timeout, windows)?;
+        let limits = limits.with_max_open_remote_unidirectional_streams(0).map_err(refused)?;
+        let limits =
+            LimitsByAddress { limits, streams_max: connection.quic_streams_max(), accounts: Arc::clone(accounts) };
+        let (frame_observer, packet_filter) = observe(windows);
+        let handshakes_max = server.limits.handshakes_in_flight_max.div_ceil(server.io_threads);
+        let admission = Admission::new(handshakes_max, Arc::clone(accounts));
+        let recorder = Recorder {
+            idle_timeout: connection.idle_timeout,
+            records_certificates: server.verifies_clients(),
+            server: Some((admission.clone(), rejection)),
+        };
+        let start = || -> Result<_, Box<dyn std::error::Error>> {
+            let builder = s2n_quic::Server::builder()
+                .with_tls(quic_tls::Server::from(tls))?
+                .with_io(io)?
+                .with_limits(limits)?
+                .with_endpoint_limits(admission.clone())?
+                .with_address_token(admission.clone())?
+                .with_mtu(MtuByPath { configured: connection.max_mtu })?
+                .with_connection_id(ids)?
+                .with_connection_close_formatter(CertificateAlerts)?
+                .with_stateless_reset_token(server.first_identity.key_pair().reset_secret().of_endpoint(index))?
+                .with_event((recorder, frame_observer))?
+                .with_packet_interceptor(packet_filter)?
+                .with_congestion_controller(controllers)?;
+            Ok(builder.start()?)
+        };
+        Ok(Self { endpoint: start().map_err(refused)?, admission, config: config.clone(), socket })
+    }
+
+    /// Waits for the next connection. Returns `None` if the endpoint has ended. Cancel safe.
+    pub(crate) async fn accept(&mut self) -> Option<Connected> {
+        loop {
+            let mut connection = self.endpoint.accept().await?;
+            self.admission.handshake_done(&mut connection);
+            let (handle, settings) = (Arc::new(connection.handle()), &self.config.settings().connection);
+            // This fails if the connection is closed already.
+            if let Ok(connected) = Connection::established(connection, handle, &self.socket, settings, None) {
+                return Some(connected);
+            }
+        }
+    }
+}

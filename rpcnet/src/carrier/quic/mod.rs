@@ -1,0 +1,168 @@
+//! The QUIC carrier, based on s2n-quic.
+//!
+//! [`connect`] opens a connection, and a [`Listener`] accepts them. Each has an endpoint, which is a socket ([`udp`]) and
+//! one task ([`event_loop`]). [`workarounds`] lists everything that depends on the version of s2n-quic.
+
+mod admission;
+mod client;
+mod clock;
+mod congestion;
+mod connection_id;
+mod errors;
+mod event_loop;
+mod events;
+#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "handover/unsupported.rs")]
+mod handover;
+mod listener;
+mod port_unreachable;
+mod reachability;
+mod reset;
+mod settings;
+#[cfg(feature = "simulation")]
+mod simulated;
+mod socket;
+mod stream_limits;
+mod udp;
+mod workarounds;
+
+use std::{any::Any, mem, net::SocketAddr, sync::Arc, time::Duration};
+
+use s2n_quic::{
+    application,
+    connection::{Handle, StreamAcceptor},
+    stream::BidirectionalStream,
+};
+use tokio::sync::Notify;
+
+pub(crate) use client::{SharedEndpoint, connect};
+pub(crate) use listener::{Listener, bind};
+pub(crate) use reachability::reachable;
+pub(crate) use reset::ResetSecret;
+pub(crate) use socket::Socket;
+pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers, streams_withheld};
+
+use super::{Connected, Path, Stream};
+use crate::{RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use errors::connection_error;
+use events::Record;
+use udp::SocketHandle;
+use workarounds::Received;
+
+/// A QUIC connection whose handshake is complete.
+pub(crate) struct Connection {
+    handle: Arc<Handle>,
+    socket: SocketHandle,
+    pub(super) peer_addr: SocketAddr,
+    pub(super) path: Arc<Path>,
+    pub(super) streams_max: usize,
+    /// The endpoint, if the next connection has to use the same port.
+    pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
+    unread_grown: Arc<Notify>,
+}
+
+pub(crate) struct Acceptor(StreamAcceptor);
+
+impl Connection {
+    fn established(
+        mut connection: s2n_quic::Connection,
+        handle: Arc<Handle>,
+        socket: &SocketHandle,
+        settings: &ConnectionSettings,
+        local_port: Option<Arc<dyn Any + Send + Sync>>,
+    ) -> Result<Connected, RpcError> {
+        connection.keep_alive(settings.keep_alive_interval.is_some()).map_err(connection_error)?;
+        let (_, acceptor) = connection.split();
+        let record =
+            handle.query_event_context(|record: &Record| (record.addr, Arc::clone(&record.path), record.streams_max));
+        let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(errors::closed()) };
+        let streams_max = streams_max.min(settings.quic_streams_max()) as usize;
+        let unread_grown =
+            handle.query_event_context(|received: &Received| Arc::clone(&received.grown)).unwrap_or_default();
+        let connection =
+            Self { handle, socket: socket.clone(), peer_addr, path, streams_max, local_port, unread_grown };
+        Ok((Arc::new(super::Connection::Quic(connection)), super::Acceptor::Quic(Acceptor(acceptor))))
+    }
+
+    pub(super) async fn open(&self) -> Result<Stream, RpcError> {
+        Handle::clone(&self.handle).open_bidirectional_stream().await.map(split).map_err(connection_error)
+    }
+
+    pub(super) async fn open_send(&self) -> Result<super::SendStream, RpcError> {
+        let stream = Handle::clone(&self.handle).open_send_stream().await.map_err(connection_error)?;
+        Ok(super::SendStream::Quic(stream.into()))
+    }
+
+    pub(super) fn peer_key(&self) -> PeerKey {
+        self.peer_addr.into()
+    }
+
+    pub(super) fn ping(&self) -> Result<(), RpcError> {
+        Handle::clone(&self.handle).ping().map_err(connection_error)
+    }
+
+    pub(super) fn close(&self, code: CloseCode) {
+        close(&self.handle, code);
+    }
+
+    pub(super) async fn peer_gone(&self) -> RpcError {
+        let refusals = self.socket.refusals(self.peer_addr);
+        port_unreachable::peer_gone(&self.path, || drop(self.ping()), || refusals.refused()).await
+    }
+
+    pub(super) async fn worn_out(&self) {
+        let is_worn_out = self.query(|record: &mut Record| Arc::clone(&record.paths.is_worn_out));
+        is_worn_out.notified().await;
+    }
+
+    pub(super) async fn unread_grown(&self) {
+        self.unread_grown.notified().await;
+    }
+
+    pub(super) fn unread_bytes(&self) -> usize {
+        self.handle.query_event_context(Received::unread).unwrap_or_default()
+    }
+
+    pub(super) fn has_old_gap(&self, progress_min: usize, checks: u32) -> bool {
+        self.query(|received: &mut Received| received.has_old_gap(progress_min as u64, checks))
+    }
+
+    pub(super) fn take_wasted_time(&self) -> Duration {
+        self.query(|record: &mut Record| mem::take(&mut record.paths.spinning))
+    }
+
+    pub(super) fn take_certificates(&self) -> Vec<Vec<u8>> {
+        self.query(|record: &mut Record| mem::take(&mut record.certificates))
+    }
+
+    /// Reads the state that an event subscriber keeps. Returns the default value if QUIC has forgotten the connection.
+    fn query<C: 'static, T: Default>(&self, read: impl FnOnce(&mut C) -> T) -> T {
+        Handle::clone(&self.handle).query_event_context_mut(read).unwrap_or_default()
+    }
+}
+
+impl Acceptor {
+    pub(super) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
+        Ok(self.0.accept_bidirectional_stream().await.map_err(connection_error)?.map(split))
+    }
+
+    pub(super) async fn accept_receive(&mut self) -> Result<Option<super::ReceiveStream>, RpcError> {
+        let stream = self.0.accept_receive_stream().await.map_err(connection_error)?;
+        Ok(stream.map(|stream| super::ReceiveStream::Quic(stream.into())))
+    }
+}
+
+fn split(stream: BidirectionalStream) -> Stream {
+    let (receive, send) = stream.split();
+    (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(send.into()))
+}
+
+fn close(handle: &Handle, code: CloseCode) {
+    handle.close(application::Error::from(code.number()));
+}
+
+/// The time in which an endpoint sends a close frame, or closes its socket once its connections are gone. s2n-quic
+/// reports neither.
+pub(crate) const CLOSE_GRACE: Duration = Duration::from_millis(10);
+
+/// The time in which an endpoint that is no longer needed has told its peers and released its port.
+const CLOSING_TIME: Duration = Duration::from_secs(1);

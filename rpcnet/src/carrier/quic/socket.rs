@@ -1,0 +1,66 @@
+//! The socket of an endpoint, on the system or in a simulation.
+
+use std::{io, net::UdpSocket};
+
+use s2n_quic::provider::io::Provider;
+use s2n_quic_core::{endpoint::Endpoint, inet::SocketAddress, path::Tuple};
+
+use super::{
+    congestion::Controllers,
+    connection_id::Tag,
+    udp::{self, ServerRole, SocketHandle},
+};
+use crate::config::ConnectionSettings;
+
+/// The socket of an endpoint.
+pub(crate) enum Socket {
+    /// A socket of the system. A server's has a role among the others on its port.
+    System(UdpSocket, Option<ServerRole>),
+    #[cfg(feature = "simulation")]
+    Simulated(turmoil::net::UdpSocket),
+}
+
+/// The IO of an endpoint.
+pub(super) enum Io {
+    System(udp::Provider),
+    #[cfg(feature = "simulation")]
+    Simulated(super::simulated::Provider),
+}
+
+impl Socket {
+    /// Returns the tag of the endpoint's connection ids, if it shares its port.
+    pub(super) fn tag(&self) -> Option<Tag> {
+        if let Self::System(_, Some(role)) = self { role.tag() } else { None }
+    }
+
+    /// Prepares the socket for an endpoint. Also returns the endpoint's congestion control.
+    pub(super) fn open(self, settings: &ConnectionSettings) -> io::Result<(Io, SocketHandle, Controllers)> {
+        let controllers = |buffer_bytes| Controllers::new(settings.congestion_controller, buffer_bytes);
+        match self {
+            Self::System(socket, role) => {
+                let buffer_bytes = udp::enlarge_receive_buffer(&socket)?;
+                let (provider, handle) = udp::Provider::new(socket, role, settings)?;
+                Ok((Io::System(provider), handle, controllers(buffer_bytes)))
+            }
+            #[cfg(feature = "simulation")]
+            Self::Simulated(socket) => {
+                let (provider, handle) = super::simulated::Provider::new(socket, settings);
+                // The receive buffer of a simulated socket never overflows.
+                Ok((Io::Simulated(provider), handle, controllers(usize::MAX)))
+            }
+        }
+    }
+}
+
+impl Provider for Io {
+    type PathHandle = Tuple;
+    type Error = io::Error;
+
+    fn start<E: Endpoint<PathHandle = Tuple>>(self, endpoint: E) -> io::Result<SocketAddress> {
+        match self {
+            Self::System(io) => io.start(endpoint),
+            #[cfg(feature = "simulation")]
+            Self::Simulated(io) => io.start(endpoint),
+        }
+    }
+}

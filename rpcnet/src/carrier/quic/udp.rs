@@ -1,0 +1,184 @@
+//! QUIC over a UDP socket of the operating system.
+//!
+//! Replaces s2n-quic's provider `io::tokio` (s2n-quic-platform 0.91), which uses three tasks and two ring buffers for
+//! each endpoint. Here, the endpoint's task reads and writes the socket itself. A small call takes three system calls
+//! on each side instead of five, and no wakeups between tasks. An idle connection needs no buffers.
+
+mod batch;
+#[cfg(any(target_os = "linux", target_os = "android"))]
+mod handover;
+mod packet_sink;
+mod receiver;
+mod refusals;
+mod sender;
+mod socket;
+mod steering;
+#[cfg(test)]
+mod tests;
+mod yield_budget;
+
+use std::{
+    io,
+    net::{SocketAddr, UdpSocket},
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
+
+use s2n_quic::provider::{io as quic_io, mtu};
+use s2n_quic_core::{
+    endpoint::{Endpoint, Type},
+    inet::SocketAddress,
+    path::Tuple,
+};
+use socket2::SockRef;
+use tokio::task::{AbortHandle, unconstrained};
+
+use super::{
+    connection_id::Tag,
+    event_loop::{EventLoop, OpenConnections, Watched},
+    settings::{MTU_MAX_LOOPBACK, RECEIVE_BUFFER_BYTES},
+};
+use crate::config::ConnectionSettings;
+use packet_sink::SocketSink;
+use receiver::Receiver;
+use sender::Sender;
+use socket::Socket;
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+pub(super) use handover::{HandoverSettings, ReadControl, Route, open_relay};
+pub(super) use refusals::Refusals;
+pub(super) use steering::Steering;
+
+/// The place of a server's socket among the others on its port.
+pub(crate) enum ServerRole {
+    /// One of the sockets of this process.
+    Fixed(Steering),
+    /// A socket that can be handed over to another process.
+    #[cfg(any(target_os = "linux", target_os = "android"))]
+    Transferable(Steering, HandoverSettings),
+}
+
+impl ServerRole {
+    /// Returns the tag of the endpoint's connection ids, if other endpoints may receive its packets.
+    pub(super) fn tag(&self) -> Option<Tag> {
+        match self {
+            Self::Fixed(steering) => (!steering.is_alone()).then(|| steering.tag()),
+            #[cfg(any(target_os = "linux", target_os = "android"))]
+            Self::Transferable(steering, _) => Some(steering.tag()),
+        }
+    }
+}
+
+/// Runs an endpoint as a task of the current runtime.
+pub(super) struct Provider {
+    socket: Arc<Socket>,
+    /// `None` on a client.
+    role: Option<ServerRole>,
+    /// The maximum packet size in bytes, including the headers of IP and UDP.
+    max_mtu: u16,
+    busy_polling: Duration,
+    handle: SocketHandle,
+}
+
+impl Provider {
+    /// Registers the socket with the current runtime.
+    pub(super) fn new(
+        socket: UdpSocket,
+        role: Option<ServerRole>,
+        settings: &ConnectionSettings,
+    ) -> io::Result<(Self, SocketHandle)> {
+        let socket = Arc::new(Socket::new(socket)?);
+        // The MTU of a path can only be discovered with unfragmented packets (RFC 9000, section 14).
+        let max_mtu = if socket.may_fragment() { MTU_MIN } else { settings.max_mtu.unwrap_or(MTU_MAX_LOOPBACK) };
+        let handle = SocketHandle { socket: Arc::downgrade(&socket), ..SocketHandle::default() };
+        Ok((Self { socket, role, max_mtu, busy_polling: settings.busy_polling, handle: handle.clone() }, handle))
+    }
+}
+
+impl quic_io::Provider for Provider {
+    type PathHandle = Tuple;
+    type Error = io::Error;
+
+    fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
+        let Self { socket, role, max_mtu, busy_polling, handle } = self;
+        let (local_addr, connections) = (socket.local_addr(), handle.connections.clone());
+        endpoint.set_mtu_config(mtu_config(max_mtu)?);
+        let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), max_mtu);
+        // The constant condition saves compiling the event loops of servers for clients.
+        match role {
+            Some(ServerRole::Fixed(steering)) if const { matches!(E::ENDPOINT_TYPE, Type::Server) } => {
+                let event_loop = EventLoop::new(endpoint, Receiver::of_server(socket, steering), sender);
+                handle.spawn(Watched::new(event_loop.on_system(connections, busy_polling)));
+            }
+            #[cfg(any(target_os = "linux", target_os = "android"))]
+            Some(ServerRole::Transferable(steering, settings)) if const { matches!(E::ENDPOINT_TYPE, Type::Server) } => {
+                let event_loop =
+                    EventLoop::new(endpoint, handover::SharedReceiver::new(socket, settings, steering), sender);
+                handle.spawn(Watched::new(event_loop.on_system(connections, busy_polling)));
+            }
+            _ => handle
+                .spawn(EventLoop::new(endpoint, Receiver::new(socket), sender).on_system(connections, busy_polling)),
+        }
+        Ok(SocketAddress::from(local_addr))
+    }
+}
+
+/// A weak reference to the socket of an endpoint. A simulated socket has only the task.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SocketHandle {
+    socket: Weak<Socket>,
+    pub(super) connections: OpenConnections,
+    /// The endpoint's task, once it has started.
+    task: Arc<OnceLock<AbortHandle>>,
+}
+
+impl SocketHandle {
+    /// Starts the endpoint's task. It is not subject to tokio's cooperative budget, because the event loop limits its
+    /// own work per poll.
+    pub(super) fn spawn(&self, event_loop: impl Future<Output = ()> + Send + 'static) {
+        // This cannot fail, because each socket is opened only once.
+        let _ = self.task.set(tokio::spawn(unconstrained(event_loop)).abort_handle());
+    }
+
+    /// Ends the endpoint's task, which closes the socket.
+    pub(super) fn end(&self) {
+        if let Some(task) = self.task.get() {
+            task.abort();
+        }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.socket.strong_count() > 0 || self.task.get().is_some_and(|task| !task.is_finished())
+    }
+
+    /// Returns a handle for receiving the errors that the system reports for packets to `peer` from now on.
+    pub(super) fn refusals(&self, peer: SocketAddr) -> Refusals {
+        self.socket.upgrade().map(|socket| Refusals::about(peer, &socket)).unwrap_or_default()
+    }
+
+    /// Makes packets to link-local addresses leave through the interface that `peer` names.
+    pub(super) fn use_interface_of(&self, peer: SocketAddr) {
+        if let Some(socket) = self.socket.upgrade() {
+            socket.use_interface_of(peer);
+        }
+    }
+}
+
+/// Requests a receive buffer that holds a large message. Returns the size that the system reports.
+pub(super) fn enlarge_receive_buffer(socket: &UdpSocket) -> io::Result<usize> {
+    let socket = SockRef::from(socket);
+    if socket.recv_buffer_size()? < RECEIVE_BUFFER_BYTES {
+        // The system may grant a smaller buffer: Linux limits it to `net.core.rmem_max`.
+        let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
+    }
+    socket.recv_buffer_size()
+}
+
+pub(super) fn mtu_config(max_mtu: u16) -> io::Result<mtu::Config> {
+    let config = mtu::Config::builder().with_max_mtu(max_mtu).and_then(mtu::Builder::build);
+    config.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))
+}
+
+/// The minimum MTU for QUIC (RFC 9000, section 14): 1,200 bytes, plus 28 bytes of IP and UDP headers. s2n-quic starts
+/// with this MTU.
+const MTU_MIN: u16 = 1228;

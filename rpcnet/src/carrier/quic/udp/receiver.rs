@@ -1,0 +1,262 @@
+//! Receives packets in the endpoint's task.
+
+use std::{
+    cell::Cell,
+    io, mem,
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::Arc,
+    task::{Context, Poll, ready},
+    time::Instant,
+};
+
+use quinn_udp::RecvMeta;
+use s2n_quic_core::{
+    event::EndpointPublisher,
+    inet::{SocketAddress, datagram::Header},
+    io::rx,
+    path::Tuple,
+};
+
+use super::{
+    super::{event_loop::Direct, workarounds::system_ports},
+    socket::{SLOT_BYTES, SLOTS, Socket, ecn},
+    steering::Steering,
+    yield_budget::YieldBudget,
+};
+use crate::limits::{BURST_TIME_MAX, Scheduler};
+
+pub(super) struct Receiver {
+    socket: Arc<Socket>,
+    /// The maximum number of packets to receive with the next system call. Each one needs a buffer slot that takes some
+    /// time to prepare, even if fewer packets arrive.
+    slots_max: usize,
+    yield_budget: YieldBudget,
+    /// Whether to read the next batch without checking that the socket is ready.
+    is_direct: bool,
+    /// Whether the last batch contained packets.
+    has_received: bool,
+    /// The packets that wait while the endpoint is overloaded. `None` on clients.
+    backlog: Option<Scheduler<Header<Tuple>>>,
+    /// `None` unless the server has several endpoints.
+    steering: Option<Steering>,
+    is_server: bool,
+}
+
+impl Receiver {
+    pub(super) fn new(socket: Arc<Socket>) -> Self {
+        Self {
+            socket,
+            slots_max: SLOTS_AT_REST,
+            yield_budget: YieldBudget::default(),
+            is_direct: false,
+            has_received: false,
+            backlog: None,
+            steering: None,
+            is_server: false,
+        }
+    }
+
+    /// Creates a server's receiver. The senders of packets take turns while the endpoint is overloaded, except on
+    /// systems that receive one packet at a time, because an overload is detected by full batches.
+    pub(super) fn of_server(socket: Arc<Socket>, steering: Steering) -> Self {
+        let (backlog, steering) = ((SLOTS > 1).then(Scheduler::new), (!steering.is_alone()).then_some(steering));
+        Self { backlog, steering, is_server: true, ..Self::new(socket) }
+    }
+
+    /// Returns the index of the queue in which the packets from `addr` would wait.
+    #[cfg(test)]
+    pub(super) fn queue_of(&self, addr: SocketAddr) -> Option<usize> {
+        self.backlog.as_ref().map(|backlog| backlog.index_of(addr.into()))
+    }
+
+    /// Calls `on_packet` for each packet of a batch from the socket or the backlog.
+    fn receive(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
+        let mut buffers = BUFFERS.take().unwrap_or_default();
+        let (end, is_direct) = ((self.socket.local_addr(), self.is_server), mem::take(&mut self.is_direct));
+        let (received, mut may_have_more) = buffers.receive(&self.socket, self.slots_max, is_direct);
+        match &mut self.backlog {
+            Some(backlog) if received == SLOTS || !backlog.is_empty() => {
+                buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
+                for _ in 1..BATCHES_MAX {
+                    if !may_have_more {
+                        break;
+                    }
+                    let received;
+                    (received, may_have_more) = buffers.receive(&self.socket, SLOTS, is_direct);
+                    buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
+                }
+                backlog.process(on_packet);
+                self.has_received = true;
+            }
+            // A single packet needs no time limit, which saves reading the clock.
+            Some(backlog) if buffers.has_several_packets(received) => {
+                let until = Instant::now() + BURST_TIME_MAX;
+                buffers.for_each(received, end, |header, packet| match Instant::now() > until {
+                    true => defer(backlog, header, packet),
+                    false => on_packet(header, packet),
+                });
+                self.has_received = true;
+            }
+            _ => {
+                buffers.for_each(received, end, on_packet);
+                self.has_received = received > 0;
+            }
+        }
+        BUFFERS.set(Some(buffers));
+        self.slots_max = if received < SLOTS_AT_REST { SLOTS_AT_REST } else { SLOTS };
+        if may_have_more || self.has_backlog() {
+            self.yield_budget.end();
+        }
+    }
+
+    fn has_backlog(&self) -> bool {
+        self.backlog.as_ref().is_some_and(|backlog| !backlog.is_empty())
+    }
+}
+
+impl Direct for Receiver {
+    fn renew(&mut self) -> bool {
+        self.is_direct = true;
+        self.yield_budget.renew()
+    }
+
+    fn is_readable(&self) -> Option<bool> {
+        Some(self.has_backlog() || self.socket.has_packets())
+    }
+
+    fn has_received(&self) -> bool {
+        self.has_received
+    }
+}
+
+impl rx::Rx for Receiver {
+    type PathHandle = Tuple;
+    type Queue = Self;
+    type Error = io::Error;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.yield_budget.poll(cx));
+        let has_passed = self.steering.as_ref().is_some_and(|steering| steering.poll_packets(cx.waker()));
+        if has_passed || self.has_backlog() { Poll::Ready(Ok(())) } else { self.socket.poll_readable(cx) }
+    }
+
+    fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
+        read(self);
+    }
+
+    fn handle_error<E: EndpointPublisher>(self, _: io::Error, _event: &mut E) {
+        // The runtime is ending, and the endpoint with it.
+    }
+}
+
+impl rx::Queue for Receiver {
+    type Handle = Tuple;
+
+    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, mut on_packet: F) {
+        let Some(steering) = self.steering.take() else { return self.receive(on_packet) };
+        let passed = steering.take_packets();
+        let has_passed = !passed.is_empty();
+        for (header, mut packet) in passed {
+            match &mut self.backlog {
+                // These packets take turns with the others, because a client can choose to send them this way.
+                Some(backlog) => defer(backlog, header, &packet),
+                None => on_packet(header, &mut packet),
+            }
+        }
+        self.receive(|header, packet| {
+            if !steering.pass_on(header, packet) {
+                on_packet(header, packet);
+            }
+        });
+        self.has_received |= has_passed;
+        self.steering = Some(steering);
+    }
+
+    fn is_empty(&self) -> bool {
+        // s2n-quic only calls this if several receivers are combined.
+        false
+    }
+}
+
+fn defer(backlog: &mut Scheduler<Header<Tuple>>, header: Header<Tuple>, packet: &[u8]) {
+    backlog.push(SocketAddr::from(*header.path.remote_address).into(), header, packet);
+}
+
+/// Returns whether the packet's sender can receive a reply. Packets with source port 0 or a multicast or broadcast
+/// destination are ignored.
+fn can_be_answered(meta: &RecvMeta) -> bool {
+    let is_everybodys = |ip: IpAddr| ip.is_multicast() || ip == IpAddr::V4(Ipv4Addr::BROADCAST);
+    meta.addr.port() != 0 && !meta.dst_ip.is_some_and(is_everybodys)
+}
+
+/// The buffers for a batch of packets and their metadata.
+struct Buffers {
+    slots: Box<[u8]>,
+    metas: [RecvMeta; SLOTS],
+}
+
+impl Buffers {
+    /// Receives a batch. See [`Socket::receive`].
+    fn receive(&mut self, socket: &Socket, slots_max: usize, is_direct: bool) -> (usize, bool) {
+        socket.receive(&mut self.slots, &mut self.metas, slots_max, is_direct)
+    }
+
+    /// Returns whether the first `received` slots contain more than one packet.
+    fn has_several_packets(&self, received: usize) -> bool {
+        match &self.metas[..received] {
+            [] => false,
+            [only] => only.len > only.stride,
+            _ => true,
+        }
+    }
+
+    /// Calls `on_packet` for each packet in the first `received` slots, which came from the socket with `local_addr`.
+    fn for_each(
+        &mut self,
+        received: usize,
+        (local_addr, is_server): (SocketAddr, bool),
+        mut on_packet: impl FnMut(Header<Tuple>, &mut [u8]),
+    ) {
+        for (slot, meta) in self.slots.chunks_exact_mut(SLOT_BYTES).zip(&self.metas[..received]) {
+            if !can_be_answered(meta) {
+                continue;
+            }
+            let (mut remote, mut local) = (meta.addr, local_addr);
+            if is_server {
+                system_ports::hide(&mut remote, &mut local);
+            }
+            if let Some(ip) = meta.dst_ip {
+                local.set_ip(ip);
+            }
+            let path = Tuple {
+                remote_address: SocketAddress::from(remote).into(),
+                local_address: SocketAddress::from(local).into(),
+            };
+            let ecn = ecn(meta);
+            // All packets have the same size, except for the last one. The minimum of 1 is for empty packets, since
+            // `chunks_mut` panics if the size is zero.
+            for packet in slot[..meta.len].chunks_mut(meta.stride.max(1)) {
+                on_packet(Header { path, ecn }, packet);
+            }
+        }
+    }
+}
+
+impl Default for Buffers {
+    fn default() -> Self {
+        Self { slots: vec![0; SLOTS * SLOT_BYTES].into(), metas: [RecvMeta::default(); SLOTS] }
+    }
+}
+
+thread_local! {
+    /// The receive buffers, which all endpoints of a thread share, because packets are processed before the task
+    /// returns. The system allocates memory only for the pages that packets have used.
+    static BUFFERS: Cell<Option<Box<Buffers>>> = const { Cell::new(None) };
+}
+
+/// The value of `slots_max` when few packets arrive. It is enough for sequential calls.
+const SLOTS_AT_REST: usize = if SLOTS < 4 { SLOTS } else { 4 };
+
+/// The maximum number of batches that an overloaded endpoint receives before it processes packets. Usually fewer are
+/// waiting.
+const BATCHES_MAX: usize = 32;

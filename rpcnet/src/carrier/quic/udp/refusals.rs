@@ -1,0 +1,199 @@
+//! Errors that the system reports for packets to a client's peers.
+//!
+//! When a process is killed, its host answers packets to the process's port with "port unreachable" (RFC 792; RFC 4443,
+//! section 3.1). Probes would detect this half a second later. If this machine has no route for a packet, or its
+//! firewall blocks it, the system reports an error as well.
+
+use std::{
+    future::pending,
+    io,
+    net::SocketAddr,
+    sync::{Arc, OnceLock, Weak},
+};
+
+use parking_lot::Mutex;
+use tokio::{io::Interest, sync::Notify};
+
+use super::socket::Socket;
+use crate::sys::error_queue;
+
+/// The peers of a client's socket. The socket has one error queue for all of them, so each error is passed on to the
+/// peer that it concerns.
+#[derive(Debug, Default)]
+pub(super) struct Peers(Mutex<Vec<Weak<Peer>>>);
+
+#[derive(Debug)]
+struct Peer {
+    addr: SocketAddr,
+    refused: Notify,
+    /// The first error that prevented a packet from leaving this machine, or from reaching the peer's host.
+    unreachable: OnceLock<io::Error>,
+    is_unreachable: Notify,
+}
+
+impl Peers {
+    fn add(&self, addr: SocketAddr) -> Arc<Peer> {
+        let (refused, is_unreachable) = (Notify::new(), Notify::new());
+        let peer = Arc::new(Peer { addr, refused, unreachable: OnceLock::new(), is_unreachable });
+        let mut peers = self.0.lock();
+        peers.retain(|peer| peer.strong_count() > 0);
+        peers.push(Arc::downgrade(&peer));
+        peer
+    }
+
+    /// Reports the error of a packet to the connections to `addr`. Ignores errors that affect only that packet, for
+    /// example because it exceeds the MTU.
+    pub(super) fn report(&self, addr: SocketAddr, error: &io::Error) {
+        let is_refusal = error.kind() == io::ErrorKind::ConnectionRefused;
+        if !is_refusal && !is_permanent(error.kind()) {
+            return;
+        }
+        for peer in self.0.lock().iter().filter_map(Weak::upgrade).filter(|peer| is_same_host(peer.addr, addr)) {
+            if is_refusal {
+                peer.refused.notify_one();
+            } else {
+                let error = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
+                // If an error was recorded earlier, that one is kept.
+                let _ = peer.unreachable.set(error);
+                peer.is_unreachable.notify_one();
+            }
+        }
+    }
+}
+
+/// Compares IP addresses and ports, but not the flow label and other fields that the system may add to IPv6 addresses.
+fn is_same_host(one: SocketAddr, other: SocketAddr) -> bool {
+    (one.ip().to_canonical(), one.port()) == (other.ip().to_canonical(), other.port())
+}
+
+/// Returns whether the next packet will probably fail in the same way.
+fn is_permanent(kind: io::ErrorKind) -> bool {
+    use io::ErrorKind as Kind;
+    matches!(
+        kind,
+        Kind::NetworkUnreachable
+            | Kind::HostUnreachable
+            | Kind::NetworkDown
+            | Kind::PermissionDenied
+            | Kind::AddrNotAvailable
+            | Kind::InvalidInput
+    )
+}
+
+/// Receives the errors that the system reports for packets to one peer of a client. The default value, which
+/// simulations use, never receives any.
+#[derive(Default)]
+pub(crate) struct Refusals(Option<Reports>);
+
+struct Reports {
+    peer: Arc<Peer>,
+    socket: Arc<Socket>,
+    /// Whether the socket has an error queue. Only Linux supports this.
+    has_queue: bool,
+}
+
+impl Refusals {
+    /// Tells the system to report errors for packets to `addr`. A task must then wait for these reports, because unread
+    /// ones take up room in the socket's receive buffer.
+    pub(super) fn about(addr: SocketAddr, socket: &Arc<Socket>) -> Self {
+        let has_queue = error_queue::open(socket.system()).is_ok();
+        Self(Some(Reports { peer: socket.peers().add(addr), socket: Arc::clone(socket), has_queue }))
+    }
+
+    /// Waits until the peer's host reports that nothing listens on the port. Supports one waiting task.
+    ///
+    /// The report may be forged by anyone who guesses the port of this socket (RFC 5927, section 3).
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe. Reports that arrive between two calls are kept.
+    pub(crate) async fn refused(&self) {
+        match &self.0 {
+            Some(reports) => reports.wait(&reports.peer.refused).await,
+            None => pending().await,
+        }
+    }
+
+    /// Waits for a persistent error that prevents packets from being sent, or from reaching the peer's host. Supports
+    /// one waiting task.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe.
+    pub(crate) async fn unreachable(&self) -> &io::Error {
+        let Some(reports) = &self.0 else { return pending().await };
+        loop {
+            if let Some(error) = reports.peer.unreachable.get() {
+                return error;
+            }
+            reports.wait(&reports.peer.is_unreachable).await;
+        }
+    }
+}
+
+impl Reports {
+    /// Waits until `told` is notified. Meanwhile, passes the reports in the socket's error queue to the peers that they
+    /// concern.
+    async fn wait(&self, told: &Notify) {
+        tokio::select! {
+            biased;
+            () = told.notified() => {}
+            // Reading the reports fails only if the runtime is ending.
+            Err(_) = self.hand_out(), if self.has_queue => pending().await,
+        }
+    }
+
+    async fn hand_out(&self) -> io::Result<std::convert::Infallible> {
+        loop {
+            let mut reported = self.socket.ready(Interest::ERROR).await?;
+            // Reads all reports. Unread reports take up room that packets need, and make the next sends fail.
+            error_queue::drain(self.socket.system(), |addr, error| self.socket.peers().report(addr, error));
+            reported.clear_ready();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    const ADDR: &str = "127.0.0.1:1";
+
+    fn reported(error: io::ErrorKind, addr: &str) -> (bool, Option<io::ErrorKind>) {
+        let peers = Peers::default();
+        let peer = peers.add(ADDR.parse().expect("an address"));
+        peers.report(addr.parse().expect("an address"), &error.into());
+        let refused = peer.refused.notified().now_or_never().is_some();
+        (refused, peer.unreachable.get().map(io::Error::kind))
+    }
+
+    #[test]
+    fn reports_permanent_errors_only_to_connections_to_the_affected_address() {
+        use io::ErrorKind::*;
+        for kind in [NetworkUnreachable, HostUnreachable, PermissionDenied, AddrNotAvailable, InvalidInput] {
+            assert_eq!(reported(kind, ADDR), (false, Some(kind)));
+            assert_eq!(reported(kind, "[::ffff:127.0.0.1]:1"), (false, Some(kind)));
+            assert_eq!(reported(kind, "127.0.0.1:2"), (false, None));
+        }
+        assert_eq!(reported(ConnectionRefused, ADDR), (true, None));
+    }
+
+    #[test]
+    fn ignores_errors_of_single_packets() {
+        // These kinds include EMSGSIZE, ENOBUFS and EINTR.
+        for kind in [io::ErrorKind::Other, io::ErrorKind::Interrupted, io::ErrorKind::OutOfMemory] {
+            assert_eq!(reported(kind, ADDR), (false, None));
+        }
+    }
+
+    #[test]
+    fn removes_closed_connections() {
+        let peers = Peers::default();
+        for _ in 0..3 {
+            let _ = peers.add(ADDR.parse().expect("an address"));
+        }
+        assert_eq!(peers.0.lock().len(), 1);
+    }
+}

@@ -1,0 +1,255 @@
+//! A UDP socket that sends and receives in batches, registered with tokio.
+
+use std::{
+    io::{self, IoSliceMut},
+    net::{SocketAddr, UdpSocket},
+    ops::Deref,
+    os::fd::{AsRawFd, RawFd},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    task::{Context, Poll},
+};
+
+use quinn_udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
+use s2n_quic_core::inet::ExplicitCongestionNotification as Ecn;
+use tokio::io::{
+    Interest,
+    unix::{AsyncFd, AsyncFdReadyGuard},
+};
+
+use super::{super::workarounds::system_ports, batch::Batch, refusals::Peers};
+
+/// A socket that is registered with tokio.
+pub(super) struct Socket {
+    /// The socket, registered for reading and for errors. It is not registered for writing, because every sent packet
+    /// would then cause an event.
+    socket: AsyncFd<Arc<RawSocket>>,
+    /// The number of consecutive failures to receive.
+    failures: AtomicU32,
+}
+
+/// A socket without its registration with tokio. It can send packets while another process receives the port's packets.
+pub(super) struct RawSocket {
+    socket: UdpSocket,
+    /// The socket features that the system supports.
+    state: UdpSocketState,
+    local_addr: SocketAddr,
+    /// The peers whose connections are notified of send errors. Empty on a server.
+    peers: Peers,
+    /// The index of the interface of the latest peer with a link-local address, or 0. s2n-quic's addresses have no
+    /// zone, so a socket reaches such peers on one interface only.
+    interface: AtomicU32,
+}
+
+impl Socket {
+    pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
+        let local_addr = socket.local_addr()?;
+        let state = UdpSocketState::new((&socket).into())?;
+        Self::register(Arc::new(RawSocket {
+            socket,
+            state,
+            local_addr,
+            peers: Peers::default(),
+            interface: AtomicU32::new(0),
+        }))
+    }
+
+    /// Registers the socket with tokio until the returned value is dropped.
+    pub(super) fn register(socket: Arc<RawSocket>) -> io::Result<Self> {
+        let socket = register(socket, Interest::READABLE | Interest::ERROR)?;
+        Ok(Self { socket, failures: AtomicU32::new(0) })
+    }
+
+    pub(super) fn raw(&self) -> &Arc<RawSocket> {
+        self.socket.get_ref()
+    }
+
+    pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // `receive` clears the readiness.
+        self.socket.poll_read_ready(cx).map_ok(drop)
+    }
+
+    pub(super) async fn ready(&self, interest: Interest) -> io::Result<AsyncFdReadyGuard<'_, Arc<RawSocket>>> {
+        self.socket.ready(interest).await
+    }
+
+    /// Receives up to `slots_max` packets into `slots` and `metas`. Returns their number, and whether there may be
+    /// more.
+    ///
+    /// A call of `recvmmsg` that fills only some of its slots has emptied the socket, or was interrupted by a new error
+    /// (it returns early for no other reason). So the readiness can be cleared without another call. No packet is
+    /// missed, because `try_io` clears only the readiness from events before the `recvmmsg` call. Later packets and
+    /// errors cause a new event, since epoll is edge-triggered.
+    ///
+    /// With `is_direct`, the socket is read regardless of its readiness, which stays unchanged. The watchdog uses this
+    /// while the runtime's thread is blocked.
+    pub(super) fn receive(
+        &self,
+        slots: &mut [u8],
+        metas: &mut [RecvMeta],
+        slots_max: usize,
+        is_direct: bool,
+    ) -> (usize, bool) {
+        let mut slots = slots.chunks_exact_mut(SLOT_BYTES);
+        let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
+        let mut received = 0;
+        let mut read = |socket: &Arc<RawSocket>| {
+            match socket.state.recv((&socket.socket).into(), &mut buffers[..slots_max], metas) {
+                Ok(packets) => received = packets,
+                // Another attempt would fail as well, so wait for the next event.
+                Err(_) if self.failures.fetch_add(1, Ordering::Relaxed) >= FAILURES_IN_A_ROW_MAX => {
+                    return Err(io::ErrorKind::WouldBlock.into());
+                }
+                Err(error) => return Err(error),
+            }
+            self.failures.store(0, Ordering::Relaxed);
+            if RECEIVES_BATCHES && received < slots_max { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+        };
+        let result = if is_direct { read(self.raw()) } else { self.socket.try_io(Interest::READABLE, read) };
+        metas[..received].iter().for_each(|meta| self.use_interface_of(meta.addr));
+        // Errors other than `WouldBlock` usually concern a single packet, so there may be more packets to receive.
+        (received, !matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock))
+    }
+}
+
+impl Deref for Socket {
+    type Target = RawSocket;
+
+    fn deref(&self) -> &RawSocket {
+        self.socket.get_ref()
+    }
+}
+
+impl RawSocket {
+    pub(super) fn system(&self) -> &UdpSocket {
+        &self.socket
+    }
+
+    /// Returns whether packets are waiting. The system call for this takes less time than receiving a packet.
+    pub(super) fn has_packets(&self) -> bool {
+        // The buffer has one byte, because on macOS, `peek` always succeeds with an empty buffer.
+        self.socket.peek(&mut [0]).is_ok()
+    }
+
+    pub(super) fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    /// Makes packets to link-local addresses leave through the interface that `peer` names, if it names one.
+    #[inline]
+    pub(super) fn use_interface_of(&self, peer: SocketAddr) {
+        if let SocketAddr::V6(peer) = peer
+            && peer.scope_id() != 0
+        {
+            self.interface.store(peer.scope_id(), Ordering::Relaxed);
+        }
+    }
+
+    pub(super) fn local_addr(&self) -> SocketAddr {
+        self.local_addr
+    }
+
+    /// Returns whether the system may fragment large packets.
+    pub(super) fn may_fragment(&self) -> bool {
+        self.state.may_fragment()
+    }
+
+    /// Returns how many packets one system call can send.
+    pub(super) fn segments_max(&self) -> usize {
+        self.state.max_gso_segments()
+    }
+
+    /// Sends `batch`, whose packets are in `bytes`.
+    ///
+    /// # Errors
+    ///
+    /// Returns `WouldBlock` if the send buffer is full. In that case, nothing was sent. After other errors, for example
+    /// if the host is unreachable or a packet is too large, the packets are lost. Only connections that are being
+    /// established are notified, through [`Refusals`](super::Refusals). Established connections wait until the route is
+    /// available again.
+    pub(super) fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
+        let local = SocketAddr::from(*batch.path.local_address);
+        let (local_ip, mut destination) =
+            (local.ip(), system_ports::reveal((*batch.path.remote_address).into(), local));
+        if let SocketAddr::V6(destination) = &mut destination
+            && destination.ip().is_unicast_link_local()
+        {
+            destination.set_scope_id(self.interface.load(Ordering::Relaxed));
+        }
+        let transmit = Transmit {
+            destination,
+            ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8),
+            contents: bytes,
+            segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
+            // A server that listens on all addresses must reply from the address to which the client sent its packet.
+            src_ip: (!local_ip.is_unspecified()).then_some(local_ip),
+        };
+        let send = || self.state.try_send((&self.socket).into(), &transmit);
+        let mut sent = send();
+        for _ in 0..ERRORS_BEFORE_MAX {
+            match &sent {
+                // This may be the error of an earlier packet, which the system reports to the next call. In that case,
+                // nothing was sent.
+                Err(error) if BY_ICMP.contains(&error.kind()) => sent = send(),
+                _ => break,
+            }
+        }
+        // Some errors are not reported to the peer's connections: the system may have rejected a batch only because it
+        // does not support batches, and a refusal may concern a packet to another peer.
+        if let Err(error) = &sent
+            && batch.segments == 1
+            && ![io::ErrorKind::WouldBlock, io::ErrorKind::ConnectionRefused].contains(&error.kind())
+        {
+            self.peers.report(transmit.destination, error);
+        }
+        sent
+    }
+
+    /// Returns a copy of the socket that is registered for writability.
+    pub(super) fn writable(&self) -> io::Result<AsyncFd<UdpSocket>> {
+        register(self.socket.try_clone()?, Interest::WRITABLE)
+    }
+}
+
+impl AsRawFd for RawSocket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.socket.as_raw_fd()
+    }
+}
+
+#[expect(
+    deprecated,
+    reason = "`with_interest` is unsound only for types that don't own their file descriptor, but sockets do"
+)]
+fn register<S: AsRawFd>(socket: S, interest: Interest) -> io::Result<AsyncFd<S>> {
+    AsyncFd::with_interest(socket, interest)
+}
+
+pub(super) fn ecn(meta: &RecvMeta) -> Ecn {
+    Ecn::new(meta.ecn.map_or(0, |codepoint| codepoint as u8))
+}
+
+/// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
+const RECEIVES_BATCHES: bool = cfg!(any(target_os = "linux", target_os = "android", target_os = "freebsd"));
+
+/// The number of consecutive failures after which the receiver waits for the next event instead of trying again. An
+/// error of a single packet is reported only once, but an error of the socket persists.
+const FAILURES_IN_A_ROW_MAX: u32 = 64;
+
+/// The errors by which the operating system reports ICMP messages about undelivered packets.
+const BY_ICMP: [io::ErrorKind; 3] =
+    [io::ErrorKind::ConnectionRefused, io::ErrorKind::HostUnreachable, io::ErrorKind::NetworkUnreachable];
+
+/// The maximum number of times that a packet is sent again because the system reported the error of an earlier packet
+/// instead of sending this one. An off-path attacker who forges more errors than this can block the path while the
+/// attack lasts.
+const ERRORS_BEFORE_MAX: usize = 2;
+
+/// The maximum number of packets that one system call receives.
+pub(super) const SLOTS: usize = if BATCH_SIZE < 16 { BATCH_SIZE } else { 16 };
+
+/// The size of a receive buffer in bytes: that of the largest UDP packet, because the system may combine consecutive
+/// packets of a peer into one.
+pub(super) const SLOT_BYTES: usize = u16::MAX as usize;

@@ -1,0 +1,299 @@
+//! Runs a handler until it completes, is cancelled or exceeds its deadline.
+
+use std::{
+    future::Future,
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::Pin,
+    sync::Arc,
+    task::{self, Poll},
+    time::Duration,
+};
+
+use tokio::{
+    sync::oneshot,
+    time::{Instant, Sleep, sleep_until},
+};
+
+use super::{Gate, Route, dispatcher::HandlerFuture};
+use crate::{
+    Context,
+    call::time_spent,
+    limits::Share,
+    log_limit::LogLimit,
+    proto::Status,
+    service::{EncodedCall, Reply},
+};
+
+/// The future of a call's reply. It completes when the handler completes or panics, the caller cancels, or the deadline
+/// passes. Cancellation and the deadline drop the handler, unless its method is declared `no_cancel`.
+pub(crate) struct ReplyFuture {
+    handler: Option<HandlerFuture>,
+    context: Context,
+    route: Arc<Route>,
+    /// The connection that the panics of the handler count against.
+    share: Option<Arc<Share>>,
+    /// Whether the handler has been polled. If a call is cancelled earlier, its status tells the caller that the
+    /// handler never ran.
+    started: bool,
+    /// When the handler was queued for its first poll. `None` if it was polled before this future was created.
+    queued_at: Option<Instant>,
+    /// When the last poll of the handler began.
+    polled_at: Option<Instant>,
+    /// The timer for the deadline. It is created when the handler is first pending, because most handlers never need
+    /// it.
+    timer: Option<Pin<Box<Timer>>>,
+}
+
+pin_project_lite::pin_project! {
+    /// The deadline timer of a handler that is pending.
+    struct Timer {
+        #[pin]
+        deadline: Sleep,
+        started_at: Instant,
+    }
+}
+
+impl ReplyFuture {
+    /// Wraps a handler that is queued for its first poll at `queued_at`, or that was pending after it if this is `None`.
+    pub(crate) fn new(
+        handler: HandlerFuture,
+        context: Context,
+        route: Arc<Route>,
+        share: Option<Arc<Share>>,
+        queued_at: Option<Instant>,
+    ) -> Self {
+        let started = queued_at.is_none();
+        Self { handler: Some(handler), context, route, share, started, queued_at, polled_at: None, timer: None }
+    }
+
+    pub(crate) fn has_started(&self) -> bool {
+        self.started
+    }
+
+    pub(crate) fn context(&self) -> &Context {
+        &self.context
+    }
+
+    pub(crate) fn route(&self) -> &Arc<Route> {
+        &self.route
+    }
+
+    /// Returns a status if the call was cancelled, or expired before its handler started.
+    fn poll_refusal(&mut self, cx: &task::Context<'_>) -> Poll<Status> {
+        if self.route.cancellable && self.context.poll_cancelled(cx).is_ready() {
+            // If the server is stopping, the caller may retry on another server.
+            return Poll::Ready(match (self.context.has_server_stopped(), self.started) {
+                (true, true) => Status::Stopped,
+                (true, false) => Status::Draining,
+                (false, true) => Status::Cancelled,
+                (false, false) => Status::CancelledBeforeStart,
+            });
+        }
+        if !self.started && self.context.is_past_deadline() {
+            return Poll::Ready(Status::Expired);
+        }
+        Poll::Pending
+    }
+
+    fn poll_handler(&mut self, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        let Some(handler) = &mut self.handler else {
+            return Poll::Pending;
+        };
+        let start = Instant::now();
+        if self.timer.is_some() && self.context.deadline_instant().is_some_and(|deadline| deadline <= start) {
+            // The handler is not polled after its deadline, because it can no longer respond in time. Its own calls may
+            // have failed at the same deadline.
+            return Poll::Pending;
+        }
+        self.started = true;
+        self.polled_at = Some(start);
+        let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
+        self.route.offload.record(start.elapsed());
+        polled.unwrap_or_else(|_| Poll::Ready(self.route.panicked(self.share.as_deref())))
+    }
+
+    fn poll_deadline(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        let Some(deadline) = self.context.deadline_instant() else {
+            return Poll::Pending;
+        };
+        // The handler's time includes its first poll, which began before this timer is created.
+        let started_at = self.polled_at;
+        let timer =
+            || Box::pin(Timer { deadline: sleep_until(deadline), started_at: started_at.unwrap_or_else(Instant::now) });
+        self.timer.get_or_insert_with(timer).as_mut().project().deadline.poll(cx)
+    }
+
+    /// Stops the handler because its deadline has passed.
+    fn stop_at_deadline(&mut self) -> Reply {
+        let started_at = self.timer.as_ref().map_or_else(Instant::now, |timer| timer.started_at);
+        let queued = self.queued_until(started_at);
+        Reply::status(Status::DeadlineExceeded, time_spent::report(queued, started_at, || self.drop_handler()))
+    }
+
+    /// Returns how long the handler was queued until it started at `started_at`.
+    fn queued_until(&self, started_at: Instant) -> Duration {
+        self.queued_at.map_or(Duration::ZERO, |queued_at| started_at - queued_at)
+    }
+
+    /// Drops the handler. A panic of its destructors does not change the response to the call.
+    fn drop_handler(&mut self) {
+        let handler = self.handler.take();
+        if catch_unwind(AssertUnwindSafe(|| self.context.enter(|| drop(handler)))).is_err()
+            && let Some(share) = &self.share
+        {
+            share.record_panic(self.route.id);
+        }
+    }
+}
+
+impl Future for ReplyFuture {
+    type Output = Reply;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        let this = &mut *self;
+        let reply = if let Poll::Ready(status) = this.poll_refusal(cx) {
+            let queued = || time_spent::report_queued(this.queued_until(Instant::now()));
+            Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
+        } else if let Poll::Ready(reply) = this.poll_handler(cx) {
+            reply
+        } else if this.route.cancellable && this.poll_deadline(cx).is_ready() {
+            this.stop_at_deadline()
+        } else {
+            return Poll::Pending;
+        };
+        this.drop_handler();
+        Poll::Ready(reply)
+    }
+}
+
+impl Drop for ReplyFuture {
+    fn drop(&mut self) {
+        self.drop_handler();
+        self.context.forget_waiting();
+    }
+}
+
+impl Route {
+    /// Records and logs a panic of the handler, and returns the reply to the call. The panic message is not sent, since
+    /// it may contain internal details.
+    #[cold]
+    pub(crate) fn panicked(&self, share: Option<&Share>) -> Reply {
+        static LOG: LogLimit = LogLimit::new();
+        if let Some(share) = share {
+            share.record_panic(self.id);
+        }
+        if let Some(suppressed) = LOG.next_line("handler panicked") {
+            tracing::error!(method = self.name, suppressed, "handler panicked; see the output of the panic hook");
+        }
+        Reply::status(Status::Internal, "the handler panicked")
+    }
+}
+
+impl Gate {
+    /// Runs the handler of an admitted call as a task, and passes its reply to `then`.
+    pub(super) fn start(
+        &self,
+        route: &Arc<Route>,
+        call: EncodedCall,
+        context: Context,
+        then: impl FnOnce(Reply) + Send + 'static,
+    ) {
+        self.spawn(self.prepare(route, call, context, Instant::now()), async move |call| {
+            call.context().start();
+            then(call.await);
+        });
+    }
+
+    /// Runs the handler of an admitted unary call as a task, and passes its reply through `then`.
+    pub(crate) fn start_unary<R: Send + 'static>(
+        &self,
+        route: &Arc<Route>,
+        call: EncodedCall,
+        context: Context,
+        then: impl FnOnce(Reply) -> R + Send + 'static,
+    ) -> HandlerTask<R> {
+        let (sender, reply) = oneshot::channel();
+        // The receiver is gone if the call was abandoned.
+        self.start(route, call, context.clone(), move |reply| drop(sender.send(then(reply))));
+        HandlerTask { reply, context }
+    }
+}
+
+/// A handler that runs as a task. Dropping it cancels the call, unless its method is `no_cancel`.
+pub(crate) struct HandlerTask<R> {
+    /// Receives the reply, or an error if the handler was dropped.
+    reply: oneshot::Receiver<R>,
+    context: Context,
+}
+
+impl<R: From<Reply>> HandlerTask<R> {
+    /// Tells the handler that its reply is no longer wanted.
+    pub(crate) fn cancel(&self) {
+        self.context.cancel();
+    }
+
+    /// Waits for the reply.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub(crate) async fn reply(&mut self) -> R {
+        let reply = (&mut self.reply).await;
+        reply.unwrap_or_else(|_| Reply::dropped(self.context.has_started()).into())
+    }
+}
+
+impl<R> Drop for HandlerTask<R> {
+    fn drop(&mut self) {
+        self.context.cancel();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Wake, Waker};
+
+    use super::*;
+    use crate::{Metadata, Method, call::Origin};
+
+    struct Task;
+
+    impl Wake for Task {
+        fn wake(self: Arc<Self>) {}
+    }
+
+    fn route() -> Arc<Route> {
+        Arc::new(Route::new(&Method::new("method", &[]), 0, 0, true))
+    }
+
+    #[test]
+    fn completed_call_releases_waker_even_if_context_is_kept() {
+        let context = Context::new("", None, true, Origin::default(), Metadata::default());
+        let handler = Box::pin(std::future::ready(Reply::status(Status::Ok, "")));
+        let mut future = ReplyFuture::new(handler, context.clone(), route(), None, Some(Instant::now()));
+        let task = Arc::new(Task);
+        let waker = Waker::from(Arc::clone(&task));
+        assert!(Pin::new(&mut future).poll(&mut task::Context::from_waker(&waker)).is_ready());
+        drop((future, waker));
+        assert_eq!(Arc::strong_count(&task), 1);
+        drop(context);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn missed_deadline_error_contains_time_in_queue() {
+        async fn reply_after(queued: Duration) -> (Status, String) {
+            let now = Instant::now();
+            let deadline = Some(now + Duration::from_secs(2));
+            let context = Context::new("", deadline, true, Origin::default(), Metadata::default());
+            let handler = ReplyFuture::new(Box::pin(std::future::pending()), context, route(), None, Some(now));
+            tokio::time::advance(queued).await;
+            let reply = handler.await;
+            (reply.status, String::from_utf8_lossy(reply.message.as_slice()).into_owned())
+        }
+        let (status, text) = reply_after(Duration::from_millis(500)).await;
+        assert_eq!(status, Status::DeadlineExceeded);
+        assert!(text.starts_with("0.500 s in the queue, 1.5") && text.ends_with(" s in the handler"), "{text}");
+        let expired = reply_after(Duration::from_secs(3)).await;
+        assert_eq!(expired, (Status::Expired, "3.000 s in the queue".to_owned()));
+    }
+}

@@ -1,0 +1,223 @@
+//! Maps method ids to handlers. Immutable once the server has started.
+
+use std::{
+    future::Future,
+    sync::{Arc, atomic::AtomicU64},
+};
+
+use bytes::Bytes;
+use futures::Stream;
+
+use super::{
+    dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
+    offload::OffloadPolicy,
+};
+use crate::{
+    ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming, call::MethodMap,
+    interceptors::Interceptor, reflection::internal::Schema,
+};
+
+/// All methods of a server.
+#[derive(Default)]
+pub(crate) struct Router {
+    routes: MethodMap<Arc<Route>>,
+    services: Vec<Entry>,
+    /// Whether typed calls could reach a raw handler.
+    has_raw_typed_method: bool,
+}
+
+/// The properties of a method that the server needs before it calls the handler.
+pub(crate) struct Route {
+    /// The index of the method's service in the router.
+    pub(crate) service: usize,
+    /// The position of the method among the methods of its service.
+    pub(crate) position: usize,
+    pub(crate) name: &'static str,
+    pub(crate) id: u64,
+    pub(crate) cancellable: bool,
+    pub(crate) kind: MethodKind,
+    /// The callers that may call the method. Empty if everyone may.
+    pub(crate) allowed_peers: &'static [&'static str],
+    /// Whether the method has a raw handler, which receives and returns bytes.
+    pub(crate) raw: bool,
+    /// Decides where the handler runs.
+    pub(crate) offload: OffloadPolicy,
+    /// The number of calls that were refused before the interceptors saw them.
+    pub(crate) refused: AtomicU64,
+}
+
+/// A service, from which dispatchers for lanes are created.
+struct Entry {
+    /// The methods of the service. `None` for a raw handler.
+    descriptor: Option<&'static ServiceDescriptor>,
+    make: MakeDispatcher,
+    /// The schema of the service. `None` for a raw handler.
+    schema: Option<&'static Schema>,
+}
+
+type MakeDispatcher = Box<dyn Fn() -> Box<dyn Dispatch> + Send + Sync>;
+
+impl Route {
+    pub(super) fn new(method: &Method, service: usize, position: usize, raw: bool) -> Self {
+        Self {
+            service,
+            position,
+            name: method.full_name(),
+            id: method.id(),
+            cancellable: method.is_cancellable(),
+            kind: method.kind(),
+            allowed_peers: method.allowed_peers(),
+            raw,
+            refused: AtomicU64::new(0),
+            offload: OffloadPolicy::default(),
+        }
+    }
+}
+
+impl Router {
+    /// Adds a typed service.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Configuration` if a service of that name exists, or if a method's id is in use.
+    pub(crate) fn add_service<S: Service>(&mut self, service: S) -> Result<(), RpcError> {
+        let name = S::DESCRIPTOR.name();
+        if self.services.iter().any(|entry| entry.descriptor.is_some_and(|service| service.name() == name)) {
+            return Err(misconfigured(format!(
+                "duplicate service name `{name}`: rename one with #[service(name = \"…\")]"
+            )));
+        }
+        for (position, method) in S::DESCRIPTOR.methods().iter().enumerate() {
+            self.add_route(method, position, false)?;
+        }
+        self.services.push(Entry {
+            descriptor: Some(S::DESCRIPTOR),
+            make: Box::new(move || dispatcher(service.clone())),
+            schema: S::schema(),
+        });
+        Ok(())
+    }
+
+    /// Adds a raw handler, or replaces the raw handler of that name.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Configuration` if a typed service has a method of that name.
+    pub(crate) fn add_raw<I, H, F>(&mut self, name: String, handler: H, interceptor: Arc<I>) -> Result<(), RpcError>
+    where
+        I: Interceptor,
+        H: Fn(Bytes) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<Bytes, RpcError>> + Send + 'static,
+    {
+        let (handler, method) = (Arc::new(handler), leaked(Method::new(name.leak(), &[])));
+        let make = move || raw_dispatcher(Arc::clone(&handler), method, Arc::clone(&interceptor));
+        self.add_raw_route(method, Box::new(make))
+    }
+
+    /// Adds a raw streaming handler, or replaces the raw handler of that name.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Configuration` if a typed service has a method of that name.
+    pub(crate) fn add_raw_streaming<I, H, F, St>(
+        &mut self,
+        name: String,
+        handler: H,
+        interceptor: Arc<I>,
+    ) -> Result<(), RpcError>
+    where
+        I: Interceptor,
+        H: Fn(Streaming<Bytes>) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<St, RpcError>> + Send + 'static,
+        St: Stream<Item = Result<Bytes, RpcError>> + Send + 'static,
+    {
+        let (handler, method) = (Arc::new(handler), leaked(Method::new(name.leak(), &[]).bidirectional()));
+        let make = move || raw_streaming_dispatcher(Arc::clone(&handler), method, Arc::clone(&interceptor));
+        self.add_raw_route(method, Box::new(make))
+    }
+
+    fn add_raw_route(&mut self, method: &Method, make: MakeDispatcher) -> Result<(), RpcError> {
+        if let Some(route) = self.routes.get(&method.id())
+            && route.name == method.full_name()
+            && route.raw
+        {
+            let service = route.service;
+            self.routes.insert(method.id(), Arc::new(Route::new(method, service, 0, true)));
+            self.services[service].make = make;
+            return Ok(());
+        }
+        self.add_route(method, 0, true)?;
+        self.services.push(Entry { descriptor: None, make, schema: None });
+        Ok(())
+    }
+
+    /// Returns the route of a method.
+    pub(crate) fn route(&self, method_id: u64) -> Option<&Arc<Route>> {
+        self.routes.get(&method_id)
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
+        self.routes.values()
+    }
+
+    /// Returns whether typed clients may send rows. They must not if their calls could reach a raw handler, which
+    /// expects plain MessagePack.
+    pub(crate) fn accepts_rows(&self) -> bool {
+        !self.has_raw_typed_method
+    }
+
+    /// Creates a dispatcher for one of the services.
+    pub(crate) fn dispatcher(&self, service: usize) -> Box<dyn Dispatch> {
+        (self.services[service].make)()
+    }
+
+    pub(crate) fn services(&self) -> usize {
+        self.services.len()
+    }
+
+    /// Returns the typed services in the order of their registration.
+    pub(crate) fn descriptors(&self) -> impl Iterator<Item = &'static ServiceDescriptor> {
+        self.services.iter().filter_map(|entry| entry.descriptor)
+    }
+
+    /// Returns the methods and the schema of each service. A raw handler has neither.
+    pub(crate) fn schemas(
+        &self,
+    ) -> impl Iterator<Item = Option<(&'static ServiceDescriptor, Option<&'static Schema>)>> {
+        self.services.iter().map(|entry| Some((entry.descriptor?, entry.schema)))
+    }
+
+    /// Adds a method of the service that is being registered.
+    fn add_route(&mut self, method: &Method, position: usize, raw: bool) -> Result<(), RpcError> {
+        let name = method.full_name();
+        // The name of a typed method has the form `Service.method`. rpcnet's own raw methods have no typed callers.
+        self.has_raw_typed_method |= raw && name.contains('.') && !OWN_RAW_METHODS.contains(&name);
+        let route = Route::new(method, self.services.len(), position, raw);
+        match self.routes.insert(method.id(), Arc::new(route)) {
+            None => Ok(()),
+            Some(taken) if taken.name == name => Err(misconfigured(format!("duplicate method `{name}`"))),
+            Some(taken) => Err(misconfigured(format!(
+                "methods `{name}` and `{}` have the same id: rename one with #[rpc(rename = \"…\")]",
+                taken.name
+            ))),
+        }
+    }
+}
+
+/// Returns a method that is never freed, so that errors, contexts and interceptors can refer to it.
+fn leaked(method: Method) -> &'static Method {
+    Box::leak(Box::new(method))
+}
+
+fn misconfigured(message: String) -> RpcError {
+    RpcError::new(ErrorKind::Configuration, Executed::No, message)
+}
+
+/// Returns whether rpcnet itself calls this method to find out whether a server has it.
+pub(super) fn is_optional_method(id: u64) -> bool {
+    OWN_RAW_METHODS.iter().any(|name| crate::call::method_id(name) == id)
+}
+
+/// The comparison of schemas, and the bulk messages of `rpcnet-cluster`.
+const OWN_RAW_METHODS: [&str; 2] = ["rpcnet.Schema.compare", "rpcnet.cluster.bulk"];

@@ -1,0 +1,70 @@
+//! Starts the handlers of streaming calls.
+
+use std::sync::Arc;
+
+use super::{Gate, Route};
+use crate::{
+    Context,
+    call::{ByteBudget, CallStreams, CountedMessages, Queue, StreamingHandler},
+    codec::Body,
+    limits::StreamBudget,
+    proto::{Encoding, Status},
+    service::{EncodedCall, Reply, response_frames},
+};
+
+impl Gate {
+    /// Runs the handler of an admitted streaming call as a task. `kept` is dropped when the handler has stopped.
+    pub(crate) fn start_streaming(
+        &self,
+        route: &Arc<Route>,
+        (message, encoding): (Body, Encoding),
+        context: Context,
+        kept: impl Send + 'static,
+    ) -> StreamingHandler {
+        let budget = self.share.as_ref().map(|share| Box::new(StreamBudget::new(share)) as Box<dyn ByteBudget>);
+        let requests = Arc::new(Queue::new(QUEUE_BYTES_MAX));
+        let responses = Arc::new(Queue::with_budget(QUEUE_BYTES_MAX, budget));
+        let streams = CallStreams {
+            requests: Arc::clone(&requests),
+            responses: Arc::clone(&responses),
+            response_bytes_max: context.response_bytes_max(),
+            messages: CountedMessages::default(),
+        };
+        let mut end = FinalResponse { responses: Arc::clone(&responses), context: context.clone(), reply: None };
+        self.start(
+            route,
+            EncodedCall::streaming(route.id, message, encoding, streams),
+            context.clone(),
+            move |reply| {
+                // `kept` is dropped before the final response is sent, because the caller may make the next call immediately.
+                drop(kept);
+                end.reply = Some(reply);
+                drop(end);
+            },
+        );
+        StreamingHandler::new(requests, responses, context)
+    }
+}
+
+/// A guard whose drop sends the final response of a call, however the handler has ended.
+struct FinalResponse {
+    responses: Arc<Queue>,
+    context: Context,
+    reply: Option<Reply>,
+}
+
+impl Drop for FinalResponse {
+    fn drop(&mut self) {
+        let reply = self.reply.take().unwrap_or_else(|| Reply::dropped(self.context.has_started()));
+        let reply = reply.bounded(self.context.response_bytes_max());
+        let bytes = reply.message.as_slice().len();
+        self.responses.push_frames(response_frames(0, reply), bytes);
+        if self.responses.has_overflowed() {
+            self.responses.push_last(response_frames(0, Reply::status(Status::ResponseDiscarded, "")));
+        }
+        self.responses.end(Ok(()));
+    }
+}
+
+/// The maximum size in bytes of a call's request queue, and of its response queue.
+pub(crate) const QUEUE_BYTES_MAX: usize = 64 * 1024;

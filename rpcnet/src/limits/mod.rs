@@ -1,0 +1,33 @@
+//! Divides a server's memory, calls and connections among its peers. This module does no IO.
+//!
+//! Every byte, call and connection is counted three times: for the server ([`Accounts`]), for the peer that has caused
+//! it (its account, found by a [`PeerKey`]), and for the connection ([`Share`]). [`fair_share`] decides whether the three
+//! numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an IO thread.
+
+mod account;
+mod eviction;
+mod fair_share;
+mod memory;
+mod peer_key;
+mod progress;
+mod rate_limit;
+mod refusals;
+mod response_size;
+mod scheduler;
+mod settings;
+mod share;
+mod stream_budget;
+mod unread;
+
+pub(crate) use account::{Accounts, CountedConnection, Resource};
+pub(crate) use fair_share::Purpose;
+pub(crate) use memory::{CallPermit, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
+pub(crate) use peer_key::PeerKey;
+pub(crate) use progress::STALL_CHECKS;
+pub use rate_limit::RateLimiter;
+pub(crate) use refusals::Refusal;
+pub(crate) use response_size::ResponseSizes;
+pub(crate) use scheduler::{BURST_TIME_MAX, Scheduler};
+pub(crate) use settings::{MESSAGE_BYTES_DEFAULT, ServerLimits};
+pub(crate) use share::{Charge, Link, Share};
+pub(crate) use stream_budget::StreamBudget;

@@ -1,0 +1,59 @@
+//! The key by which peers are told apart.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+/// Identifies the peer that the resources of a connection are charged to. The connection's carrier provides it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum PeerKey {
+    /// An IPv4 address, or the /64 prefix of an IPv6 address, since every host may use a whole /64 (RFC 4291, section
+    /// 2.5.4).
+    Network(IpAddr),
+    /// A peer without an address.
+    #[cfg(test)]
+    Local(u64),
+}
+
+impl PeerKey {
+    /// Returns the key of the peer's site. An IPv6 site usually gets a /48 or /56 prefix (RFC 6177), and may use each
+    /// /64 in it.
+    pub(super) fn site(self) -> Self {
+        self.with_prefix(48)
+    }
+
+    fn with_prefix(self, bits: u32) -> Self {
+        match self {
+            Self::Network(IpAddr::V6(ip)) => Self::Network(Ipv6Addr::from_bits(ip.to_bits() & !(!0 >> bits)).into()),
+            other => other,
+        }
+    }
+}
+
+impl From<SocketAddr> for PeerKey {
+    fn from(addr: SocketAddr) -> Self {
+        Self::Network(addr.ip().to_canonical()).with_prefix(64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(ip: &str) -> PeerKey {
+        SocketAddr::new(ip.parse().expect("an address"), 1).into()
+    }
+
+    #[test]
+    fn groups_ipv6_addresses_by_network() {
+        assert_eq!(key("2001:db8:1:2:3::4"), key("2001:db8:1:2::"));
+        assert_ne!(key("2001:db8:1:2::"), key("2001:db8:1:3::"));
+        assert_eq!(key("::ffff:192.0.2.1"), key("192.0.2.1"));
+        assert_ne!(key("::ffff:192.0.2.1"), key("::ffff:192.0.2.2"));
+    }
+
+    #[test]
+    fn groups_ipv6_networks_by_site() {
+        assert_eq!(key("2001:db8:1:2:3::4").site(), key("2001:db8:1:ff00::").site());
+        assert_ne!(key("2001:db8:1::").site(), key("2001:db8:2::").site());
+        assert_ne!(key("192.0.2.1").site(), key("192.0.2.2").site());
+    }
+}

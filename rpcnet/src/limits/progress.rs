@@ -1,0 +1,208 @@
+//! Tracks the bytes that a connection waits for, to find clients that have stalled.
+
+use std::{
+    future::Future,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use tokio::{
+    sync::{Mutex, Notify},
+    time::timeout,
+};
+
+use crate::{lifecycle::CountGuard, sys::RECHECK_INTERVAL};
+
+/// The progress of a client in sending its requests and acknowledging its responses.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// The number of bytes that the client still has to send or to acknowledge.
+    pub(super) waiting: AtomicUsize,
+    /// The number of bytes that the client has sent or acknowledged so far. Wraps around.
+    progress: AtomicUsize,
+    /// The number of streams whose handlers do not read. Their data may fill the flow-control window, so that the client
+    /// cannot send on other streams.
+    blocked_on_handler: AtomicUsize,
+    /// Notified when memory is released.
+    pub(super) released: Notify,
+    /// Held by the response that is next in line for memory.
+    next: Mutex<()>,
+}
+
+impl Progress {
+    /// Returns the number of bytes that the client still has to send or to acknowledge.
+    pub(crate) fn waiting(&self) -> usize {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
+    /// Records that the client has sent or acknowledged `bytes`.
+    pub(crate) fn record(&self, bytes: usize) {
+        self.progress.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Waits until `reserve` returns `true`.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancel safe.
+    pub(super) async fn wait_for_room(&self, mut reserve: impl FnMut() -> bool) {
+        while !reserve() {
+            // Only one response at a time checks often for memory, since thousands may be waiting. The others check
+            // once a second, in case they need less than that one.
+            let Ok(_next) = timeout(Duration::from_secs(1), self.next.lock()).await else { continue };
+            while !reserve() {
+                // The share also grows when other connections release memory, which sends no notification.
+                let _ = timeout(RECHECK_INTERVAL, self.released.notified()).await;
+            }
+            return;
+        }
+    }
+
+    /// Returns whether a stream waits for its handler to read requests.
+    pub(super) fn is_blocked_on_handler(&self) -> bool {
+        self.blocked_on_handler.load(Ordering::Relaxed) > 0
+    }
+
+    /// Waits for a handler. Until it is ready, the client does not count as stalled.
+    pub(crate) async fn blocked_on_handler<T>(&self, handler: impl Future<Output = T>) -> T {
+        let _counted = CountGuard::begin(&self.blocked_on_handler);
+        handler.await
+    }
+
+    /// Returns whether the client has made less than `bytes_min` of progress for [`STALL_CHECKS`] checks, although the
+    /// server was waiting for its requests or acknowledgements each time.
+    ///
+    /// A client that only leaves responses of a few streaming calls unread has four times as long. It may be busy with
+    /// the last items, and QUIC reports only after a tenth of the stream's window that it has read something.
+    ///
+    /// `since` is the state when the client last made progress. `streamed` is the memory of the responses of streaming calls. `sent` is the number of stream bytes that the carrier has sent
+    /// so far. Its growth also counts as progress, because the last megabyte of a response is recorded as acknowledged
+    /// only when the client has acknowledged the whole response.
+    pub(crate) fn is_stalled(
+        &self,
+        since: &mut Option<LastProgress>,
+        streamed: usize,
+        sent: usize,
+        bytes_min: usize,
+    ) -> bool {
+        let is_blocked = self.is_blocked_on_handler();
+        let waiting = self.waiting.load(Ordering::Relaxed);
+        let progress = self.progress.load(Ordering::Relaxed);
+        if let Some(last) = since
+            && !is_blocked
+            && waiting > 0
+            // There may be fewer than `bytes_min` left to send or to acknowledge.
+            && progress.wrapping_sub(last.progress) < bytes_min.min(last.waiting)
+            && sent.wrapping_sub(last.sent) < bytes_min
+        {
+            last.checks += 1;
+            let is_reader = waiting <= streamed && streamed <= UNREAD_BYTES_MAX;
+            return last.checks >= if is_reader { 4 * STALL_CHECKS } else { STALL_CHECKS };
+        }
+        *since = (!is_blocked && waiting > 0).then_some(LastProgress { waiting, progress, sent, checks: 0 });
+        false
+    }
+}
+
+/// The state of a connection when its client last made progress.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastProgress {
+    waiting: usize,
+    progress: usize,
+    sent: usize,
+    /// The number of checks since then.
+    checks: u32,
+}
+
+/// The number of checks without progress after which a client counts as stalled. They are spread over the stall
+/// timeout, so a client is disconnected after at most 1.25 times this timeout.
+pub(crate) const STALL_CHECKS: u32 = 4;
+
+/// The size in bytes of unread responses up to which a client counts as a slow reader. Each stream takes up to 1.1 MiB.
+const UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn client_with_too_little_progress_is_stalled() {
+        let memory = Progress::default();
+        let mut since = None;
+        assert_eq!(checks_until_stalled(&memory, &mut since), None, "nothing is waiting");
+        memory.waiting.store(100, Ordering::Relaxed);
+        assert!(!memory.is_stalled(&mut since, 0, 0, 50), "first check");
+        memory.record(50);
+        assert!(!memory.is_stalled(&mut since, 0, 0, 50), "enough progress");
+        memory.record(49);
+        assert_eq!(checks_until_stalled(&memory, &mut since), Some(STALL_CHECKS));
+    }
+
+    #[test]
+    fn client_with_slow_but_steady_progress_is_not_stalled() {
+        let memory = Progress::default();
+        memory.waiting.store(1000, Ordering::Relaxed);
+        let mut since = None;
+        for check in 0..10 * STALL_CHECKS {
+            assert!(!memory.is_stalled(&mut since, 0, 0, 50), "{check}");
+            memory.record(50_usize.div_ceil(STALL_CHECKS as usize));
+        }
+    }
+
+    #[test]
+    fn client_that_reads_a_large_response_is_not_stalled() {
+        let memory = Progress::default();
+        memory.waiting.store(1000, Ordering::Relaxed);
+        let mut since = None;
+        assert!((0..10 * STALL_CHECKS as usize).all(|check| !memory.is_stalled(&mut since, 0, 50 * check, 50)));
+    }
+
+    /// Returns the number of checks after which the client counts as stalled.
+    fn checks_until_stalled(memory: &Progress, since: &mut Option<LastProgress>) -> Option<u32> {
+        (1..=2 * STALL_CHECKS).find(|_| memory.is_stalled(since, 0, 0, 50))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_one_of_many_waiting_responses_checks_for_memory() {
+        let memory = Progress::default();
+        let (checks, free) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let reserve = || {
+            checks.fetch_add(1, Ordering::Relaxed);
+            free.load(Ordering::Relaxed) > 0
+        };
+        let waiting = futures::future::join_all((0..1000).map(|_| memory.wait_for_room(reserve)));
+        let release = async {
+            tokio::time::sleep(5 * RECHECK_INTERVAL).await;
+            free.store(1, Ordering::Relaxed);
+        };
+        tokio::join!(waiting, release);
+        assert!(checks.into_inner() <= 2 * 1000 + 12);
+    }
+
+    #[test]
+    fn client_that_acknowledges_all_waiting_bytes_is_not_stalled() {
+        let memory = Progress::default();
+        memory.waiting.store(1, Ordering::Relaxed);
+        let mut since = None;
+        assert!(!memory.is_stalled(&mut since, 0, 0, 50));
+        memory.record(1);
+        assert!(!memory.is_stalled(&mut since, 0, 0, 50));
+        assert_eq!(checks_until_stalled(&memory, &mut since), Some(STALL_CHECKS));
+    }
+
+    #[test]
+    fn client_is_not_stalled_while_handler_does_not_read() {
+        let memory = Progress::default();
+        memory.waiting.store(1, Ordering::Relaxed);
+        let mut since = None;
+        assert!(memory.blocked_on_handler(std::future::ready(())).now_or_never().is_some());
+        let mut blocked_on_handler = Box::pin(memory.blocked_on_handler(std::future::pending::<()>()));
+        assert!((&mut blocked_on_handler).now_or_never().is_none());
+        assert_eq!(checks_until_stalled(&memory, &mut since), None);
+        drop(blocked_on_handler);
+        assert!(!memory.is_stalled(&mut since, 0, 0, 1), "first check after the handler");
+        assert_eq!(checks_until_stalled(&memory, &mut since), Some(STALL_CHECKS));
+    }
+}

@@ -1,0 +1,240 @@
+//! Compares services with their lock files, in the tests that `#[rpcnet::service(lock = "…")]` generates.
+
+use std::{
+    fmt,
+    fs::File,
+    io::{self, Seek, Write},
+    path::Path,
+};
+
+use super::{ServiceDescription, version::Described};
+use crate::input_file::text_of;
+
+/// The reason why a service does not match its lock file.
+pub struct LockError(String);
+
+// Tests print errors with `Debug`.
+impl fmt::Debug for LockError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Compares a service with the lock file at `path`. `S` provides the service's schema.
+///
+/// Adds compatible changes to the file. If the environment variable `RPCNET_LOCK` is `write`, adds all changes. Does
+/// not change the file if the variable `CI` is set, because the changes would be thrown away.
+///
+/// `conditional` contains the names of methods with a `cfg`. If one is missing in this build, its locked version is
+/// kept.
+///
+/// # Errors
+///
+/// Returns an error if a change breaks clients of the locked version, if the file cannot be read or written, or if it
+/// is outdated and the variable `CI` is set.
+pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), LockError> {
+    let accept = std::env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write");
+    let undescribed = || LockError("the types of the service cannot be described, because `Deserialize` panics".into());
+    let description = S::schema().description().ok_or_else(undescribed)?;
+    let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false");
+    let current = description.without_documentation();
+    update(&current, conditional, path.as_ref(), accept, in_ci).map_err(LockError)
+}
+
+/// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
+/// unless `accept` is `true`. Also fails if the file is outdated and `in_ci` is `true`.
+fn update(
+    current: &ServiceDescription,
+    conditional: &[&str],
+    path: &Path,
+    accept: bool,
+    in_ci: bool,
+) -> Result<(), String> {
+    let name = path.display();
+    let failed = |error: io::Error| format!("cannot update `{name}`: {error}");
+    let changed =
+        |text: &str| changed(text, current, conditional, accept).map_err(|problem| format!("`{name}`: {problem}"));
+    // First opens the file only for reading, because an unchanged file may be read-only. The file is locked,
+    // because other tests may update other services in it at the same time.
+    let text = match File::open(path).and_then(|file| file.lock_shared().and_then(|()| text_of(&file))) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        text => text.map_err(|error| format!("cannot read `{name}`: {error}"))?,
+    };
+    if changed(&text)?.is_none() {
+        return Ok(());
+    }
+    if in_ci {
+        let service = &current.name;
+        return Err(format!("`{name}` is outdated: run the tests of `{service}` on your machine, and commit the file"));
+    }
+    let mut file = File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(failed)?;
+    file.lock().map_err(failed)?;
+    let before = text_of(&file).map_err(failed)?;
+    let Some(text) = changed(&before)? else { return Ok(()) };
+    for change in uncertain_changes(&before, current) {
+        // The test harness would hide the output of `eprintln!`. A warning that cannot be printed is no failure.
+        let _ = writeln!(io::stderr(), "warning: `{name}`: {change}: check that it has `#[serde(default)]`");
+    }
+    file.rewind().and_then(|()| file.set_len(0)).and_then(|()| file.write_all(text.as_bytes())).map_err(failed)
+}
+
+/// Returns the changes since the lock file with this text whose effect is unknown.
+fn uncertain_changes(text: &str, current: &ServiceDescription) -> Vec<String> {
+    let services: Vec<ServiceDescription> = serde_json::from_str(text).unwrap_or_default();
+    let locked = services.iter().find(|service| service.name == current.name);
+    locked.map(|locked| locked.uncertain_changes(current)).unwrap_or_default()
+}
+
+/// Returns the new text of a lock file, or `None` if it already contains `current`.
+fn changed(
+    text: &str,
+    current: &ServiceDescription,
+    conditional: &[&str],
+    accept: bool,
+) -> Result<Option<String>, String> {
+    let mut services: Vec<ServiceDescription> = match text.trim() {
+        "" => Vec::new(),
+        text => serde_json::from_str(text)
+            .map_err(|error| format!("not a valid lock file: {error}; remove the file and run the test again"))?,
+    };
+    match services.iter_mut().find(|service| service.name == current.name) {
+        Some(locked) => {
+            let current = with_missing(current, locked, conditional);
+            if *locked == current {
+                return Ok(None);
+            }
+            let changes = locked.breaking_changes(&current);
+            if !accept && !changes.is_empty() {
+                return Err(explain(&current.name, &changes));
+            }
+            *locked = current;
+        }
+        None => services.push(current.clone()),
+    }
+    services.sort_by(|left, right| left.name.cmp(&right.name));
+    format(&services).map(Some).map_err(|error| error.to_string())
+}
+
+/// Adds the methods that a `cfg` disables in this build, and their types, as they are in the lock file.
+fn with_missing(current: &ServiceDescription, locked: &ServiceDescription, conditional: &[&str]) -> ServiceDescription {
+    let mut all = current.clone();
+    // `conditional` contains a name several times if the method has several `cfg` variants.
+    for name in conditional {
+        if !all.methods.iter().any(|method| method.name == *name)
+            && let Some(missing) = locked.method(name)
+        {
+            all.methods.extend(missing.methods);
+            for (name, definition) in missing.types {
+                all.types.entry(name).or_insert(definition);
+            }
+        }
+    }
+    all.methods.sort_by(|left, right| left.name.cmp(&right.name));
+    all
+}
+
+/// Returns the text of a lock file with these services.
+pub fn format(services: &[ServiceDescription]) -> Result<String, serde_json::Error> {
+    serde_json::to_string_pretty(services).map(|text| compact(&text))
+}
+
+/// Writes each part of a JSON document on a single line if it fits, so that a changed field is one line in a diff.
+fn compact(pretty: &str) -> String {
+    let lines: Vec<&str> = pretty.lines().collect();
+    let indentation = |line: &str| line.len() - line.trim_start().len();
+    let (mut text, mut at) = (String::new(), 0);
+    while let Some(line) = lines.get(at) {
+        let indentation_of_line = indentation(line);
+        let is_end = |other: &&str| indentation(other) == indentation_of_line;
+        let part = match lines[at + 1..].iter().position(is_end) {
+            Some(end) if line.ends_with(['{', '[']) => &lines[at..at + end + 2],
+            _ => &lines[at..=at],
+        };
+        let joined = part.iter().map(|line| line.trim_start()).collect::<Vec<_>>().join(" ");
+        let fits = indentation_of_line + joined.len() <= LINE_LENGTH_MAX;
+        text.extend([&line[..indentation_of_line], if fits { &joined } else { line.trim_start() }, "\n"]);
+        at += if fits { part.len() } else { 1 };
+    }
+    text
+}
+
+const LINE_LENGTH_MAX: usize = 100;
+
+fn explain(service: &str, changes: &[String]) -> String {
+    format!(
+        "`{service}` has changes that break existing clients:\n  {}\n\n\
+         Clients and servers are not updated at the same moment. Until all are updated, these calls fail.\n\
+         - Add a field as an `Option` or with `#[serde(default)]`, and keep the old one until all clients are updated.\n\
+         - Rename a field only in the code, with `#[serde(rename = \"old name\")]`.\n\
+         - For other changes, add a method.\n\
+         To accept the changes, run `RPCNET_LOCK=write cargo test`, and commit the file.",
+        changes.join("\n  ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn service(arguments: &str) -> ServiceDescription {
+        let text = format!(
+            r#"{{"name": "Greeting", "types": {{}}, "methods": [{{"name": "greet", "arguments": [{arguments}],
+                "response": {{"primitive": "string"}}, "error": {{"primitive": "string"}}}}]}}"#
+        );
+        serde_json::from_str(&text).expect("a valid description")
+    }
+
+    #[test]
+    fn short_json_values_are_written_on_one_line() {
+        let (short, long) = ("a".repeat(40), "b".repeat(60));
+        let value = serde_json::json!([{"x": [1, {"y": "{"}]}, {"y": [short, long, {}]}]);
+        let pretty = serde_json::to_string_pretty(&value).expect("valid JSON");
+        let expected = format!(
+            "[\n  {{ \"x\": [ 1, {{ \"y\": \"{{\" }} ] }},\n  {{\n    \"y\": [\n      \"{short}\",\n      \"{long}\",\n      \
+             {{}}\n    ]\n  }}\n]\n"
+        );
+        assert_eq!(compact(&pretty), expected);
+    }
+
+    #[test]
+    fn compatible_changes_are_written_and_others_refused() -> Result<(), String> {
+        const NAME: &str = r#"{"name": "name", "type": {"primitive": "string"}}"#;
+        const NOTE: &str = r#"{"name": "note", "type": {"optional": {"primitive": "u8"}}, "optional": true}"#;
+        let path = std::env::temp_dir().join(format!("rpcnet-lock-{}", std::process::id()));
+        let read = || std::fs::read_to_string(&path).expect("a lock file");
+        update(&service(NOTE), &[], &path, false, false)?;
+        let first = read();
+        update(&service(NOTE), &[], &path, false, false)?;
+        assert_eq!(read(), first);
+
+        std::fs::write(&path, format!("\u{feff}{first}")).expect("written");
+        update(&service(NOTE), &[], &path, false, true)?;
+        std::fs::write(&path, &first).expect("written");
+
+        let error =
+            update(&service(&format!("{NOTE}, {NAME}")), &[], &path, false, false).expect_err("a required argument");
+        assert!(error.contains("  `greet.name` is required, but not sent\n"), "{error}");
+        assert_eq!(read(), first, "a refused change is not written");
+        update(&service(&format!("{NOTE}, {NAME}")), &[], &path, true, false)?;
+        let error = update(&service(NAME), &[], &path, false, true).expect_err("CI would lose the change");
+        assert!(error.contains("is outdated"), "{error}");
+        update(&service(NAME), &[], &path, false, false)?;
+        update(&service(NAME), &[], &path, false, true)?;
+        assert!(!read().contains("note"), "a removed `Option` is a compatible change");
+        std::fs::remove_file(&path).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn methods_disabled_by_a_cfg_stay_in_the_lock_file() -> Result<(), String> {
+        let one = service("");
+        let mut both = one.clone();
+        both.methods.push(one.methods[0].clone());
+        both.methods[1].name = "debug".into();
+        both = both.without_documentation();
+        let lock = changed("", &both, &[], false)?.expect("a new file");
+        assert_eq!(changed(&lock, &one, &["debug", "debug"], false), Ok(None));
+        let error = changed(&lock, &one, &[], false).expect_err("a removed method");
+        assert!(error.contains("`debug` was removed"), "{error}");
+        Ok(())
+    }
+}

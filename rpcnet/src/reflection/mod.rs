@@ -1,0 +1,174 @@
+//! The reflection service, which describes the services of a server. Requires the feature `reflection`.
+//!
+//! [`ServerBuilder::reflection`](crate::ServerBuilder::reflection) adds it to a server. [`ReflectionClient`] calls it,
+//! and so does the command `rpcnet describe`.
+//!
+//! The descriptions need no derive besides serde's: a type is described by observing its `Deserialize` implementation.
+//! Some attributes, such as `#[serde(flatten)]` and `#[serde(untagged)]`, hide the structure of a type. It is then
+//! [`Type::Opaque`].
+//!
+//! With this feature, client and server also compare their versions of a service, even if the server does not have the
+//! reflection service. A call that would lose data fails with
+//! [`ErrorKind::UnknownMethod`](crate::ErrorKind::UnknownMethod) instead, and its error describes the difference.
+
+mod check;
+mod comparisons;
+mod describer;
+mod lock;
+mod registry;
+pub(crate) mod schema;
+mod usage;
+mod version;
+
+/// The interface for the rest of the crate. Without the feature `reflection`, `disabled.rs` replaces it.
+pub(crate) mod internal {
+    pub(crate) use super::{
+        check::{Check, Comparison, ComparisonTask, ServerSchemas},
+        registry::Registry,
+        usage::CallerUsage,
+        version::{COMPARE, CalledSchema},
+    };
+    pub use super::{
+        describer::Describer,
+        lock::{LockError, check_lock, format as schema_lock},
+        version::{Described, Schema},
+    };
+}
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub use schema::{
+    EnumRepresentation, Field, Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+};
+
+use crate::Service;
+use registry::Registry;
+use version::Schema;
+
+/// Describes a service without a server, for example to [compare](ServiceDescription::breaking_changes) it with an
+/// earlier version in a test.
+///
+/// ```
+/// # mod greeting {
+/// #[rpcnet::service]
+/// pub trait Greeting {
+///     async fn greet(&self, name: String) -> Result<String, String>;
+/// }
+/// # }
+/// # use greeting::*;
+/// # struct MyGreeting;
+/// # impl Greeting for MyGreeting {
+/// #     async fn greet(&self, name: String) -> Result<String, String> { Ok(format!("Hello, {name}!")) }
+/// # }
+/// let greeting = rpcnet::reflection::describe::<GreetingServer<MyGreeting>>();
+/// assert_eq!(greeting.methods[0].arguments[0].name, "name");
+/// ```
+pub fn describe<S: Service>() -> ServiceDescription {
+    let description = S::schema().and_then(Schema::description);
+    description.cloned().unwrap_or_else(|| ServiceDescription::new(S::DESCRIPTOR.name(), ""))
+}
+
+/// The service `rpcnet.Reflection`, which describes the services of a server and counts their calls.
+#[rpcnet_macros::service(name = "rpcnet.Reflection", crate = "crate")]
+pub trait Reflection {
+    /// Returns the names of the server's services.
+    #[rpc(idempotent, timeout = "5s")]
+    async fn services(&self) -> Result<Vec<String>, ReflectionError>;
+
+    /// Describes a service.
+    #[rpc(idempotent, timeout = "5s")]
+    async fn describe(&self, service: String) -> Result<ServiceDescription, ReflectionError>;
+
+    /// Returns how often each method was called since the server was started, with a separate count for callers that
+    /// have another version of the method.
+    #[rpc(idempotent, timeout = "5s", rename = "usage")]
+    async fn usage_by_caller_schema(&self) -> Result<Usage, ReflectionError>;
+}
+
+/// The calls that a server has received since it was started. Before you remove a method or an argument, check whether
+/// it is still in use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The time since the server was started, in seconds.
+    pub uptime_seconds: u64,
+    /// The calls of each method, in the order in which the services declare them. Each method has an entry for
+    /// [`CallerSchema::Matches`], and one for each other [`CallerSchema`] with at least one call.
+    pub methods: Vec<MethodUsage>,
+}
+
+/// The calls of a method by all callers with the same [`CallerSchema`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MethodUsage {
+    /// The full name of the method, such as `Greeting.greet`.
+    pub method: String,
+    /// How the callers' version of the method compares with the server's.
+    pub schema: CallerSchema,
+    /// The number of calls. Calls that were refused because of a limit may be included.
+    pub calls: u64,
+    /// The time since the last call in seconds, or `None` if there was none.
+    pub last_call_seconds_ago: Option<u64>,
+}
+
+/// A caller's version of a method, compared with the server's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum CallerSchema {
+    /// The arguments, the response and all of their types are the same.
+    Matches,
+    /// The arguments, the response or their types differ. The versions may still be compatible.
+    Differs,
+    /// The server does not know the caller's version. The caller may use JSON, lack the feature `reflection`, make only
+    /// raw calls on its connection, or not have described its version yet.
+    Unknown,
+}
+
+impl CallerSchema {
+    /// Returns the name that the value has in JSON, such as `matches`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Matches => "matches",
+            Self::Differs => "differs",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// The error of the reflection service.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ReflectionError {
+    /// The server has no service of this name.
+    #[error("the server has no service `{0}`")]
+    UnknownService(String),
+}
+
+/// Returns the reflection service. `registry` returns the registry of its server while the server exists.
+pub(crate) fn server(registry: impl Fn() -> Option<Arc<Registry>> + Send + Sync + 'static) -> impl Service {
+    ReflectionServer::new(Handler(Box::new(registry)))
+}
+
+struct Handler(Box<dyn Fn() -> Option<Arc<Registry>> + Send + Sync>);
+
+impl Reflection for Handler {
+    async fn services(&self) -> Result<Vec<String>, ReflectionError> {
+        let registry = self.0();
+        let services = registry.iter().flat_map(|registry| registry.services.iter().flatten());
+        Ok(services.map(|service| service.descriptor.name().to_owned()).collect())
+    }
+
+    async fn describe(&self, service: String) -> Result<ServiceDescription, ReflectionError> {
+        let description = self.0().and_then(|registry| registry.find(&service)?.schema?.description());
+        description.cloned().ok_or(ReflectionError::UnknownService(service))
+    }
+
+    async fn usage_by_caller_schema(&self) -> Result<Usage, ReflectionError> {
+        let usage = self.0().map(|registry| (registry.started_at.elapsed().as_secs(), registry.usage()));
+        let (uptime_seconds, methods) = usage.unwrap_or_default();
+        Ok(Usage { uptime_seconds, methods })
+    }
+}

@@ -1,0 +1,167 @@
+//! The schema of a service: its description, and a fingerprint with which peers detect that they have different
+//! versions.
+
+use std::{fmt, panic, ptr, sync::OnceLock};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::schema::{Difference, Effect, ServiceDescription};
+use crate::{
+    call::{MethodMap, method_id},
+    peer_text::printable,
+    proto::SchemaVersion,
+};
+
+/// Provides the schema of a service. Generated code implements this trait and `Signature` for the same struct.
+pub trait Described {
+    /// Returns the schema.
+    fn schema() -> &'static Schema;
+}
+
+/// The schema of the service that a call belongs to. Empty for a raw call.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CalledSchema(pub(super) Option<&'static Schema>);
+
+impl CalledSchema {
+    pub(crate) fn of<S: Described>() -> Self {
+        Self(Some(S::schema()))
+    }
+
+    /// Returns an id that identifies both a method and this version of the service.
+    pub(crate) fn version_id(self, method_id: u64) -> u64 {
+        self.0.map_or(method_id, |schema| schema.version_id(method_id))
+    }
+}
+
+/// The schema of a service, as this program defines it. The service is described when the schema is first needed.
+pub struct Schema {
+    describe: fn() -> ServiceDescription,
+    /// `None` if describing the service has failed.
+    described: OnceLock<Option<(SchemaVersion, ServiceDescription)>>,
+    /// The peers' versions that were already logged as different from this schema.
+    logged: Mutex<Vec<(Peer, u64)>>,
+}
+
+/// The role of a peer that has another version of a service than this process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Peer {
+    Client,
+    Server,
+}
+
+impl Schema {
+    /// Creates the schema of the service that `describe` describes.
+    pub const fn new(describe: fn() -> ServiceDescription) -> Self {
+        Self { describe, described: OnceLock::new(), logged: Mutex::new(Vec::new()) }
+    }
+
+    /// Returns the version and the description, or `None` if the service cannot be described.
+    pub(crate) fn described(&self) -> Option<(SchemaVersion, &ServiceDescription)> {
+        let described = self.described.get_or_init(|| {
+            // Describing a type calls its `Deserialize` implementation with unusual values, for which it may panic.
+            let description = panic::catch_unwind(self.describe).ok()?;
+            Some((version(&description), description))
+        });
+        described.as_ref().map(|(version, description)| (*version, description))
+    }
+
+    /// Combines a method's id with this version of the service into one id. The conversion is its own inverse: for
+    /// the combined id, this returns the method's id.
+    pub(crate) fn version_id(&self, method_id: u64) -> u64 {
+        // Each version has its own static schema, so the schema's address identifies the version.
+        method_id ^ (ptr::from_ref(self).addr() as u64).rotate_left(32)
+    }
+
+    pub(crate) fn description(&self) -> Option<&ServiceDescription> {
+        self.described().map(|(_, description)| description)
+    }
+
+    /// Returns whether to log the differences from a peer's version. Each version is logged only once, and at most
+    /// [`LOGGED_MAX`] versions are logged.
+    pub(crate) fn is_first(&self, peer: Peer, fingerprint: u64) -> bool {
+        let mut logged = self.logged.lock();
+        let is_first = logged.len() < LOGGED_MAX && !logged.contains(&(peer, fingerprint));
+        if is_first {
+            logged.push((peer, fingerprint));
+        }
+        is_first
+    }
+}
+
+impl fmt::Debug for Schema {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Schema").finish_non_exhaustive()
+    }
+}
+
+/// Returns the version of a description: the hashes of the service's name, and of everything that affects
+/// compatibility.
+pub(crate) fn version(description: &ServiceDescription) -> SchemaVersion {
+    let fingerprint = method_id(&description.without_documentation().to_string());
+    SchemaVersion { service: method_id(&description.name), fingerprint }
+}
+
+/// The incompatible methods of a client and a server with different versions of a service. The server sends them
+/// to the client.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Differences {
+    methods: Vec<IncompatibleMethod>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct IncompatibleMethod {
+    name: String,
+    /// A description of the differences for log and error messages.
+    differences: String,
+    /// Whether all calls of the method are refused. If not, only calls with certain values fail.
+    refused: bool,
+}
+
+impl From<Vec<Difference>> for Differences {
+    fn from(differences: Vec<Difference>) -> Self {
+        let mut methods: Vec<IncompatibleMethod> = Vec::new();
+        for Difference { method: name, summary, effect, .. } in differences {
+            let refused = effect == Effect::AllCalls;
+            match methods.last_mut().filter(|last| last.name == name) {
+                None => methods.push(IncompatibleMethod { name, differences: summary, refused }),
+                Some(last) => {
+                    last.differences = printable(&format!("{}; {summary}", last.differences));
+                    last.refused |= refused;
+                }
+            }
+        }
+        Self { methods }
+    }
+}
+
+impl Differences {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.methods.is_empty()
+    }
+
+    /// Returns the methods of `service` that the client must not call, each with the reason.
+    pub(crate) fn refused(self, service: &ServiceDescription) -> MethodMap<String> {
+        // Methods that the client does not have are ignored, because a server could name any number of them.
+        let is_known = |name: &str| service.methods.iter().any(|method| method.name == name);
+        let refused = self.methods.into_iter().filter(|method| method.refused && is_known(&method.name));
+        let id = |name: &str| method_id(&format!("{}.{name}", service.name));
+        refused.map(|method| (id(&method.name), printable(&method.differences))).collect()
+    }
+}
+
+impl fmt::Display for Differences {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let texts: Vec<_> = self.methods.iter().map(|method| method.differences.as_str()).collect();
+        f.write_str(&printable(&texts.join("; ")))
+    }
+}
+
+/// The method with which a client sends its description of a service. The response contains the [`Differences`].
+pub(crate) const COMPARE: &str = "rpcnet.Schema.compare";
+
+/// The size of the largest description that is compared. A service with 100 methods needs about 20 KiB.
+pub(crate) const DESCRIPTION_BYTES_MAX: usize = 64 * 1024;
+
+/// The maximum number of versions whose differences are logged.
+const LOGGED_MAX: usize = 16;

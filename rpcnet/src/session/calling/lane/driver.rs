@@ -1,0 +1,202 @@
+//! The task of a client's lane: sends requests, and completes calls when responses arrive.
+
+use std::{
+    future::Future,
+    mem,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{self, Poll, ready},
+};
+
+use bytes::Bytes;
+use tokio::{
+    task::yield_now,
+    time::{Instant, Sleep, sleep_until},
+};
+
+use super::{Exchange, Lane, tasks_dropped};
+use crate::{
+    RpcError,
+    call::Response,
+    carrier::{Path, ReceiveStream, SendStream},
+    proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, StreamKind, read_load},
+    session::calling::{load_reports::LoadReports, permits::draining_error},
+};
+
+pub(crate) struct Driver {
+    lane: Arc<Lane>,
+    receive: ReceiveStream,
+    send: SendStream,
+    reader: FrameReader,
+    exchange: Exchange,
+    load_reports: LoadReports,
+    /// A batch that the carrier has not accepted yet.
+    unsent: Bytes,
+    /// Fires when the first call may have expired.
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl Driver {
+    pub(crate) fn new(
+        lane: Arc<Lane>,
+        (receive, send): (ReceiveStream, SendStream),
+        load_reports: LoadReports,
+    ) -> Self {
+        let (reader, exchange) = (FrameReader::default(), Exchange::default());
+        let unsent = Bytes::copy_from_slice(&[StreamKind::Lane.byte()]);
+        Self { lane, receive, send, reader, exchange, load_reports, unsent, timer: None }
+    }
+
+    /// Runs until the lane fails or the server ends it. All calls of the lane have ended when this method returns.
+    pub(crate) async fn run(&mut self) -> RpcError {
+        let error = std::future::poll_fn(|cx| self.poll_drive(cx)).await;
+        self.lane.close(&error);
+        error
+    }
+
+    /// Sends requests and receives responses. Returns the error that ends the lane.
+    fn poll_drive(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
+        let mut read = self.read(cx);
+        if !self.unsent.is_empty() {
+            // The carrier may have been blocked for a long time. With the current time, the lane withdraws expired requests
+            // instead of sending them.
+            self.exchange.now = Some(Instant::now());
+        }
+        // If the server has dropped the idle connection, the requests stay in the lane. They then fail as "not sent",
+        // and can be retried.
+        let has_expired = self.lane.has_expired();
+        loop {
+            self.exchange.is_blocked = has_expired || !self.unsent.is_empty();
+            // Responses that arrived before a failure are delivered first.
+            let exchanged = self.lane.exchange(&mut self.exchange, cx);
+            if let Err(error) = mem::replace(&mut read, Ok(())).and(exchanged.map_err(RpcError::from)) {
+                return Poll::Ready(error);
+            }
+            if has_expired {
+                return Poll::Ready(self.read_to_end(Path::expired_error(), cx));
+            }
+            let sent = match self.poll_write(cx) {
+                Poll::Ready(Err(error)) => return Poll::Ready(self.read_to_end(error, cx)),
+                Poll::Ready(Ok(sent)) => sent,
+                Poll::Pending => false,
+            };
+            if self.exchange.is_deferred {
+                yield_task(cx);
+            }
+            // If a batch was sent or the timer has fired, the loop continues: there may be another batch, or cancel
+            // frames after a deadline.
+            if (!sent || self.exchange.is_deferred) && self.poll_timer(cx).is_pending() {
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Delivers the responses that arrived before sending failed. Returns `failure`, or a more specific error if the
+    /// server has ended the lane.
+    fn read_to_end(&mut self, failure: RpcError, cx: &mut task::Context<'_>) -> RpcError {
+        loop {
+            let read = self.read(cx);
+            let is_idle = self.exchange.responses.is_empty();
+            // Nothing can be sent any more, so the lane must not return another batch.
+            self.exchange.is_blocked = true;
+            let exchanged = self.lane.exchange(&mut self.exchange, cx);
+            match read.and(exchanged.map_err(RpcError::from)) {
+                Ok(()) if is_idle => return failure,
+                Ok(()) => {}
+                Err(error) => return error,
+            }
+        }
+    }
+
+    /// Reads the received frames and reports the server's load.
+    fn read(&mut self, cx: &mut task::Context<'_>) -> Result<(), RpcError> {
+        let mut load = None;
+        let read = self.read_frames(cx, &mut load);
+        self.load_reports.report(!self.exchange.responses.is_empty(), load);
+        read
+    }
+
+    /// Reads the received frames.
+    fn read_frames(&mut self, cx: &mut task::Context<'_>, load: &mut Option<u32>) -> Result<(), RpcError> {
+        let mut frames = 0;
+        while frames < FRAMES_AT_ONCE {
+            match self.receive.poll_receive(cx)? {
+                Poll::Ready(Some(chunk)) => {
+                    // The size counts as well, because the reader skips frames of unknown types without counting them.
+                    frames += chunk.len() / BYTES_PER_COUNTED_FRAME;
+                    self.reader.push(chunk);
+                }
+                // The server ends its lanes when it shuts down. Requests without a response never ran.
+                Poll::Ready(None) if self.reader.is_at_boundary() => return Err(draining_error()),
+                Poll::Ready(None) => return Err(ProtocolError::Truncated.into()),
+                Poll::Pending => return Ok(()),
+            }
+            while let Some(Frame { kind, payload }) = self.reader.next()? {
+                frames += 1;
+                match kind {
+                    FrameKind::Response => {
+                        let (head, message) = ResponseHead::read(payload)?;
+                        self.exchange.responses.push((head.call_id, Response::from_frame(head, message)));
+                    }
+                    FrameKind::Load => *load = Some(read_load(&payload)?),
+                    FrameKind::Void => {}
+                    _ => return Err(kind.unexpected()),
+                }
+            }
+        }
+        // There may be more frames, but the callers should run first.
+        cx.waker().wake_by_ref();
+        Ok(())
+    }
+
+    /// Passes the batch to the carrier. Returns whether there was a batch to send.
+    fn poll_write(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<bool, RpcError>> {
+        let mut sent = false;
+        loop {
+            if self.unsent.is_empty() {
+                if self.exchange.batch.is_empty() {
+                    return Poll::Ready(Ok(sent));
+                }
+                self.unsent = mem::take(&mut self.exchange.batch).freeze();
+            }
+            ready!(self.send.poll_send(&mut self.unsent, cx))?;
+            sent = true;
+        }
+    }
+
+    /// Returns `Poll::Ready` when a call may have expired.
+    fn poll_timer(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        let Some(due) = self.exchange.next_due else {
+            return Poll::Pending;
+        };
+        let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(due)));
+        // The timer is only moved to an earlier time, so that most calls do not have to change it.
+        if timer.deadline() > due {
+            timer.as_mut().reset(due);
+        }
+        ready!(timer.as_mut().poll(cx));
+        self.timer = None;
+        self.exchange.now = Some(Instant::now());
+        Poll::Ready(())
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        // If the runtime has dropped the task, callers must not wait for it.
+        self.lane.close(&tasks_dropped());
+    }
+}
+
+/// Schedules the current task after the tasks that are ready now, and after the runtime has checked for packets.
+fn yield_task(cx: &mut task::Context<'_>) {
+    // The first poll of `yield_now` schedules the task.
+    let _ = pin!(yield_now()).poll(cx);
+}
+
+/// The maximum number of frames to read before callers can run.
+const FRAMES_AT_ONCE: usize = 1024;
+
+/// The number of received bytes that count as one frame towards [`FRAMES_AT_ONCE`]. The driver therefore reads at most
+/// 1 MiB before it wakes callers.
+const BYTES_PER_COUNTED_FRAME: usize = 1024;

@@ -1,0 +1,651 @@
+//! The client's end of a lane, which is a stream that many unary calls share.
+//!
+//! Callers append requests, and one task sends them and returns the responses.
+
+mod driver;
+mod pending;
+mod pool;
+mod response_future;
+
+use std::{
+    future::Future,
+    mem,
+    pin::Pin,
+    sync::Arc,
+    task::{self, Poll, Waker},
+};
+
+use bytes::BytesMut;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::permits::{CallPermit, CallPermits};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    carrier::Path,
+    proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel},
+};
+pub(crate) use driver::Driver;
+pub(crate) use pending::Timers;
+use pending::{CancelAction, Pending, ResponseResult};
+pub(crate) use pool::{LanePool, PooledLane, lane_count};
+pub use response_future::ResponseFuture;
+
+/// The state that the callers of a lane share with its driver.
+#[derive(Debug)]
+pub(crate) struct Lane {
+    state: Mutex<State>,
+    /// The permits for calls, which all lanes of the connection share.
+    permits: Arc<CallPermits>,
+    path: Arc<Path>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    pending: Pending,
+    /// Frames that have not been passed to the carrier yet.
+    out: FrameBuffer,
+    /// Batches that may not have left the client yet.
+    unsent: UnsentBatches,
+    /// Whether the driver is waiting for more calls before it sends the small remainder of a batch.
+    is_deferred: bool,
+    driver: Option<Waker>,
+    /// Whether the driver will run again, because it was woken or has more work.
+    driver_woken: bool,
+    /// The reason why the lane was closed, or `None` while it is open.
+    close_reason: Option<RpcError>,
+}
+
+/// The batches that were passed to the carrier since the last packet was sent.
+#[derive(Clone, Copy, Debug, Default)]
+struct UnsentBatches {
+    /// The position of the first batch in the data that the lane sends.
+    start: u64,
+    /// The value of [`Path::sent`] when the first batch was passed to the carrier.
+    packets_sent: u32,
+}
+
+/// A request to send.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LaneRequest<'a> {
+    pub(crate) method_id: u64,
+    pub(crate) timers: Timers,
+    pub(crate) time_left_ms: u32,
+    pub(crate) is_idempotent: bool,
+    pub(crate) fields: &'a Fields,
+    pub(crate) message: &'a [u8],
+}
+
+impl Lane {
+    pub(crate) fn new(permits: Arc<CallPermits>, path: Arc<Path>) -> Arc<Self> {
+        Arc::new(Self { state: Mutex::default(), permits, path })
+    }
+
+    /// Appends a request to the next batch. The response wakes `waker`, unless the call has been polled with another
+    /// waker since.
+    pub(crate) fn submit(
+        &self,
+        permit: CallPermit<'_>,
+        request: &LaneRequest<'_>,
+        waker: &Waker,
+    ) -> Result<PendingCall<'_>, RpcError> {
+        let mut state = self.state.lock();
+        if let Some(error) = &state.close_reason {
+            let error = error.clone().with_executed(Executed::No);
+            drop(state);
+            // The permits are closed here because the caller checks them next, and the task that closes the lane may
+            // not have closed them yet.
+            self.permits.close();
+            return Err(error);
+        }
+        // The permit stays in use until the id of the call is free again.
+        permit.forget();
+        let state_ref = &mut *state;
+        let head = RequestHead::new(state_ref.pending.next_id(), request.time_left_ms, request.method_id)
+            .with_fields(request.fields.clone());
+        let at = state_ref.out.position();
+        head.put(state_ref.out.end(), request.message);
+        let due_before = state_ref.pending.next_due();
+        let id = state_ref.pending.insert(waker, request.timers, at);
+        if request.is_idempotent {
+            state_ref.pending.mark_idempotent(id);
+        }
+        let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
+            // The driver has to set an earlier timer, even while it waits for the carrier.
+            state_ref.driver_woken = true;
+            state_ref.driver.clone()
+        } else if state_ref.is_deferred && state_ref.out.exceeds_batch() {
+            // The driver is woken because it would otherwise run only after all other ready tasks, which may take a
+            // long time.
+            state_ref.is_deferred = false;
+            state_ref.driver.clone()
+        } else {
+            state_ref.wake_driver()
+        };
+        drop(state);
+        wake(driver);
+        Ok(PendingCall { lane: self, id, is_done: false })
+    }
+
+    /// Completes calls whose responses have arrived, ends expired ones, and takes the next batch if the last one was
+    /// sent.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a response belongs to no call, or to a call whose request was not sent. All other responses
+    /// are delivered.
+    pub(crate) fn exchange(&self, exchange: &mut Exchange, cx: &task::Context<'_>) -> Result<(), ProtocolError> {
+        let mut outcome = Ok(());
+        let mut state = self.state.lock();
+        let state_ref = &mut *state;
+        for (id, response) in exchange.responses.drain(..) {
+            // A server can prevent requests from being sent by flow control. If it could complete their calls anyway,
+            // the requests would accumulate in the lane.
+            let completed = if state_ref.pending.was_sent(id, state_ref.out.taken()) {
+                state_ref.pending.complete(id, response)
+            } else {
+                Err(ProtocolError::UnexpectedResponse { id })
+            };
+            match completed {
+                Ok(waker) => exchange.wakers.extend(waker),
+                Err(error) => outcome = Err(error),
+            }
+        }
+        if let Some(now) = exchange.now.take() {
+            state_ref.expire(now, &mut exchange.wakers);
+        }
+        exchange.is_deferred = exchange.deferrals_left > 0 && !exchange.is_blocked && !state_ref.out.has_full_batch();
+        if exchange.is_deferred {
+            exchange.deferrals_left -= 1;
+        } else if !exchange.is_blocked
+            && exchange.batch.is_empty()
+            && !state_ref.out.is_empty()
+            // A closed lane must not send requests, because the callers were told that their requests were not sent.
+            && state_ref.close_reason.is_none()
+        {
+            let packets_sent = self.path.sent();
+            if state_ref.unsent.packets_sent != packets_sent {
+                state_ref.unsent = UnsentBatches { start: state_ref.out.taken(), packets_sent };
+            }
+            exchange.batch = state_ref.out.take_batch();
+            exchange.deferrals_left = if state_ref.out.is_empty() { 0 } else { DEFERRALS_MAX };
+        }
+        state_ref.is_deferred = exchange.is_deferred;
+        // The driver runs again without being woken while there is data to send.
+        state_ref.driver_woken = exchange.is_blocked || exchange.is_deferred || !exchange.batch.is_empty();
+        if !state_ref.driver.as_ref().is_some_and(|driver| driver.will_wake(cx.waker())) {
+            state_ref.driver = Some(cx.waker().clone());
+        }
+        exchange.next_due = state_ref.pending.next_due();
+        let freed = state_ref.pending.take_freed();
+        drop(state);
+        self.permits.release(freed);
+        exchange.wakers.drain(..).for_each(Waker::wake);
+        outcome
+    }
+
+    /// Ends the calls whose deadline has passed, for callers that can't rely on the driver's timer.
+    fn expire(&self, now: Instant) {
+        self.end_calls(|state, wakers| state.expire(now, wakers));
+    }
+
+    /// Ends the idempotent calls with `error`.
+    pub(crate) fn abandon_idempotent(&self, error: &RpcError) {
+        self.end_calls(|state, wakers| {
+            let (taken, out) = (state.out.taken(), &mut state.out);
+            state.pending.abandon_idempotent(error, taken, wakers, |id, left| left.apply(id, out));
+        });
+    }
+
+    fn end_calls(&self, end: impl FnOnce(&mut State, &mut Vec<Waker>)) {
+        let mut wakers = Vec::new();
+        self.update(|state| {
+            end(state, &mut wakers);
+            state.compact();
+            // The driver is woken because there may be cancel frames to send.
+            wakers.extend(state.wake_driver());
+        });
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// See [`Pending::begin_stream`]. Also returns `None` if the request was not sent.
+    pub(crate) fn begin_stream(&self, id: u32, stream: u64) -> Option<bool> {
+        let mut state = self.state.lock();
+        if !state.pending.was_sent(id, state.out.taken()) {
+            return None;
+        }
+        state.pending.begin_stream(id, stream)
+    }
+
+    /// See [`Pending::needs_stream`].
+    pub(crate) fn needs_stream(&self, id: u32, stream: u64) -> bool {
+        self.state.lock().pending.needs_stream(id, stream)
+    }
+
+    /// See [`Pending::abort_stream`].
+    pub(crate) fn abort_stream(&self, id: u32, stream: u64) {
+        self.state.lock().pending.abort_stream(id, stream);
+    }
+
+    /// Completes a call whose response arrived on its own stream.
+    pub(crate) fn complete_stream(&self, id: u32, stream: u64, response: ResponseResult) {
+        wake(self.update(|state| state.pending.complete_stream(id, stream, response)));
+    }
+
+    /// Fails all calls of this lane with `error`, and prevents further calls on the connection. Closing a lane again
+    /// has no effect.
+    pub(crate) fn close(&self, error: &RpcError) {
+        // This comes before the calls fail, because their callers check the permits next, and may do so before they are
+        // woken.
+        self.refuse(error);
+        let mut wakers = Vec::new();
+        let mut state = self.state.lock();
+        // If no packet was sent since these batches were passed to the carrier, the batches never left the client. This
+        // happens when the connection has expired while the process was paused.
+        let UnsentBatches { start, packets_sent } = state.unsent;
+        let sent = if self.path.sent() == packets_sent { start } else { state.out.taken() };
+        state.pending.fail_all(error, sent, &mut wakers);
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Stops accepting and sending calls. Calls that were already sent continue.
+    pub(crate) fn refuse(&self, error: &RpcError) {
+        self.state.lock().close_reason.get_or_insert_with(|| error.clone());
+        // The permits are closed after the reason was set, because tasks that wait until the permits are closed then
+        // read the reason.
+        self.permits.close();
+    }
+
+    /// Returns whether the server has dropped the connection because it was idle.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.path.has_expired()
+    }
+
+    /// Returns the reason why the lane was closed, or `None` while it is open.
+    pub(crate) fn close_reason(&self) -> Option<RpcError> {
+        self.state.lock().close_reason.clone()
+    }
+
+    /// Cancels a call that has not received a response.
+    fn cancel(&self, id: u32) {
+        wake(self.update(|state| {
+            match state.pending.cancel(id, state.out.taken()) {
+                CancelAction::Withdraw(at) => {
+                    state.out.void(at);
+                    state.compact();
+                }
+                CancelAction::Cancel if state.close_reason.is_none() => {
+                    put_cancel(state.out.end(), id);
+                    return state.wake_driver();
+                }
+                CancelAction::Cancel | CancelAction::Nothing => {}
+            }
+            None
+        }));
+    }
+
+    /// Changes the state, and then releases the permits of the call ids that have become free.
+    #[inline]
+    fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state.lock();
+        let (result, freed) = (change(&mut state), state.pending.take_freed());
+        drop(state);
+        self.permits.release(freed);
+        result
+    }
+}
+
+impl State {
+    /// Returns the driver's waker if the driver has to be woken to send data.
+    fn wake_driver(&mut self) -> Option<Waker> {
+        if mem::replace(&mut self.driver_woken, true) { None } else { self.driver.clone() }
+    }
+
+    /// Ends expired calls: withdraws requests that were not sent, and cancels the others on the server.
+    fn expire(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
+        let (taken, out) = (self.out.taken(), &mut self.out);
+        self.pending.expire(now, taken, wakers, |id, left| left.apply(id, out));
+        self.compact();
+    }
+
+    fn compact(&mut self) {
+        let pending = &mut self.pending;
+        self.out.compact(|id, at| pending.set_position(id, at));
+    }
+}
+
+impl CancelAction {
+    /// Changes the unsent frames for the call `id`.
+    fn apply(self, id: u32, out: &mut FrameBuffer) {
+        match self {
+            Self::Nothing => {}
+            Self::Withdraw(at) => out.void(at),
+            Self::Cancel => put_cancel(out.end(), id),
+        }
+    }
+}
+
+fn wake(waker: Option<Waker>) {
+    if let Some(waker) = waker {
+        waker.wake();
+    }
+}
+
+/// Returns the error of calls that fail because the tasks of their connection were dropped.
+pub(crate) fn tasks_dropped() -> RpcError {
+    let message = "connection closed: the runtime that the client was connected on was shut down";
+    RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
+}
+
+/// The inputs and outputs of [`Lane::exchange`].
+#[derive(Debug, Default)]
+pub(crate) struct Exchange {
+    /// Input: the responses that have arrived.
+    pub(crate) responses: Vec<(u32, ResponseResult)>,
+    /// Input: the current time, if calls may have expired.
+    pub(crate) now: Option<Instant>,
+    /// Input: whether the carrier has not accepted the last batch yet. Further requests then stay in the lane, where they can
+    /// be withdrawn.
+    pub(crate) is_blocked: bool,
+    /// Output: the frames to send.
+    pub(crate) batch: BytesMut,
+    /// Output: whether the lane holds back a small amount of data, to send it together with further calls. The driver
+    /// should then run again after all tasks that are ready now.
+    pub(crate) is_deferred: bool,
+    /// How many more times the lane may hold back a small amount of data.
+    deferrals_left: u8,
+    /// Output: the time at which the next call expires.
+    pub(crate) next_due: Option<Instant>,
+    /// A buffer for wakers. It is kept here so that its memory is reused.
+    wakers: Vec<Waker>,
+}
+
+/// The maximum number of times that the lane holds back a small amount of data to wait for further calls. Each time,
+/// the driver waits until all ready tasks have run. Responses are received during the first wait, and their callers
+/// make the next calls during the second.
+const DEFERRALS_MAX: u8 = 2;
+
+/// The future of a call's response. Dropping it cancels the call, or withdraws the request if it was not sent yet.
+#[derive(Debug)]
+pub(crate) struct PendingCall<'a> {
+    lane: &'a Lane,
+    id: u32,
+    is_done: bool,
+}
+
+impl PendingCall<'_> {
+    /// Ends this call, and others of its lane, if their deadlines have passed.
+    pub(crate) fn expire(&self, now: Instant) {
+        self.lane.expire(now);
+    }
+
+    /// Returns whether other calls were in flight when this one was made. If not, this call has the lowest possible id,
+    /// because ids are reused.
+    pub(crate) fn is_concurrent(&self) -> bool {
+        self.id > 0
+    }
+}
+
+impl Future for PendingCall<'_> {
+    type Output = ResponseResult;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<ResponseResult> {
+        let response = self.lane.update(|state| state.pending.poll(self.id, cx.waker()));
+        self.is_done = response.is_ready();
+        response
+    }
+}
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        if !self.is_done {
+            self.lane.cancel(self.id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn call<'a>(lane: &'a Lane, message: &[u8]) -> PendingCall<'a> {
+        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            is_idempotent: false,
+            fields: &Fields::default(),
+            message,
+        };
+        let permit = lane.permits.try_acquire().expect("it is open");
+        lane.submit(permit, &request, Waker::noop()).expect("it is open")
+    }
+
+    /// Returns the size of the next batch, or `None` if the driver defers it.
+    fn next_batch(lane: &Lane, exchange: &mut Exchange) -> Option<usize> {
+        lane.exchange(exchange, &task::Context::from_waker(Waker::noop())).expect("no answers");
+        let sent = mem::take(&mut exchange.batch).len();
+        if exchange.is_deferred { None } else { Some(sent) }
+    }
+
+    #[test]
+    fn a_small_remainder_after_a_full_batch_is_deferred_briefly() {
+        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
+        let all = next_batch(&lane, &mut exchange).expect("a batch") + lane.state.lock().out.len();
+        let (frame, left) = (all / 64, lane.state.lock().out.len());
+        assert!(left > 0 && left < 10 * frame);
+        assert_eq!(next_batch(&lane, &mut exchange), None);
+        calls.push(call(&lane, &message));
+        assert_eq!(next_batch(&lane, &mut exchange), None, "one more is not enough");
+        assert_eq!(next_batch(&lane, &mut exchange), Some(left + frame), "the remainder waits only briefly");
+        calls.extend((0..8).map(|_| call(&lane, &message)));
+        assert_eq!(next_batch(&lane, &mut exchange), Some(8 * frame), "a small batch is sent at once");
+        drop(calls);
+    }
+
+    #[test]
+    fn responses_are_accepted_only_after_their_requests_were_sent() {
+        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+        let call = call(&lane, b"request");
+        assert_eq!(lane.begin_stream(call.id, 3), None);
+        let responses = vec![(call.id, Err(tasks_dropped()))];
+        let mut exchange = Exchange { responses, is_blocked: true, ..Exchange::default() };
+        let exchanged = lane.exchange(&mut exchange, &task::Context::from_waker(Waker::noop()));
+        assert_eq!(exchanged, Err(ProtocolError::UnexpectedResponse { id: call.id }));
+        exchange.is_blocked = false;
+        next_batch(&lane, &mut exchange).expect("a batch");
+        assert_eq!(lane.begin_stream(call.id, 3), Some(true));
+    }
+
+    #[test]
+    fn requests_that_wait_for_the_next_batch_count_as_not_sent() {
+        let permits = Arc::new(CallPermits::new(100));
+        let lane = Lane::new(Arc::clone(&permits), Arc::default());
+        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
+        next_batch(&lane, &mut exchange).expect("a batch");
+        lane.path.send();
+        let left = lane.state.lock().out.len();
+        drop(calls.pop().expect("a call"));
+        assert_eq!(lane.state.lock().out.len(), left, "the request is withdrawn, and no cancel frame is added");
+        lane.close(&tasks_dropped());
+        let executed =
+            |call: &mut PendingCall<'_>| match lane.update(|state| state.pending.poll(call.id, Waker::noop())) {
+                Poll::Ready(Err(error)) => error.executed(),
+                other => panic!("{other:?}"),
+            };
+        assert_eq!(executed(&mut calls[62]), Executed::No);
+        assert_eq!(executed(&mut calls[0]), Executed::Maybe);
+        calls.into_iter().for_each(mem::forget);
+    }
+
+    #[test]
+    fn requests_passed_to_quic_count_as_not_sent_until_it_sends_a_packet() {
+        let mut exchange = Exchange::default();
+        let mut executed = |sent_after: &[bool]| {
+            let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+            lane.path.send();
+            let calls: Vec<_> = sent_after
+                .iter()
+                .map(|sends| {
+                    let call = call(&lane, b"request");
+                    next_batch(&lane, &mut exchange).expect("a batch");
+                    if *sends {
+                        lane.path.send();
+                    }
+                    call
+                })
+                .collect();
+            lane.close(&tasks_dropped());
+            let executed =
+                |call: &PendingCall<'_>| match lane.update(|state| state.pending.poll(call.id, Waker::noop())) {
+                    Poll::Ready(Err(error)) => error.executed(),
+                    other => panic!("{other:?}"),
+                };
+            let all: Vec<_> = calls.iter().map(executed).collect();
+            calls.into_iter().for_each(mem::forget);
+            all
+        };
+        assert_eq!(executed(&[false, false]), [Executed::No, Executed::No]);
+        assert_eq!(executed(&[true, false]), [Executed::Maybe, Executed::No]);
+        assert_eq!(executed(&[false, true]), [Executed::Maybe, Executed::Maybe]);
+    }
+
+    /// Makes and drops calls that are never sent, and returns the largest size that the lane's send buffer has reached.
+    /// Checks that the calls in `lasting` stay pending.
+    fn most_that_waits(lane: &Lane, lasting: &[PendingCall<'_>], calls: usize) -> usize {
+        let mut most = 0;
+        for _ in 0..calls {
+            drop(call(lane, &[0; 60_000]));
+            most = most.max(lane.state.lock().out.len());
+        }
+        assert!(lasting.iter().all(|call| lane.state.lock().pending.poll(call.id, Waker::noop()).is_pending()));
+        most
+    }
+
+    #[test]
+    fn cancelled_unsent_requests_do_not_accumulate() {
+        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+        assert!(most_that_waits(&lane, &[], 1000) < 200_000);
+        let waiting: Vec<_> = (0..10).map(|_| call(&lane, &[0; 60_000])).collect();
+        assert!(most_that_waits(&lane, &waiting, 1000) < 2_000_000);
+        drop(waiting);
+        assert_eq!(lane.state.lock().out.taken(), 0, "nothing was sent");
+    }
+
+    #[test]
+    fn requests_can_be_withdrawn_after_the_buffer_was_compacted() {
+        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+        let first = call(&lane, &[0; 10]);
+        let given_up: Vec<_> = (0..3).map(|_| call(&lane, &[0; 30_000])).collect();
+        let [kept, left] = [call(&lane, &[0; 100]), call(&lane, &[0; 100])];
+        drop(given_up);
+        assert!(lane.state.lock().out.len() < 1000, "the requests were withdrawn");
+        drop(left);
+        let mut exchange = Exchange::default();
+        lane.exchange(&mut exchange, &task::Context::from_waker(Waker::noop())).expect("no answers");
+        let kinds = [exchange.batch[0], exchange.batch[31], exchange.batch[152]];
+        assert_eq!(kinds, [0x90, 0x90, 0x13], "two requests, and one withdrawn");
+        lane.path.send();
+        lane.close(&tasks_dropped());
+        for mut call in [first, kept] {
+            assert!(matches!(Pin::new(&mut call).poll(&mut task::Context::from_waker(Waker::noop())),
+                Poll::Ready(Err(error)) if error.executed() == Executed::Maybe));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn expired_requests_are_not_sent_after_quic_was_blocked() {
+        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
+        let (mut exchange, message) = (Exchange { is_blocked: true, ..Exchange::default() }, vec![0; 50_000]);
+        let mut calls: Vec<_> = (0..10).map(|_| call(&lane, &message)).collect();
+        assert_eq!(next_batch(&lane, &mut exchange), Some(0), "the requests stay in the lane");
+        tokio::time::advance(Duration::from_secs(61)).await;
+        let in_time = call(&lane, &message);
+        (exchange.is_blocked, exchange.now) = (false, Some(Instant::now()));
+        let sent = next_batch(&lane, &mut exchange).expect("a batch");
+        assert!((50_000..100_000).contains(&sent), "{sent}");
+        for call in &mut calls {
+            assert!(matches!(Pin::new(call).poll(&mut task::Context::from_waker(Waker::noop())),
+                Poll::Ready(Err(error)) if error.executed() == Executed::No));
+        }
+        drop(calls);
+        assert!(lane.state.lock().pending.next_id() < 10 && in_time.id == 10, "ids of unsent calls are free at once");
+    }
+
+    /// A waker that records, each time it is woken, whether the call has ended and whether the permits are closed.
+    struct Looks {
+        permits: Arc<CallPermits>,
+        look: Box<dyn Fn() -> bool + Send + Sync>,
+        seen: Mutex<Vec<(bool, bool)>>,
+    }
+
+    impl task::Wake for Looks {
+        fn wake(self: Arc<Self>) {
+            self.seen.lock().push(((self.look)(), self.permits.is_closed()));
+        }
+    }
+
+    #[tokio::test]
+    async fn no_permits_are_issued_once_the_calls_of_a_lane_fail() {
+        let permits = Arc::new(CallPermits::new(1));
+        let lane = Lane::new(Arc::clone(&permits), Arc::default());
+        let call = call(&lane, &[]);
+        let (watched, id) = (Arc::clone(&lane), call.id);
+        let look = Box::new(move || matches!(watched.state.lock().pending.response(id), Some(Err(_))));
+        let looks = Arc::new(Looks { permits: Arc::clone(&permits), look, seen: Mutex::default() });
+        let waker = Waker::from(Arc::clone(&looks));
+        let mut waits = Box::pin(permits.acquire());
+        assert!(waits.as_mut().poll(&mut task::Context::from_waker(&waker)).is_pending());
+        lane.close(&tasks_dropped());
+        let seen = looks.seen.lock().clone();
+        assert!(!seen.is_empty() && seen.iter().all(|(ended, is_closed)| !ended || *is_closed), "{seen:?}");
+        assert!(lane.state.lock().pending.response(id).is_some());
+    }
+
+    #[test]
+    fn no_permits_are_issued_once_a_closed_lane_rejects_a_call() {
+        let lane = Lane::new(Arc::new(CallPermits::new(1)), Arc::default());
+        let permit = lane.permits.try_acquire().expect("it is open");
+        // This simulates the state while `close` is running: the reason is set, but the permits are still open.
+        lane.state.lock().close_reason = Some(tasks_dropped());
+        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let request = LaneRequest {
+            method_id: 1,
+            timers,
+            time_left_ms: 60_000,
+            is_idempotent: false,
+            fields: &Fields::default(),
+            message: &[],
+        };
+        let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");
+        assert!(error.executed() == Executed::No && lane.permits.is_closed());
+    }
+
+    #[test]
+    fn a_second_full_batch_is_not_deferred() {
+        let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
+        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let _calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
+        let first = next_batch(&lane, &mut exchange).expect("a batch");
+        let _others: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
+        assert_eq!(next_batch(&lane, &mut exchange), Some(first));
+    }
+
+    #[test]
+    fn large_buffers_and_large_requests_are_sent_in_one_batch() {
+        for (calls, bytes) in [(20, 10_000), (1, 62_000), (2, 33_000)] {
+            let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
+            let (mut exchange, message) = (Exchange::default(), vec![0; bytes]);
+            let _calls: Vec<_> = (0..calls).map(|_| call(&lane, &message)).collect();
+            assert!(next_batch(&lane, &mut exchange).expect("a batch") > calls * bytes);
+            assert!(lane.state.lock().out.is_empty());
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! The calling half of a session.
+//!
+//! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
+//! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
+//! [`liveness`] of the peer.
+
+mod lane;
+mod large;
+mod liveness;
+mod load_reports;
+mod permits;
+mod responses;
+mod stream_permits;
+mod streaming;
+mod tasks;
+mod unary;
+
+use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
+
+use bytes::{BufMut, BytesMut};
+use tokio::{
+    runtime,
+    sync::Semaphore,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+
+pub use lane::ResponseFuture;
+pub(crate) use lane::tasks_dropped;
+pub use load_reports::LoadListener;
+pub(crate) use load_reports::LoadReports;
+pub use permits::CallPermit;
+pub(crate) use permits::CallPermits;
+pub use streaming::StreamPermit;
+
+use crate::{
+    ErrorKind, Executed, Metadata, RpcError,
+    call::{Raw, UnaryCall, expired_unsent},
+    carrier::{self, Path, Stream, quic::CLOSE_GRACE},
+    limits::Link,
+    proto::{CloseCode, Compression, Encoding, Fields, RequestHead, StreamKind},
+    reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
+};
+use lane::LanePool;
+use liveness::Silence;
+use responses::WaitingStreams;
+use stream_permits::StreamPermits;
+
+/// A connection to one server. It does not reconnect, and does not retry calls. It is closed when its last reference is
+/// dropped.
+#[doc(hidden)]
+pub struct Connection {
+    shared: Arc<Shared>,
+    stream_permits: StreamPermits,
+    /// A hash of the id of the cluster node that the server belongs to.
+    node: Option<u64>,
+    schemas: ServerSchemas,
+    /// The runtime of the connection's tasks.
+    runtime: runtime::Handle,
+    /// A semaphore without permits, which is closed when the connection is dropped. [`Connection::close_gracefully`]
+    /// waits for that.
+    dropped: Arc<Semaphore>,
+    /// The largest request that both sides accept.
+    request_bytes_max: usize,
+    accepts_rows: bool,
+}
+
+/// The state that callers share with the connection's tasks.
+struct Shared {
+    carrier: Arc<carrier::Connection>,
+    permits: Arc<CallPermits>,
+    lanes: LanePool,
+    silence: Silence,
+    load_reports: LoadReports,
+    response_bytes_max: usize,
+    /// The compression of large messages that both sides support.
+    compression: Compression,
+    waiting: WaitingStreams,
+}
+
+impl Connection {
+    /// Returns the server's address.
+    pub fn remote_addr(&self) -> SocketAddr {
+        self.shared.carrier.peer_addr()
+    }
+
+    /// Returns the reason why the connection was closed, or `None` while it is open.
+    pub(crate) fn close_reason(&self) -> Option<RpcError> {
+        self.shared.lanes.close_reason()
+    }
+
+    /// Returns a guard that keeps a fixed local port open for the next connection.
+    pub(crate) fn local_port(&self) -> Option<Arc<dyn Any + Send + Sync>> {
+        self.shared.carrier.local_port()
+    }
+
+    /// Returns a hash of the id of the cluster node that the server belongs to. `None` if it belongs to none, or if its
+    /// version of rpcnet does not report it.
+    pub fn node(&self) -> Option<u64> {
+        self.node
+    }
+
+    /// Returns the reason why the server's version of a method is incompatible with the client's. `None` if the
+    /// versions are compatible, or if no call has compared them yet. `version_id` is
+    /// [`UnaryCall::version_id`](crate::__channel::UnaryCall::version_id).
+    pub fn incompatibility(&self, version_id: u64) -> Option<&str> {
+        self.schemas.refusal(version_id)
+    }
+
+    /// Returns whether the connection accepts calls: it is open, and the server is not shutting down.
+    pub fn is_open(&self) -> bool {
+        !self.shared.permits.is_closed()
+    }
+
+    /// Waits until the connection accepts no more calls, and returns the reason. The future does not keep the
+    /// connection open.
+    pub fn drained(self: &Arc<Self>) -> impl Future<Output = RpcError> + Send + use<> {
+        let (permits, connection) = (Arc::clone(&self.shared.permits), Arc::downgrade(self));
+        async move {
+            permits.closed().await;
+            connection
+                .upgrade()
+                .and_then(|connection| connection.close_reason())
+                .unwrap_or_else(|| permits.close_reason())
+        }
+    }
+
+    /// Returns the error of calls that the connection rejects, or `None` if it accepts calls.
+    pub fn rejection(&self) -> Option<RpcError> {
+        if self.is_open() { None } else { Some(self.rejection_error()) }
+    }
+
+    /// Returns a permit for a call if the server accepts another one now.
+    pub fn try_acquire(&self) -> Option<CallPermit<'_>> {
+        self.shared.permits.try_acquire()
+    }
+
+    /// Accepts no more calls. The connection is closed when the calls in flight, which hold references to it, have
+    /// ended.
+    pub fn drain(&self) {
+        self.shared.permits.close();
+    }
+
+    /// Returns whether the server acknowledges no packets, while calls in flight wait for it.
+    pub fn is_silent(&self) -> bool {
+        self.shared.silence.lasts(self.shared.carrier.path())
+    }
+
+    /// Records that other connections can take over. If the server is silent, the calls that can move then fail as if
+    /// the connection were lost, so that they are sent again.
+    pub fn set_substitute(&self) {
+        self.shared.silence.set_substitute();
+    }
+
+    /// Closes the connection. Calls in flight fail with `reason`.
+    pub fn close(&self, reason: &RpcError) {
+        self.shared.close(reason);
+    }
+
+    /// Drains the connection and waits until it is closed. After `limit`, calls that are still in flight fail with
+    /// `reason`.
+    ///
+    /// Other references must be dropped first, except for those held by calls in flight.
+    pub async fn close_gracefully(self: Arc<Self>, limit: Duration, reason: &RpcError) {
+        self.drain();
+        let (dropped, connection) = (Arc::clone(&self.dropped), Arc::downgrade(&self));
+        drop(self);
+        if timeout(limit, dropped.acquire()).await.is_err()
+            && let Some(connection) = connection.upgrade()
+        {
+            connection.close(reason);
+        }
+        // The carrier does not report when the close frame was sent, so this waits for a short time.
+        sleep(CLOSE_GRACE).await;
+    }
+
+    /// Waits for a permit for a call. Callers get permits in order of arrival.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection accepts no more calls, or if the deadline has passed.
+    pub async fn acquire(&self, deadline: Instant) -> Result<CallPermit<'_>, RpcError> {
+        let acquired = match self.shared.permits.try_acquire() {
+            Some(permit) => return Ok(permit),
+            None => timeout_at(deadline, self.shared.permits.acquire()).await.map_err(|_| expired_unsent())?,
+        };
+        acquired.map_err(|_| self.rejection_error())
+    }
+
+    /// Returns whether a call can be sent to the server's version of its service. Starts a comparison if it is due.
+    #[inline]
+    fn check_schema(self: &Arc<Self>, called: CalledSchema, method_id: u64) -> Check<'_> {
+        self.schemas.check(called, method_id, |task| self.start_comparison(task))
+    }
+
+    #[cold]
+    fn start_comparison(self: &Arc<Self>, task: ComparisonTask) {
+        let this = Arc::clone(self);
+        self.runtime.spawn(async move {
+            let this = &this;
+            let call = |call: UnaryCall, message| async move {
+                let permit = this.acquire(call.deadline).await?;
+                this.send(permit, &call, &mut Raw(message), Instant::now(), None).await?.await?.into_result()
+            };
+            tokio::select! {
+                biased;
+                // The task must not keep a connection open that is no longer used.
+                () = this.shared.permits.closed() => {}
+                () = task.run(this.remote_addr(), call) => {}
+            }
+        });
+    }
+
+    /// Waits for a comparison, and returns the reason why the call must not be sent.
+    async fn compared<'a>(&self, comparison: &'a Comparison, method_id: u64, deadline: Instant) -> Option<&'a str> {
+        // Half of the remaining time is reserved for the call itself, so that a slow comparison does not make it fail.
+        let limit = deadline.saturating_duration_since(Instant::now()) / 2;
+        let ended = {
+            // The timer runs on the caller's runtime, because the connection's runtime may be busy. If the caller has
+            // no runtime, the timer runs on the connection's.
+            let _entered = runtime::Handle::try_current().is_err().then(|| self.runtime.enter());
+            timeout(limit, comparison.wait(method_id))
+        };
+        ended.await.ok().flatten()
+    }
+
+    /// Returns the optional fields for the head of a request.
+    #[inline]
+    fn request_fields(&self, called: CalledSchema, metadata: &Metadata, encoding: Encoding) -> Fields {
+        let encoding = if encoding == Encoding::Rows && !self.accepts_rows { Encoding::MessagePack } else { encoding };
+        Fields { metadata: metadata.encode(), encoding, schema: self.schemas.announce(called), ..Fields::default() }
+    }
+
+    /// Opens the stream of a call.
+    async fn open_stream(&self, deadline: Instant) -> Result<Stream, RpcError> {
+        if self.shared.carrier.path().has_expired() {
+            self.close(&Path::expired_error());
+            return Err(Path::expired_error().with_executed(Executed::No));
+        }
+        self.unless_closed(deadline, self.shared.carrier.open()).await?.map_err(|error| {
+            // The permits are closed here because the caller checks them next, and the connection's tasks may not have
+            // noticed yet that the connection has ended.
+            self.drain();
+            self.explain(error.with_executed(Executed::No), None)
+        })
+    }
+
+    /// Waits for a resource that a call needs before it is sent. Returns an error if the connection stops accepting
+    /// calls or the deadline passes.
+    async fn unless_closed<T>(&self, deadline: Instant, wait: impl Future<Output = T>) -> Result<T, RpcError> {
+        tokio::select! {
+            biased;
+            ready = timeout_at(deadline, wait) => ready.map_err(|_| expired_unsent()),
+            () = self.shared.permits.closed() => Err(self.rejection_error()),
+        }
+    }
+
+    /// Returns the error of calls that this connection no longer accepts.
+    fn rejection_error(&self) -> RpcError {
+        self.shared
+            .lanes
+            .close_reason()
+            .map_or_else(|| self.shared.permits.close_reason(), |error| error.with_executed(Executed::No))
+    }
+
+    /// Returns an error if the request is larger than the server accepts.
+    #[inline]
+    fn check_request_size(&self, length: usize) -> Result<(), RpcError> {
+        match self.request_bytes_max {
+            bytes_max if length <= bytes_max => Ok(()),
+            bytes_max => Err(RpcError::request_too_large(length, bytes_max)),
+        }
+    }
+
+    /// Replaces the error of a stream with the reason why this end has closed the connection, which the stream does not
+    /// know. The call never ran if [`Path::sent`] still has the value `packets_sent` from when the stream was opened.
+    fn explain(&self, error: RpcError, packets_sent: Option<u32>) -> RpcError {
+        if error.kind() != ErrorKind::Connection {
+            return error;
+        }
+        let executed = error.executed();
+        let error = self.close_reason().unwrap_or(error);
+        let never_left =
+            error.kind() == ErrorKind::Connection && packets_sent == Some(self.shared.carrier.path().sent());
+        error.with_executed(if never_left { Executed::No } else { executed })
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.shared.carrier.close(CloseCode::Done);
+        self.dropped.close();
+    }
+}
+
+/// Returns the first bytes of a stream that carries a single call: the kind of the stream and the request header.
+fn stream_head(kind: StreamKind, time_left_ms: u32, method_id: u64, fields: Fields) -> BytesMut {
+    let mut head = BytesMut::new();
+    head.put_u8(kind.byte());
+    RequestHead::new(0, time_left_ms, method_id).with_fields(fields).put(&mut head, &[]);
+    head
+}

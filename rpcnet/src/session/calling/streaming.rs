@@ -1,0 +1,169 @@
+//! Starts streaming calls.
+
+use std::{
+    net::SocketAddr,
+    pin::Pin,
+    sync::Arc,
+    task::{self, Poll},
+};
+
+use tokio::{sync::OwnedSemaphorePermit, time::Instant};
+
+use super::{Connection, permits::OpenStream, stream_head};
+use crate::{
+    ErrorKind, RpcError,
+    call::{Phase, StreamingCall, expired_unsent},
+    channel::{RequestSink, ResponseReceiver, ResponseSource, StreamConnection},
+    interceptors::{Call, ended_by_interceptor},
+    proto::{Status, StreamKind, put_message},
+    reflection::internal::Check,
+};
+
+/// The permission to make one streaming call. Released when it is dropped.
+#[derive(Debug)]
+pub struct StreamPermit {
+    _permit: OwnedSemaphorePermit,
+    _open: OpenStream,
+}
+
+impl Connection {
+    /// Returns a permit for a streaming call if one is free.
+    pub fn try_acquire_stream(&self) -> Option<StreamPermit> {
+        self.admit_stream(self.stream_permits.try_streaming()?)
+    }
+
+    /// Turns a permit of the semaphore into a permit for a streaming call. Returns `None` if the connection accepts no
+    /// more calls.
+    fn admit_stream(&self, permit: OwnedSemaphorePermit) -> Option<StreamPermit> {
+        (!self.shared.permits.is_closed())
+            .then(|| StreamPermit { _permit: permit, _open: self.shared.permits.begin_stream() })
+    }
+
+    /// Waits for a permit for a streaming call. Callers get permits in order of arrival.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Connection::acquire`].
+    pub async fn acquire_stream(&self, deadline: Instant) -> Result<StreamPermit, RpcError> {
+        let permit = self.unless_closed(deadline, self.stream_permits.streaming()).await;
+        let permit = permit.map_err(|error| match error.kind() {
+            ErrorKind::DeadlineExceeded => self.stream_permits.exhausted(),
+            _ => error,
+        })?;
+        self.admit_stream(permit).ok_or_else(|| self.rejection_error())
+    }
+
+    /// Starts a streaming call. `first` is its first message, if it has one. Nothing is sent before the sink is
+    /// flushed.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as [`Connection::send`].
+    pub async fn start_streaming(
+        self: &Arc<Self>,
+        permit: StreamPermit,
+        call: &StreamingCall,
+        first: Option<&[u8]>,
+    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
+        self.check_request_size(first.map_or(0, <[u8]>::len))?;
+        let permit = match self.check_schema(call.schema, call.method_id) {
+            Check::Passed => permit,
+            Check::Refused(reason) => return Err(refusal_error(reason)),
+            Check::Pending(comparison) => {
+                drop(permit);
+                call.timeline.enter(Phase::Connection);
+                let waited = self.compared(comparison, call.method_id, call.start_deadline);
+                if let Some(reason) = waited.await {
+                    return Err(refusal_error(reason));
+                }
+                self.acquire_stream(call.start_deadline).await?
+            }
+        };
+        let (receive, send) = self.open_stream(call.start_deadline).await?;
+        let attempt = match &call.interceptors {
+            None => None,
+            Some(interceptors) => {
+                call.timeline.enter(Phase::Interceptors);
+                match interceptors.start(Call::streaming(call), Some(self.remote_addr()), call.start_deadline).await {
+                    Ok(attempt) => Some(attempt),
+                    Err(result) => {
+                        return Err(result.map_or_else(|error| error, |response| ended_by_interceptor(&response)));
+                    }
+                }
+            }
+        };
+        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata);
+        let fields = self.request_fields(call.schema, metadata, call.encoding);
+        call.timeline.sent();
+        let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
+        let encoding = fields.encoding;
+        let head = stream_head(StreamKind::Streaming, time_left_ms, call.method_id, fields);
+        let mut head = Vec::from(head);
+        if let Some(first) = first {
+            put_message(&mut head, first);
+        }
+        let packets_sent = self.shared.carrier.path().sent();
+        let abandoned = (call.is_repeatable() && !call.stays).then(|| -> Abandoned {
+            let shared = Arc::clone(&self.shared);
+            Box::pin(async move { shared.silence.abandoned().await })
+        });
+        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, abandoned, _permit: permit };
+        let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
+        let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
+        let sink = RequestSink::on_stream(
+            send,
+            head,
+            encoding,
+            self.request_bytes_max,
+            Arc::clone(&self.stream_permits.undelivered),
+        );
+        Ok((sink, receiver))
+    }
+}
+
+/// Returns the error for a streaming call that the client refuses to send.
+fn refusal_error(reason: &str) -> RpcError {
+    RpcError::from_status(Status::UnknownMethod, reason.to_owned().into())
+}
+
+/// Holds the connection and the permit of a streaming call until the call ends.
+struct StreamGuard {
+    connection: Arc<Connection>,
+    /// The value of [`Path::sent`](crate::carrier::Path::sent) when the stream was opened.
+    packets_sent: u32,
+    /// `None` unless the call can still move to another connection.
+    abandoned: Option<Abandoned>,
+    _permit: StreamPermit,
+}
+
+type Abandoned = Pin<Box<dyn Future<Output = RpcError> + Send + Sync>>;
+
+impl StreamConnection for StreamGuard {
+    fn remote_addr(&self) -> SocketAddr {
+        self.connection.remote_addr()
+    }
+
+    fn drain(&self) {
+        self.connection.drain();
+    }
+
+    fn close(&self, error: &RpcError) {
+        self.connection.close(error);
+    }
+
+    fn explain(&self, error: RpcError) -> RpcError {
+        self.connection.explain(error, Some(self.packets_sent))
+    }
+
+    fn on_started(&mut self) {
+        self.abandoned = None;
+    }
+
+    fn poll_abandoned(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
+        let polled = self.abandoned.as_mut().map_or(Poll::Pending, |abandoned| abandoned.as_mut().poll(cx));
+        if polled.is_ready() {
+            self.abandoned = None;
+        }
+        polled
+    }
+}

@@ -1,0 +1,201 @@
+//! Opens the calling half of a session, and runs its background tasks.
+
+use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
+
+use bytes::{BufMut, BytesMut};
+use tokio::{runtime::Handle, sync::Semaphore};
+
+use super::{
+    CallPermits, Connection, LoadReports, Shared,
+    lane::{Driver, Lane, LanePool, PooledLane, lane_count},
+    liveness::{Silence, watch_liveness},
+    responses::WaitingStreams,
+    stream_permits::StreamPermits,
+};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    carrier::{self, Connected, FrameReceiver},
+    config::ClientSettings,
+    limits::Link,
+    proto::{CloseCode, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas},
+    reflection::internal::ServerSchemas,
+};
+
+impl Connection {
+    /// Exchanges hello frames, opens the first lane, and starts the connection's tasks on the current runtime.
+    ///
+    /// The future that `watch` returns runs as long as the connection. If it completes, the connection is closed with its
+    /// error.
+    pub(crate) async fn open<W>(
+        (carrier, mut acceptor): Connected,
+        settings: &ClientSettings,
+        load_reports: &LoadReports,
+        watch: impl FnOnce(Arc<CallPermits>) -> W,
+    ) -> Result<Arc<Self>, RpcError>
+    where
+        W: Future<Output = RpcError> + Send + 'static,
+    {
+        let (mut control, hello, schemas) = greet(&carrier, settings, load_reports).await?;
+        let permits = Arc::new(CallPermits::new(hello.max_calls));
+        let (lane, driver) = open_lane(&carrier, &permits, load_reports).await?;
+        // The futures are boxed, because the task would otherwise store them twice.
+        let watch = Box::pin(watch(Arc::clone(&permits)));
+        let stream_permits = StreamPermits::new(carrier.streams_max());
+        let shared = Arc::new(Shared {
+            carrier,
+            permits,
+            lanes: LanePool::new(lane),
+            silence: Silence::new(),
+            load_reports: load_reports.clone(),
+            response_bytes_max: settings.message_bytes_max,
+            compression: hello.common_compression(settings.connection.compression),
+            waiting: WaitingStreams::new(),
+        });
+        shared.spawn_lane(driver);
+        let (task, lanes) = (Arc::clone(&shared), settings.lanes);
+        let (probe_interval, waits) = (settings.probe_interval, settings.waits_for_silent_server);
+        #[cfg(feature = "metrics")]
+        let counted = crate::metrics::CLIENT_CONNECTIONS.count();
+        tokio::spawn(async move {
+            let error = tokio::select! {
+                error = task.dead_path(probe_interval, waits) => error,
+                error = task.carrier.peer_gone() => error,
+                error = task.accept_responses(&mut acceptor) => error,
+                error = read_control(&mut control, &task.permits) => error,
+                Err(error) = task.open_lanes(lanes) => error,
+                error = watch => error,
+            };
+            task.close(&error);
+            #[cfg(feature = "metrics")]
+            drop(counted);
+        });
+        Ok(Arc::new(Self {
+            shared,
+            stream_permits,
+            node: hello.node(),
+            schemas,
+            runtime: Handle::current(),
+            dropped: Arc::new(Semaphore::new(0)),
+            request_bytes_max: usize::try_from(hello.message_bytes_max)
+                .unwrap_or(usize::MAX)
+                .min(settings.message_bytes_max),
+            accepts_rows: hello.supports_rows(),
+        }))
+    }
+}
+
+/// Opens the control stream, sends this end's hello and waits for the peer's.
+async fn greet(
+    carrier: &carrier::Connection,
+    settings: &ClientSettings,
+    load_reports: &LoadReports,
+) -> Result<(FrameReceiver, Hello, ServerSchemas), RpcError> {
+    // The limit of concurrent calls from the peer is 0, because this half serves none.
+    let own = Hello::new(0, settings.message_bytes_max as u64)
+        .with_rows(true)
+        .with_compression(settings.connection.compression);
+    let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };
+    let own = if cfg!(feature = "reflection") { own.with_schemas() } else { own };
+    let mut opening = BytesMut::new();
+    opening.put_u8(StreamKind::Control.byte());
+    own.put(&mut opening);
+    let (receive, mut send) = carrier.open().await?;
+    send.send(opening.freeze()).await?;
+    // The hello is the client's only frame on this stream. Closing the stream now saves the server a buffer.
+    send.finish()?;
+    let mut frames = FrameReceiver::opened(receive);
+    let payload = frames.payload_of(FrameKind::Hello).await?;
+    let hello = Hello::read(&payload)?;
+    if !hello.supports(VERSION) {
+        carrier.close(CloseCode::Version);
+        let message = format!(
+            "unsupported protocol version: the server supports versions {} to {}, this client {VERSION}; update the \
+             older side",
+            hello.version_min, hello.version_max
+        );
+        return Err(RpcError::new(ErrorKind::Protocol, Executed::No, message));
+    }
+    Ok((frames, hello, ServerSchemas::new(read_schemas(&payload))))
+}
+
+/// Opens the stream of a lane. Nothing is sent before its driver runs.
+async fn open_lane(
+    carrier: &carrier::Connection,
+    permits: &Arc<CallPermits>,
+    load_reports: &LoadReports,
+) -> Result<(PooledLane, Driver), RpcError> {
+    let (stream, lane) = (carrier.open().await?, Lane::new(Arc::clone(permits), Arc::clone(carrier.path())));
+    Ok(((stream.1.id(), Arc::clone(&lane)), Driver::new(lane, stream, load_reports.clone())))
+}
+
+impl Shared {
+    /// Runs a lane in its own task, because it is woken for every call. When the lane ends, closes the connection.
+    fn spawn_lane(self: &Arc<Self>, mut driver: Driver) {
+        let shared = Arc::clone(self);
+        tokio::spawn(async move {
+            let error = driver.run().await;
+            // The connection stays open if it is draining, because a server that shuts down ends each lane before it
+            // closes the connection.
+            if error.kind() != ErrorKind::Draining {
+                shared.close(&error);
+            }
+        });
+    }
+
+    /// Opens the other lanes when calls overlap for the first time.
+    async fn open_lanes(self: &Arc<Self>, count: Option<usize>) -> Result<Infallible, RpcError> {
+        self.lanes.wait_overlap().await;
+        let mut others = Vec::new();
+        for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.path().min_rtt())) {
+            let (lane, driver) = open_lane(&self.carrier, &self.permits, &self.load_reports).await?;
+            self.spawn_lane(driver);
+            others.push(lane);
+        }
+        self.lanes.add(others);
+        pending().await
+    }
+
+    /// Waits until the path is dead. If `waits_for_silent_server`, the calls in flight outlast a pause of the server.
+    async fn dead_path(&self, probe_interval: Option<Duration>, waits_for_silent_server: bool) -> RpcError {
+        let (path, ping) = (self.carrier.path(), || self.carrier.ping());
+        let abandon = |error: &RpcError| self.lanes.iter().for_each(|lane| lane.abandon_idempotent(error));
+        match waits_for_silent_server {
+            true => self.silence.watch(&self.permits, path, probe_interval, ping, abandon).await,
+            false => watch_liveness(&self.permits, path, probe_interval, ping).await,
+        }
+    }
+
+    /// Closes the connection. Calls in flight fail with `error`.
+    pub(super) fn close(&self, error: &RpcError) {
+        if self.carrier.close_reason().is_some() {
+            // Each lane still delivers the responses that have arrived, and then fails by itself.
+            return;
+        }
+        // The reason is set before the connection is closed, so that callers that notice the closed connection can read
+        // it.
+        self.lanes.iter().for_each(|lane| lane.refuse(error));
+        self.carrier.close(if error.kind() == ErrorKind::Protocol { CloseCode::Protocol } else { CloseCode::Done });
+        // The lanes are closed after the connection. No more packets are sent then, so the lanes can tell which requests
+        // were never sent.
+        self.lanes.iter().for_each(|lane| lane.close(error));
+    }
+}
+
+/// Reads the control stream until the connection ends. The server sends only pongs and a go-away frame there.
+async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits) -> RpcError {
+    loop {
+        match frames.next().await {
+            Ok(Some(Frame { kind: FrameKind::Pong, .. })) => {}
+            Ok(Some(Frame { kind: FrameKind::GoAway, payload })) => match GoAway::read(&payload) {
+                Ok(GoAway { time_left_ms }) => {
+                    tracing::debug!(time_left_ms, "the server is shutting down");
+                    permits.close();
+                }
+                Err(error) => return error.into(),
+            },
+            Ok(Some(Frame { kind, .. })) => return kind.unexpected(),
+            Ok(None) => return ProtocolError::Truncated.into(),
+            Err(error) => return error,
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Sends unary calls.
+
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use tokio::{runtime, time::Instant};
+
+use super::{
+    CallPermit, Connection, ResponseFuture,
+    lane::{LaneRequest, Timers},
+};
+use crate::{
+    Executed, Metadata, RpcError,
+    call::{Encode, Phase, Response, UnaryCall, expired_unsent},
+    codec::Scratch,
+    interceptors::{Attempt, AttemptInterceptors, Call},
+    proto::{LANE_MESSAGE_BYTES_MAX, Status},
+    reflection::internal::Check,
+};
+
+impl Connection {
+    /// Encodes the request and appends it to a lane, which is a stream that many calls share. `now` is the current
+    /// time.
+    ///
+    /// The current task must be the first to poll the returned future. At `wake_at`, the task is woken if there is no
+    /// response yet (see [`ResponseFuture::wait_until`]).
+    ///
+    /// The request is not changed. The reference is mutable because a shared reference would be `Send` only if the
+    /// request were `Sync`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the request can't be encoded or is too large, if the deadline has passed, or if the
+    /// connection was lost. Nothing was sent in these cases.
+    pub async fn send<'a>(
+        self: &'a Arc<Self>,
+        permit: CallPermit<'a>,
+        call: &'a UnaryCall,
+        request: &mut (impl Encode + Send),
+        now: Instant,
+        wake_at: Option<Instant>,
+    ) -> Result<ResponseFuture<'a>, RpcError> {
+        let (permit, now) = match self.check_schema(call.schema, call.method_id) {
+            Check::Passed => (permit, now),
+            Check::Refused(reason) => return Ok(refused(reason)),
+            Check::Pending(comparison) => {
+                // The comparison is also a call and needs a permit, and this one may be the last.
+                drop(permit);
+                call.timeline.enter(Phase::Connection);
+                // This future is boxed, because few calls wait for a comparison, and it is large.
+                if let Some(reason) = Box::pin(self.compared(comparison, call.method_id, call.deadline)).await {
+                    return Ok(refused(reason));
+                }
+                let permit = Box::pin(self.acquire(call.deadline)).await?;
+                (permit, call.timeline.enter(Phase::Response))
+            }
+        };
+        let (attempt, permit, now) = match &call.interceptors {
+            None => (None, permit, now),
+            // This future is boxed, because few calls have interceptors, and it is large.
+            Some(interceptors) => match Box::pin(self.start_attempt(interceptors, permit, call)).await {
+                Ok((attempt, permit, now)) => (Some(attempt), permit, now),
+                Err(ended) => return ended,
+            },
+        };
+        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata);
+        let mut permit = Some(permit);
+        // The request is encoded and sent within one poll, because the scratch buffer must be returned on the thread
+        // that it was taken from.
+        let sent = poll_fn(move |cx| match permit.take() {
+            Some(permit) => Poll::Ready(self.submit(permit, (call, metadata), &*request, (now, wake_at), cx.waker())),
+            None => Poll::Pending,
+        });
+        match (sent.await, attempt) {
+            (sent, None) => sent,
+            (Ok(response), Some(attempt)) => Ok(response.intercepted(attempt)),
+            (Err(error), Some(attempt)) => {
+                Box::pin(attempt.end(Err(error))).await.map(|r| ResponseFuture::ready(Ok(r)))
+            }
+        }
+    }
+
+    /// Runs the interceptors of an attempt until the request can be sent. Returns the attempt with a permit and the
+    /// current time.
+    ///
+    /// # Errors
+    ///
+    /// If the attempt has ended before the request could be sent, returns the value that [`Connection::send`] must
+    /// return.
+    async fn start_attempt<'a>(
+        &'a self,
+        interceptors: &AttemptInterceptors,
+        permit: CallPermit<'a>,
+        call: &UnaryCall,
+    ) -> Result<(Box<Attempt>, CallPermit<'a>, Instant), Result<ResponseFuture<'a>, RpcError>> {
+        call.timeline.enter(Phase::Interceptors);
+        let mut starting = interceptors.start(Call::unary(call), Some(self.remote_addr()), call.deadline);
+        let mut permit = Some(permit);
+        let started = poll_fn(|cx| {
+            let started = starting.as_mut().poll(cx);
+            if started.is_pending() && self.shared.permits.is_exhausted() {
+                // An interceptor may wait for its own call over this connection, for example to get a token. That call
+                // needs a permit, too.
+                permit = None;
+            }
+            started
+        });
+        let mut attempt = started.await.map_err(|result| Ok(ResponseFuture::ready(result)))?;
+        let permit = match permit {
+            Some(permit) => permit,
+            None => {
+                call.timeline.enter(Phase::Permit);
+                let mut acquire = pin!(self.acquire(call.deadline));
+                // The interceptors may end the attempt in the meantime, for example after a timeout.
+                let acquired = poll_fn(|cx| match acquire.as_mut().poll(cx) {
+                    Poll::Ready(acquired) => Poll::Ready(Ok(acquired)),
+                    Poll::Pending => attempt.poll(cx).map(Err),
+                });
+                match acquired.await {
+                    Ok(Ok(permit)) => permit,
+                    Ok(Err(error)) => {
+                        let result = attempt.end(Err(error)).await;
+                        return Err(result.map(|response| ResponseFuture::ready(Ok(response))));
+                    }
+                    Err(result) => {
+                        // The request was not sent.
+                        let result = result.map_err(|error| error.with_executed(Executed::No));
+                        return Err(Ok(ResponseFuture::ready(result)));
+                    }
+                }
+            }
+        };
+        // The clock is read again, because the interceptors may have waited.
+        Ok((attempt, permit, call.timeline.enter(Phase::Response)))
+    }
+
+    fn submit<'a>(
+        &'a self,
+        permit: CallPermit<'a>,
+        (call, metadata): (&'a UnaryCall, &Metadata),
+        request: &impl Encode,
+        (now, wake_at): (Instant, Option<Instant>),
+        waker: &Waker,
+    ) -> Result<ResponseFuture<'a>, RpcError> {
+        let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
+        let fields = self.request_fields(call.schema, metadata, call.encoding);
+        if let Some(message) = request.large() {
+            return self.submit_large(permit, call, fields, message);
+        }
+        let mut scratch = Scratch::take();
+        request.encode(fields.encoding, &mut scratch.bytes)?;
+        if scratch.bytes.len() > LANE_MESSAGE_BYTES_MAX {
+            return self.submit_large(permit, call, fields, scratch.freeze());
+        }
+        self.check_request_size(scratch.bytes.len())?;
+        let (method_id, deadline, is_idempotent) = (call.method_id, call.deadline, call.can_move());
+        let timers = Timers { deadline, wake_at };
+        let request =
+            LaneRequest { method_id, timers, time_left_ms, is_idempotent, fields: &fields, message: &scratch.bytes };
+        let call = self.shared.lanes.pick().submit(permit, &request, waker)?;
+        if call.is_concurrent() {
+            self.shared.lanes.record_overlap();
+        }
+        if self.is_on_other_runtime() {
+            return Ok(ResponseFuture::with_timer(call, timers));
+        }
+        Ok(ResponseFuture::on_lane(call))
+    }
+
+    /// Returns whether the caller runs on a different runtime than the connection's tasks.
+    ///
+    /// Returns `false` outside of a runtime: the caller can't create a timer there, and has to rely on the lane's
+    /// timer.
+    fn is_on_other_runtime(&self) -> bool {
+        runtime::Handle::try_current().is_ok_and(|handle| handle.id() != self.runtime.id())
+    }
+}
+
+/// Returns the response to a unary call that the client refuses to send, as if the server did not have the method.
+fn refused(reason: &str) -> ResponseFuture<'static> {
+    ResponseFuture::ready(Ok(Response::of(Status::UnknownMethod, bytes::Bytes::from(reason.to_owned()))))
+}

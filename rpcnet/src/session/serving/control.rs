@@ -1,0 +1,100 @@
+//! Serves the control stream: exchanges hello frames, answers pings, and sends a go-away frame.
+
+use std::{future::pending, sync::atomic::Ordering};
+
+use bytes::BytesMut;
+use tokio::time::{Instant, sleep_until};
+
+use super::Session;
+use crate::{
+    RpcError,
+    carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
+    lifecycle::Phase,
+    limits::{RateLimiter, Refusal},
+    proto::{Frame, FrameKind, GoAway, Hello, VERSION, put_frame},
+};
+
+/// Serves the stream until it fails. It must stay open, because its end would end the connection.
+pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
+    let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
+    let (host, limits) = (&session.host, session.share.limits());
+    let mut out = BytesMut::new();
+    Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
+        .with_rows(hello.supports_rows() && host.router.accepts_rows())
+        .with_compression(host.compression)
+        .with_node(host.node.load(Ordering::Relaxed))
+        .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
+    if !hello.supports(VERSION) {
+        host.accounts.refusals.count(Refusal::Version);
+        let versions = format!("{} to {}, but this server only {VERSION}", hello.version_min, hello.version_max);
+        session.share.log("client refused: it supports the protocol versions ", versions);
+        // The client reads the supported versions and closes the connection. If it does not, the hello timeout does.
+        send.send(out.freeze()).await?;
+        return pending().await;
+    }
+    // The hello is stored before the response is sent, because the client may open lanes as soon as the response
+    // arrives. It cannot be set already, since there is only one control stream.
+    let _ = session.hello.set(hello);
+    let (mut told, mut ended) = (false, false);
+    let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
+    loop {
+        if !out.is_empty() {
+            send.send(out.split().freeze()).await?;
+        }
+        tokio::select! {
+            frame = next_ping(frames, &mut send, pings.next_permitted()), if !ended => match frame? {
+                Some(Frame { kind: FrameKind::Ping, payload }) => {
+                    put_frame(&mut out, FrameKind::Pong, &payload);
+                    pings.record();
+                    if pings.is_exceeded() {
+                        session.share.log("client throttled: it sends more than 10 pings per second", "");
+                    }
+                }
+                Some(Frame { kind, .. }) => return Err(kind.unexpected()),
+                // The client has finished its half of the stream, but still reads.
+                None => ended = true,
+            },
+            until = go_away_due(session), if !told => {
+                told = true;
+                GoAway::new(until.map(|until| until.saturating_duration_since(Instant::now()))).put(&mut out);
+            }
+            else => return pending().await,
+        }
+    }
+}
+
+/// Waits until the client should use another connection. Returns the time at which calls will be cut off, if any.
+async fn go_away_due(session: &Session) -> Option<Instant> {
+    let mut phase = session.host.accounts.life.watch();
+    tokio::select! {
+        phase = phase.wait_for(|phase| *phase != Phase::Serving) => match *phase.ok()? {
+            Phase::Draining { until } => until,
+            _ => None,
+        },
+        () = session.drain.replaced.notified() => None,
+        () = session.carrier.worn_out() => None,
+    }
+}
+
+/// Reads the next frame. First waits until `earliest` if it is set, and for acknowledgements if too many bytes of
+/// earlier pongs are unacknowledged.
+async fn next_ping(
+    frames: &mut FrameReceiver,
+    send: &mut SendStream,
+    earliest: Option<Instant>,
+) -> Result<Option<Frame>, RpcError> {
+    if let Some(earliest) = earliest {
+        sleep_until(earliest).await;
+    }
+    if send.unacknowledged() >= PONGS_BYTES_MAX {
+        send.acknowledged().await;
+    }
+    frames.next().await
+}
+
+/// The number of pings that a client may send at once. Afterwards, the server reads one per [`PING_INTERVAL`] (compare
+/// CVE-2019-9512, HTTP/2 ping flood).
+const PING_BURST: u32 = 100;
+
+/// The maximum size in bytes of unacknowledged pongs. It is enough for a few hundred pongs.
+const PONGS_BYTES_MAX: usize = 4096;

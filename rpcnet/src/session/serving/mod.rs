@@ -1,0 +1,194 @@
+//! The serving half of a session.
+//!
+//! [`streams`] accepts the streams that the caller opens, and serves each in a task: the [`control`] stream, [`lane`]s,
+//! and calls with their [own stream](own_stream). [`watch`] disconnects a caller that stalls, and [`drain`] ends the
+//! session when the server shuts down.
+
+mod batch_size;
+mod control;
+mod drain;
+mod lane;
+mod message_bytes;
+mod own_stream;
+mod responder;
+mod response_queue;
+mod streaming;
+mod streams;
+mod watch;
+
+use std::{
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicU64, AtomicUsize},
+    },
+    time::Duration,
+};
+
+use tokio::{runtime::Handle, time::Instant};
+
+pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
+
+use crate::{
+    MethodKind, PeerIdentity, ServerConfig,
+    call::{Origin, Reply, time_spent::RESPONSE_MS_MAX},
+    carrier::{Acceptor, Connection},
+    dispatch::{Gate, Route, Router},
+    limits::{Accounts, MemoryReservation, Refusal, ResponseSizes, Share},
+    proto::{CloseCode, Compression, Hello, RequestHead, Status},
+    reflection::internal::{CallerUsage, Registry},
+    sys::PerThread,
+};
+use drain::Drain;
+use message_bytes::MessageBytes;
+
+/// The services and limits that all serving sessions of a program share.
+pub(crate) struct Host {
+    pub(crate) router: Arc<Router>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) accounts: Arc<Accounts>,
+    /// The runtime of slow handlers, and of all tasks that handlers spawn.
+    pub(crate) application: Handle,
+    pub(crate) message_bytes: PerThread<MessageBytes>,
+    /// The number of streaming calls in progress.
+    pub(crate) streams: AtomicUsize,
+    /// The number of open lanes.
+    lanes: AtomicUsize,
+    /// The hashed id of the cluster node, or 0 if there is none yet.
+    node: Arc<AtomicU64>,
+    compression: Compression,
+    hello_timeout: Duration,
+}
+
+impl Host {
+    /// Creates a host whose handlers run on the current runtime.
+    pub(crate) fn new(config: &ServerConfig, router: Router, registry: Arc<Registry>, node: Arc<AtomicU64>) -> Self {
+        let (settings, application) = (config.settings(), Handle::current());
+        Self {
+            router: Arc::new(router),
+            registry,
+            accounts: Arc::new(Accounts::new(settings.limits.clone(), application.metrics().num_workers())),
+            application,
+            message_bytes: PerThread::default(),
+            streams: AtomicUsize::new(0),
+            lanes: AtomicUsize::new(0),
+            node,
+            compression: settings.connection.compression,
+            hello_timeout: settings.handshake_timeout,
+        }
+    }
+}
+
+/// The state that the tasks of a connection share.
+pub(crate) struct Session {
+    host: Arc<Host>,
+    carrier: Arc<Connection>,
+    share: Arc<Share>,
+    gate: Gate,
+    has_control_stream: AtomicBool,
+    /// The caller's hello frame. Empty until it has arrived.
+    hello: OnceLock<Hello>,
+    message_bytes: Arc<MessageBytes>,
+    usage: CallerUsage,
+    drain: Drain,
+    response_sizes: ResponseSizes,
+    /// The number of streams on which no request has started.
+    unused_streams: AtomicUsize,
+}
+
+impl Session {
+    /// Creates a session whose tasks run on the current thread. `identity` has the verified names of the peer.
+    pub(crate) fn new(host: &Arc<Host>, carrier: &Arc<Connection>, identity: Option<PeerIdentity>) -> Arc<Self> {
+        let share = Share::new(&host.accounts, Arc::clone(carrier) as _, identity);
+        Arc::new(Self {
+            gate: Gate::of_connection(&host.router, &host.application, &share),
+            share,
+            has_control_stream: AtomicBool::new(false),
+            hello: OnceLock::new(),
+            message_bytes: host.message_bytes.get_or(MessageBytes::default),
+            usage: CallerUsage::new(&host.registry),
+            drain: Drain::default(),
+            response_sizes: ResponseSizes::default(),
+            unused_streams: AtomicUsize::new(0),
+            host: Arc::clone(host),
+            carrier: Arc::clone(carrier),
+        })
+    }
+
+    /// Serves calls until the connection ends, the server has shut down, or `end` completes. Then closes the connection.
+    pub(crate) async fn serve(self: &Arc<Self>, acceptor: Acceptor, end: impl Future<Output = CloseCode>) {
+        let code = tokio::select! {
+            code = streams::accept(self, acceptor) => code,
+            reason = watch::misbehaviour(self) => {
+                self.share.log(reason, "");
+                CloseCode::Stalled
+            }
+            code = self.drained() => code,
+            code = end => code,
+        };
+        self.share.link.close(code);
+        self.share.on_end();
+    }
+
+    /// Returns the part of the [`Context`](crate::Context) that is the same for all calls on this connection.
+    fn origin(&self) -> Origin {
+        Origin {
+            peer: Some(self.share.link.peer_addr()),
+            identity: self.share.identity.clone(),
+            server: Some(Arc::clone(&self.host.accounts.life)),
+            response_bytes_max: Some(self.response_bytes_max()),
+            memory: Some(Arc::downgrade(&self.share) as _),
+        }
+    }
+
+    /// Counts an admitted request that has arrived at `now`, and returns the deadline for its handler.
+    ///
+    /// It is slightly earlier than the caller's deadline. If the handler misses it, the caller still receives the
+    /// server's error, which tells how the time was spent.
+    #[inline]
+    fn begin_call(&self, route: &Route, head: &RequestHead, now: Instant) -> Option<Instant> {
+        self.usage.count((route.service, route.position), &head.fields, now);
+        let left_ms = head.time_left_ms - (head.time_left_ms / 32).min(RESPONSE_MS_MAX);
+        let left = (left_ms != 0).then(|| Duration::from_millis(left_ms.into()));
+        let longest = self.share.limits().timeout_max;
+        match route.kind {
+            MethodKind::Unary => Some(now + left.map_or(longest, |left| left.min(longest))),
+            _ => left.map(|left| now + left),
+        }
+    }
+
+    /// Returns the compression for large messages. Both ends support it.
+    fn compression(&self) -> Compression {
+        self.hello.get().map_or(Compression::None, |hello| hello.common_compression(self.host.compression))
+    }
+
+    /// Returns the maximum size in bytes of a response that both ends permit.
+    fn response_bytes_max(&self) -> usize {
+        let caller = self.hello.get().map_or(u64::MAX, |hello| hello.message_bytes_max);
+        usize::try_from(caller).unwrap_or(usize::MAX).min(self.share.limits().message_bytes_max)
+    }
+
+    /// Replaces a reply that is too large. If the reply refuses a call that had been admitted, also counts the refusal.
+    fn finish(&self, reply: Reply) -> Reply {
+        if matches!(reply.status, Status::Expired | Status::RequestTooLarge) {
+            self.host.accounts.refusals.count_status(reply.status);
+        }
+        reply.bounded(self.response_bytes_max())
+    }
+}
+
+/// Reserves `bytes` for a reply. If there is no memory for it, counts it as discarded and returns its replacement.
+fn reserve_reply(memory: &mut MemoryReservation, bytes: usize, reply: Reply) -> Reply {
+    if memory.resize_for_response(bytes) {
+        return reply;
+    }
+    memory.share().accounts.refusals.count(Refusal::ResponseDiscarded);
+    Reply::status(Status::ResponseDiscarded, "")
+}
+
+/// Waits until `deadline`, or forever if there is none.
+async fn sleep_until_some(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,195 @@
+//! Serves a call that has a stream of its own: a [streaming](super::streaming) call, or a unary call whose request is too
+//! large for a [lane](super::lane).
+//!
+//! The client keeps its half of the stream open until it has the response, so a reset means that it cancelled the call.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use tokio::time::Instant;
+
+use super::{Session, reserve_reply, sleep_until_some, streaming};
+use crate::{
+    Context, ErrorKind, RpcError,
+    carrier::{FrameReceiver, SendStream},
+    codec::{Body, decompress},
+    dispatch::{Arrival, Route},
+    lifecycle::CountGuard,
+    limits::{CallPermit, MemoryReservation, Purpose},
+    proto::{Compression, FrameKind, RequestHead, Status, put_frame},
+    service::{EncodedCall, Reply},
+};
+
+/// A reply, and the memory that is reserved for it until the client has acknowledged it. Refusals need none.
+struct CountedReply(Reply, Option<MemoryReservation>);
+
+impl From<Reply> for CountedReply {
+    fn from(reply: Reply) -> Self {
+        Self(reply, None)
+    }
+}
+
+/// Reads the request, runs the handler and sends its responses.
+pub(super) async fn serve(
+    session: &Session,
+    arrival: Arrival,
+    mut frames: FrameReceiver,
+    mut send: SendStream,
+) -> Result<(), RpcError> {
+    let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
+    let Ok(mut stream) = MemoryReservation::of_stream(&session.share) else {
+        // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is
+        // not counted, for as long as the client wants.
+        let mut response = BytesMut::new();
+        Reply::status(session.share.refuse_for_memory(), "").head(head.call_id).put(&mut response, &[]);
+        put_frame(&mut response, FrameKind::Message, &[]);
+        send.send(response.freeze()).await?;
+        return send.finish();
+    };
+    let is_streaming = arrival == Arrival::Streaming;
+    let _counted = is_streaming.then(|| CountGuard::begin(&session.host.streams));
+    let open = session.open_call(send.id());
+    let compression =
+        if is_streaming { Compression::None } else { head.fields.take_compression(session.compression()) };
+    let admitted =
+        session.gate.admit(&head, arrival).and_then(|(route, metadata)| match stream.add(metadata.memory_bytes()) {
+            Ok(()) => Ok((route, metadata)),
+            Err(_) => Err(Reply::status(session.share.refuse_for_memory(), "")),
+        });
+    // The encoded metadata would keep a whole receive buffer allocated until the call ends.
+    head.fields.metadata = Bytes::new();
+    let (route, metadata) = match admitted {
+        Ok(admitted) => admitted,
+        Err(refusal) => return respond(session, send, head.call_id, refusal).await,
+    };
+    let deadline = session.begin_call(route, &head, Instant::now());
+    // The call counts towards the limits from here on, because a partially received message takes memory as well.
+    let permit = CallPermit::new(&session.share, is_streaming);
+    let read = match route.raw && is_streaming {
+        // Raw handlers have no arguments, so all messages are requests.
+        true => Ok((Body::default(), permit)),
+        false => read_request(session, &mut frames, permit, deadline, compression).await?,
+    };
+    let (message, permit) = match read {
+        Ok(read) => read,
+        Err(refusal) => return respond(session, send, head.call_id, session.finish(refusal)).await,
+    };
+    let context = Context::new(route.name, deadline, route.cancellable, session.origin(), metadata);
+    open.start(&context);
+    // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.
+    let stream = Arc::new(stream);
+    if is_streaming {
+        let handler = session.gate.start_streaming(
+            route,
+            (message, head.fields.encoding),
+            context,
+            (permit, Arc::clone(&stream)),
+        );
+        return streaming::serve(session, &handler, open, frames, send).await;
+    }
+    let call = EncodedCall::new(route.id, message, head.fields.encoding);
+    let CountedReply(reply, _memory) =
+        run(session, &mut frames, (route, call, context), permit, Arc::clone(&stream)).await;
+    respond(session, send, head.call_id, session.finish(reply)).await
+}
+
+/// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply that
+/// refuses the call, and the outer one a failure of the stream.
+async fn read_request(
+    session: &Session,
+    frames: &mut FrameReceiver,
+    mut permit: CallPermit,
+    deadline: Option<Instant>,
+    compression: Compression,
+) -> Result<Result<(Body, CallPermit), Reply>, RpcError> {
+    let bytes_max = session.share.limits().message_bytes_max;
+    let memory = &mut permit.memory;
+    let read = async {
+        // One byte is reserved in advance, so that the client counts as stalled if it sends nothing.
+        memory.add_received(1, Purpose::New)?;
+        frames.message(bytes_max, |bytes| memory.add_received(bytes, Purpose::New)).await
+    };
+    let read = tokio::select! {
+        biased;
+        read = read => read,
+        () = sleep_until_some(deadline) => return Ok(Err(Reply::status(Status::Expired, ""))),
+        // The handler has not run, so the client can retry on another server.
+        () = session.host.accounts.life.stopped() => return Ok(Err(Reply::status(Status::Draining, ""))),
+    };
+    // From here on, any delay is caused by the handler, not by the client.
+    permit.memory.wait_for_server();
+    let read = match read.inspect(|message| session.message_bytes.add(message.len(), 0)) {
+        Ok(message) if compression != Compression::None => {
+            // This can take milliseconds, so it does not run on the IO thread. The task owns the permit, so that its
+            // memory counts until it has ended.
+            let task = session.host.application.spawn(async move {
+                let reserve = |length: usize| permit.memory.add(length.saturating_sub(permit.memory.bytes()));
+                Ok((decompress(message, compression, bytes_max, reserve)?, permit))
+            });
+            let Ok(read) = task.await else { return Ok(Err(Reply::dropped(false))) };
+            read
+        }
+        read => read.map(|message| (message, permit)),
+    };
+    let error = match read {
+        Ok(read) => return Ok(Ok(read)),
+        Err(error) => error,
+    };
+    let status = match error.kind() {
+        ErrorKind::Overloaded => Status::Overloaded,
+        ErrorKind::MessageTooLarge => Status::RequestTooLarge,
+        ErrorKind::Serialization => Status::MalformedRequest,
+        _ => return Err(error),
+    };
+    Ok(Err(Reply::status(status, error.to_string())))
+}
+
+/// Runs the handler of a unary call, and cancels it if the client resets its half of the stream. The permit and the
+/// reservation of the `stream` count until the handler has stopped, even if this future is dropped.
+async fn run(
+    session: &Session,
+    frames: &mut FrameReceiver,
+    (route, call, context): (&Arc<Route>, EncodedCall, Context),
+    mut permit: CallPermit,
+    stream: Arc<MemoryReservation>,
+) -> CountedReply {
+    let (compression, bytes_max) = (session.compression(), session.response_bytes_max());
+    let mut task = session.gate.start_unary(route, call, context, move |reply| {
+        drop(stream);
+        let reply = reply.bounded(bytes_max).compress(compression);
+        // The response counts from here on, because handlers may return faster than the IO thread sends responses.
+        let reply = reserve_reply(&mut permit.memory, reply.message.as_slice().len(), reply);
+        CountedReply(reply, Some(permit.into_memory()))
+    });
+    tokio::select! {
+        reply = task.reply() => return reply,
+        // This is either a reset, or a frame that the protocol does not allow here.
+        _ = frames.next() => task.cancel(),
+    }
+    task.reply().await
+}
+
+/// Sends the response, ends the stream, and waits until the client has acknowledged everything.
+async fn respond(session: &Session, mut send: SendStream, call_id: u32, reply: Reply) -> Result<(), RpcError> {
+    let reply = reply.bounded(session.response_bytes_max());
+    let mut head = BytesMut::new();
+    reply.head(call_id).put(&mut head, &[]);
+    let last = send_until_last(session, &mut send, head.freeze(), reply.message.into_bytes()).await?;
+    send.message(last).await?;
+    send.close().await;
+    Ok(())
+}
+
+/// Sends a response except for the last fragment of its message, which is returned.
+pub(super) async fn send_until_last(
+    session: &Session,
+    send: &mut SendStream,
+    head: Bytes,
+    message: Bytes,
+) -> Result<Bytes, RpcError> {
+    send.send(head).await?;
+    let bytes = message.len();
+    let last = send.send_fragments(message, |bytes| session.share.progress.record(bytes)).await?;
+    session.message_bytes.add(0, bytes);
+    Ok(last)
+}

@@ -1,0 +1,67 @@
+//! Finds callers that hold resources without making progress.
+
+use tokio::time::sleep;
+
+use super::Session;
+use crate::{
+    limits::{Charge, Resource, STALL_CHECKS},
+    sys::RECHECK_INTERVAL,
+};
+
+/// Waits until the caller must be disconnected, and returns the reason.
+pub(super) async fn misbehaviour(session: &Session) -> &'static str {
+    tokio::select! {
+        reason = stalled(session) => reason,
+        reason = too_much_unread(session) => reason,
+    }
+}
+
+async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
+    let stall_timeout = share.limits().stall_timeout;
+    let interval = stall_timeout / STALL_CHECKS;
+    // The minimum progress in bytes that a client must make within the timeout.
+    let progress_min = (STALL_BYTES_PER_SECOND * stall_timeout.as_secs() as usize).max(1);
+    let (mut since, mut spinning) = (None, Charge::new(share, Resource::Spinning, 0));
+    loop {
+        sleep(interval).await;
+        let is_spinning = carrier.take_wasted_time() > interval / 8;
+        spinning.set(is_spinning.into());
+        if is_spinning && share.usage(Resource::Spinning).peer > SPINNING_MAX {
+            // This blocks the peer if it happens repeatedly.
+            share.note_out_of_memory();
+            return "client disconnected: many connections of its address have a blocked network path";
+        }
+        let streamed = share.usage(Resource::Streamed).connection;
+        let is_stalled = share.progress.is_stalled(&mut since, streamed, carrier.path().stream_bytes(), progress_min);
+        if carrier.has_old_gap(progress_min, STALL_CHECKS) || is_stalled {
+            return "client disconnected: stall timeout while sending requests or reading responses";
+        }
+    }
+}
+
+/// Keeps the reservation for unread data up to date. If the data exceeds the client's share twice in a row, discards the
+/// requests of streams whose handlers do not read. Returns if this did not help.
+async fn too_much_unread(Session { share, carrier, .. }: &Session) -> &'static str {
+    let mut refusals = 0;
+    while refusals <= 2 {
+        tokio::select! {
+            // After a refusal, the next update is delayed, because the tasks that read the data may be about to run.
+            () = carrier.unread_grown(), if refusals == 0 => {}
+            () = sleep(RECHECK_INTERVAL), if refusals > 0 || share.unread.reserved() > 0 => {}
+        }
+        refusals = if share.reserve_unread() { 0 } else { refusals + 1 };
+        if refusals == 2 {
+            share.discard_unread();
+        }
+    }
+    share.note_out_of_memory();
+    "client disconnected: no memory left for its incomplete stream data"
+}
+
+/// The minimum rate in bytes per second at which a client must send requests and acknowledge responses. A slower client
+/// counts as stalled.
+const STALL_BYTES_PER_SECOND: usize = 1024;
+
+/// The maximum number of a peer's connections on which the carrier keeps trying to send without success. So many take
+/// little CPU time.
+const SPINNING_MAX: usize = 64;

@@ -1,0 +1,39 @@
+//! Sockets, clocks and threads: the code that depends on the operating system.
+
+pub(crate) mod error_queue;
+pub(crate) mod port;
+pub(crate) mod sockets;
+mod uptime;
+
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    thread::{self, ThreadId},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+
+pub(crate) use uptime::uptime;
+
+/// A value for each thread, for counters. Threads that write to the same cache line would slow each other down.
+#[derive(Debug, Default)]
+pub(crate) struct PerThread<T>(Mutex<HashMap<ThreadId, Arc<T>>>);
+
+impl<T> PerThread<T> {
+    /// Returns the value of the current thread.
+    pub(crate) fn get_or(&self, create: impl FnOnce() -> T) -> Arc<T> {
+        Arc::clone(self.0.lock().entry(thread::current().id()).or_insert_with(|| Arc::new(create())))
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<T>> {
+        self.0.lock().values().cloned().collect()
+    }
+}
+
+/// The longest time for which a busy machine usually delays a thread. After a longer delay, the thread was blocked or
+/// its process was suspended.
+pub(crate) const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(100);
+
+/// How often a task checks a condition whose change may send no notification.
+pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
