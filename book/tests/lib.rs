@@ -7,8 +7,7 @@
 #[allow(missing_docs)]
 pub mod greeting;
 
-/// The service that the tutorial about clusters defines. A test checks that this file and the tutorial contain the same
-/// code.
+/// The service that the chapter "Clusters" defines. A test checks that this file and the chapter contain the same code.
 #[allow(missing_docs)]
 pub mod compute;
 
@@ -46,22 +45,15 @@ chapters! {
     concepts: "concepts.md",
     services: "services.md",
     streaming: "streaming.md",
-    streaming_walkthrough: "streaming-walkthrough.md",
     errors: "errors.md",
     evolution: "evolution.md",
-    rpcnet_gen: "rpcnet-gen.md",
     command_line: "command-line.md",
     http: "http.md",
     security: "security.md",
-    identity: "identity.md",
     clusters_overview: "clusters/overview.md",
-    clusters_tutorial: "clusters/tutorial.md",
-    clusters_example: "clusters/example.md",
     clusters_discovery: "clusters/discovery.md",
     clusters_load_balancing: "clusters/load-balancing.md",
-    clusters_health: "clusters/health.md",
     clusters_failures: "clusters/failures.md",
-    clusters_patterns: "clusters/patterns.md",
     interceptors: "interceptors.md",
     testing: "testing.md",
     performance: "performance.md",
@@ -72,6 +64,4 @@ chapters! {
     migration: "migration.md",
     reference: "reference.md",
     examples: "examples.md",
-    protocol: "protocol.md",
-    glossary: "glossary.md",
 }

@@ -62,7 +62,7 @@ fn copies_of_code_from_chapters_are_up_to_date() -> io::Result<()> {
         ("getting-started.md", "rpcnet-cli/templates/src/bin/server.rs"),
         ("getting-started.md", "rpcnet-cli/templates/src/bin/client.rs"),
         ("getting-started.md", "book/tests/greeting.rs"),
-        ("clusters/tutorial.md", "book/tests/compute.rs"),
+        ("clusters/overview.md", "book/tests/compute.rs"),
     ] {
         let text = fs::read_to_string(root().join("book/src").join(chapter))?;
         let code = fs::read_to_string(root().join(file))?;
