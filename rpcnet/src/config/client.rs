@@ -11,6 +11,7 @@ use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters}
 use super::error::ConfigError;
 use super::identity::Identity;
 use super::limits::{self, in_range};
+use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
 use crate::carrier::tls;
@@ -219,164 +220,132 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Sets whether the authorities of the operating system are trusted as well (default: `false`).
-    ///
-    /// Enable it for servers with a certificate of a public authority. The variables `SSL_CERT_FILE` and `SSL_CERT_DIR`
-    /// replace the system's authorities. Requires the feature `system-roots`.
-    #[cfg(feature = "system-roots")]
-    pub fn with_system_roots(mut self, trusted: bool) -> Self {
-        self.trusted.system_roots = trusted;
-        self
-    }
+    setters! {
+        /// Sets whether the authorities of the operating system are trusted as well (default: `false`).
+        ///
+        /// Enable it for servers with a certificate of a public authority. The variables `SSL_CERT_FILE` and
+        /// `SSL_CERT_DIR` replace the system's authorities. Requires the feature `system-roots`.
+        #[cfg(feature = "system-roots")]
+        pub fn with_system_roots(trusted: bool) => trusted.system_roots = trusted;
 
-    /// Sets the certificate chain and private key with which the client authenticates itself, each as a PEM file or PEM
-    /// text (see [`Pem`]).
-    ///
-    /// Servers require this if they are configured using
-    /// [`with_client_ca_cert`](crate::ServerConfigBuilder::with_client_ca_cert). [`build`](Self::build) reads and
-    /// validates both like [`Identity::from_pem`].
-    ///
-    /// ```no_run
-    /// # fn main() -> Result<(), rpcnet::ConfigError> {
-    /// let config = rpcnet::ClientConfig::builder()
-    ///     .with_ca_cert("certs/ca.pem")
-    ///     .with_cert_and_key("certs/billing.pem", "certs/billing-key.pem")
-    ///     .build()?;
-    /// # let _ = config; Ok(()) }
-    /// ```
-    pub fn with_cert_and_key(mut self, certificate: impl Into<Pem>, key: impl Into<Pem>) -> Self {
-        self.identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
-        self
-    }
+        /// Sets the certificate chain and private key with which the client authenticates itself, each as a PEM file or
+        /// PEM text (see [`Pem`]).
+        ///
+        /// Servers require this if they are configured using
+        /// [`with_client_ca_cert`](crate::ServerConfigBuilder::with_client_ca_cert). [`build`](Self::build) reads and
+        /// validates both like [`Identity::from_pem`].
+        ///
+        /// ```no_run
+        /// # fn main() -> Result<(), rpcnet::ConfigError> {
+        /// let config = rpcnet::ClientConfig::builder()
+        ///     .with_ca_cert("certs/ca.pem")
+        ///     .with_cert_and_key("certs/billing.pem", "certs/billing-key.pem")
+        ///     .build()?;
+        /// # let _ = config; Ok(()) }
+        /// ```
+        pub fn with_cert_and_key(certificate: impl Into<Pem>, key: impl Into<Pem>)
+            => identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
 
-    /// Sets the identity with which the client authenticates itself.
-    pub fn with_identity(mut self, identity: Identity) -> Self {
-        self.identity = Some(IdentitySource::Loaded(identity));
-        self
-    }
+        /// Sets the identity with which the client authenticates itself.
+        pub fn with_identity(identity: Identity) => identity = Some(IdentitySource::Loaded(identity));
 
-    /// Sets the DNS name, IP address or SPIFFE ID that the server's certificate must have (default: the name or address
-    /// to which the client connects).
-    ///
-    /// Use this to connect to an address that the certificate does not contain. `spiffe://prod/*` accepts all IDs below
-    /// a path.
-    pub fn with_server_name(mut self, name: impl Into<String>) -> Self {
-        self.server_name = Some(name.into());
-        self
-    }
+        /// Sets the DNS name, IP address or SPIFFE ID that the server's certificate must have (default: the name or
+        /// address to which the client connects).
+        ///
+        /// Use this to connect to an address that the certificate does not contain. `spiffe://prod/*` accepts all IDs
+        /// below a path.
+        pub fn with_server_name(name: impl Into<String>) => server_name = Some(name.into());
 
-    /// Sets the local address (default: any address and a free port).
-    ///
-    /// With port 0, each connection has its own port. With another port, all connections of this configuration and its
-    /// clones share one socket, which is closed with the last connection. One task processes the packets of all
-    /// connections on a shared socket.
-    pub fn with_bind_addr(mut self, addr: impl Into<IpAndPort>) -> Self {
-        self.bind_addr = Some(addr.into());
-        self
-    }
+        /// Sets the local address (default: any address and a free port).
+        ///
+        /// With port 0, each connection has its own port. With another port, all connections of this configuration and
+        /// its clones share one socket, which is closed with the last connection. One task processes the packets of all
+        /// connections on a shared socket.
+        pub fn with_bind_addr(addr: impl Into<IpAndPort>) => bind_addr = Some(addr.into());
 
-    /// Sets the default timeout of calls (default: 30 s). The timeout of a method or a call takes precedence.
-    ///
-    /// Must be between 1 ms and 30 days. For a call with a stream of responses, it only limits the time until the
-    /// stream starts. For a call with a stream of requests and a single response, it limits the time from the last
-    /// request to the response.
-    ///
-    /// Servers stop the handlers of unary calls after their own
-    /// [`with_max_unary_timeout`](crate::ServerConfigBuilder::with_max_unary_timeout), which is 1 hour by default.
-    #[doc(alias = "deadline")]
-    pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
-        self
-    }
+        /// Sets the default timeout of calls (default: 30 s). The timeout of a method or a call takes precedence.
+        ///
+        /// Must be between 1 ms and 30 days. For a call with a stream of responses, it only limits the time until the
+        /// stream starts. For a call with a stream of requests and a single response, it limits the time from the last
+        /// request to the response.
+        ///
+        /// Servers stop the handlers of unary calls after their own
+        /// [`with_max_unary_timeout`](crate::ServerConfigBuilder::with_max_unary_timeout), which is 1 hour by default.
+        #[doc(alias = "deadline")]
+        pub fn with_timeout(timeout: Duration) => timeout = timeout;
 
-    /// Sets the timeout for establishing a connection, including the handshake (default: 10 s).
-    ///
-    /// Must be between 1 ms and 24 h. On Linux, an attempt fails immediately if the host reports that nothing listens
-    /// on the port (ICMP "port unreachable"). Other systems do not report this to the socket, and firewalls may drop
-    /// the ICMP packet.
-    pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
-        self.connect_timeout = timeout;
-        self
-    }
+        /// Sets the timeout for establishing a connection, including the handshake (default: 10 s).
+        ///
+        /// Must be between 1 ms and 24 h. On Linux, an attempt fails immediately if the host reports that nothing
+        /// listens on the port (ICMP "port unreachable"). Other systems do not report this to the socket, and firewalls
+        /// may drop the ICMP packet.
+        pub fn with_connect_timeout(timeout: Duration) => connect_timeout = timeout;
 
-    /// Sets the interval of keep-alive packets on an idle connection (default: 10 s, or a third of the idle timeout if
-    /// that is shorter).
-    ///
-    /// Keep-alive packets prevent the connection from being closed by the idle timeout. They also refresh its state in
-    /// firewalls and NAT devices, which often expires after 30 s. Takes a `Duration` of at least 1 ms and less than the
-    /// idle timeout, or `None` to let idle connections close.
-    pub fn with_keep_alive_interval(mut self, interval: impl Into<Option<Duration>>) -> Self {
-        self.connection.keep_alive_interval = Some(interval.into());
-        self
-    }
+        /// Sets the interval of keep-alive packets on an idle connection (default: 10 s, or a third of the idle timeout
+        /// if that is shorter).
+        ///
+        /// Keep-alive packets prevent the connection from being closed by the idle timeout. They also refresh its state
+        /// in firewalls and NAT devices, which often expires after 30 s. Takes a `Duration` of at least 1 ms and less
+        /// than the idle timeout, or `None` to let idle connections close.
+        pub fn with_keep_alive_interval(interval: impl Into<Option<Duration>>)
+            => connection.keep_alive_interval = Some(interval.into());
 
-    /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB). Must be between 1 byte and 1
-    /// GiB.
-    pub fn with_max_message_size(mut self, bytes: usize) -> Self {
-        self.message_bytes_max = bytes;
-        self
-    }
+        /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB). Must be between 1 byte
+        /// and 1 GiB.
+        pub fn with_max_message_size(bytes: usize) => message_bytes_max = bytes;
 
-    /// Sets the minimum and maximum delay between attempts to reconnect (default: 20 ms and 10 s).
-    ///
-    /// Both must be between 1 ms and 24 h. The client makes the first attempt immediately after it has lost the
-    /// connection. After that, the delay doubles from `min` to `max`. While calls are waiting for the connection, the
-    /// delay is shorter: `min` plus a sixtieth of the time since the connection was lost, at most 500 ms. Each delay is
-    /// shortened by up to half at random, so that the clients of a restarted server do not reconnect simultaneously. A
-    /// successful attempt resets the delay only if the connection lasts longer than the next delay would have been.
-    pub fn with_reconnect_backoff(mut self, min: Duration, max: Duration) -> Self {
-        self.reconnect_backoff = (min, max);
-        self
-    }
+        /// Sets the minimum and maximum delay between attempts to reconnect (default: 20 ms and 10 s).
+        ///
+        /// Both must be between 1 ms and 24 h. The client makes the first attempt immediately after it has lost the
+        /// connection. After that, the delay doubles from `min` to `max`. While calls are waiting for the connection,
+        /// the delay is shorter: `min` plus a sixtieth of the time since the connection was lost, at most 500 ms. Each
+        /// delay is shortened by up to half at random, so that the clients of a restarted server do not reconnect
+        /// simultaneously. A successful attempt resets the delay only if the connection lasts longer than the next
+        /// delay would have been.
+        pub fn with_reconnect_backoff(min: Duration, max: Duration) => reconnect_backoff = (min, max);
 
-    /// Sets whether calls wait until their deadline while the server is unreachable (default: `false`).
-    ///
-    /// By default, calls wait for the result of the first attempt to reconnect. If the server refuses the connection,
-    /// it may be restarting, so calls continue to wait until the [connect timeout](Self::with_connect_timeout) has
-    /// passed. After that, calls fail immediately with [`Executed::No`](crate::Executed::No), so that callers can use
-    /// another server, and waiting calls do not accumulate. Enable waiting if there is only one server.
-    /// [`Client::connect`](crate::Client::connect) then also waits for the server, up to the connect timeout.
-    pub fn with_wait_for_ready(mut self, wait: bool) -> Self {
-        self.wait_for_ready = wait;
-        self
-    }
+        /// Sets whether calls wait until their deadline while the server is unreachable (default: `false`).
+        ///
+        /// By default, calls wait for the result of the first attempt to reconnect. If the server refuses the
+        /// connection, it may be restarting, so calls continue to wait until the [connect
+        /// timeout](Self::with_connect_timeout) has passed. After that, calls fail immediately with
+        /// [`Executed::No`](crate::Executed::No), so that callers can use another server, and waiting calls do not
+        /// accumulate. Enable waiting if there is only one server. [`Client::connect`](crate::Client::connect) then
+        /// also waits for the server, up to the connect timeout.
+        pub fn with_wait_for_ready(wait: bool) => wait_for_ready = wait;
 
-    /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls fail
-    /// as soon as the server is silent.
-    ///
-    /// A server is silent if it acknowledges no packet for three QUIC probe timeouts (RFC 9002), and then for this
-    /// interval or 200 ms, whichever is longer. A server that is slow to respond still acknowledges packets. New calls
-    /// use a new connection.
-    ///
-    /// - **By default**, the interval is 100 ms, and calls in flight wait another 12 s, because the server may only be
-    ///   paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available, unless
-    ///   their response has begun.
-    /// - **After a call of this method**, the client closes the connection to a silent server at once.
-    ///
-    /// When the connection closes, calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are sent
-    /// again if their method is `idempotent`.
-    ///
-    /// On Linux, a terminated server process is detected earlier if its host reports that nothing listens on the port
-    /// (ICMP "port unreachable"), and the server does not respond within two probe timeouts.
-    ///
-    /// Takes a `Duration` from 1 ms to 24 h, or `None` to probe only at the [keep-alive
-    /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction. Consider a longer
-    /// interval if tens of thousands of clients make long calls or keep streams open.
-    pub fn with_in_flight_probe_interval(mut self, interval: impl Into<Option<Duration>>) -> Self {
-        self.probe_interval = Some(interval.into());
-        self
-    }
+        /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls
+        /// fail as soon as the server is silent.
+        ///
+        /// A server is silent if it acknowledges no packet for three QUIC probe timeouts (RFC 9002), and then for this
+        /// interval or 200 ms, whichever is longer. A server that is slow to respond still acknowledges packets. New
+        /// calls use a new connection.
+        ///
+        /// - **By default**, the interval is 100 ms, and calls in flight wait another 12 s, because the server may only
+        ///   be paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available,
+        ///   unless their response has begun.
+        /// - **After a call of this method**, the client closes the connection to a silent server at once.
+        ///
+        /// When the connection closes, calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are
+        /// sent again if their method is `idempotent`.
+        ///
+        /// On Linux, a terminated server process is detected earlier if its host reports that nothing listens on the
+        /// port (ICMP "port unreachable"), and the server does not respond within two probe timeouts.
+        ///
+        /// Takes a `Duration` from 1 ms to 24 h, or `None` to probe only at the [keep-alive
+        /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction. Consider a
+        /// longer interval if tens of thousands of clients make long calls or keep streams open.
+        pub fn with_in_flight_probe_interval(interval: impl Into<Option<Duration>>)
+            => probe_interval = Some(interval.into());
 
-    /// Sets the number of QUIC streams that carry small unary calls (default: one if the round-trip time is below 2 ms,
-    /// otherwise four).
-    ///
-    /// Must be between 1 and 16. Calls on the same stream share packets, which is efficient. However, a lost packet
-    /// delays all calls on its stream. More streams reduce the tail latency if the round-trip time is long. The
-    /// additional streams are opened when two calls are in flight at the same time.
-    #[doc(alias = "lanes")]
-    pub fn with_unary_stream_count(mut self, streams: usize) -> Self {
-        self.lanes = Some(streams);
-        self
+        /// Sets the number of QUIC streams that carry small unary calls (default: one if the round-trip time is below
+        /// 2 ms, otherwise four).
+        ///
+        /// Must be between 1 and 16. Calls on the same stream share packets, which is efficient. However, a lost packet
+        /// delays all calls on its stream. More streams reduce the tail latency if the round-trip time is long. The
+        /// additional streams are opened when two calls are in flight at the same time.
+        #[doc(alias = "lanes")]
+        pub fn with_unary_stream_count(streams: usize) => lanes = Some(streams);
     }
 
     connection_setters!();

@@ -162,119 +162,115 @@ impl ConnectionSettings {
 const STREAMS_DEFAULT: u32 = 1024;
 
 /// Defines the builder methods that client and server have in common. `self.connection` is a [`ConnectionDraft`].
+/// `Duration` and `setters` must be in scope.
 macro_rules! connection_setters {
     () => {
-        /// Sets the time after which a connection without received packets is closed (default: 30 s).
-        ///
-        /// Must be between 1 ms and 24 h. The shorter value of the two peers applies. Clients send [keep-alive
-        /// packets](Self::with_keep_alive_interval), so the server disconnects unreachable clients, but not idle ones.
-        #[doc(alias = "with_max_idle_timeout")]
-        pub fn with_idle_timeout(mut self, timeout: std::time::Duration) -> Self {
-            self.connection.settings.idle_timeout = timeout;
-            self
-        }
+        setters! {
+            /// Sets the time after which a connection without received packets is closed (default: 30 s).
+            ///
+            /// Must be between 1 ms and 24 h. The shorter value of the two peers applies. Clients send [keep-alive
+            /// packets](Self::with_keep_alive_interval), so the server disconnects unreachable clients, but not idle
+            /// ones.
+            #[doc(alias = "with_max_idle_timeout")]
+            pub fn with_idle_timeout(timeout: Duration) => connection.settings.idle_timeout = timeout;
 
-        /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500, or 16000 on loopback).
-        ///
-        /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
-        /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides
-        /// speeds up messages of more than 1 KiB.
-        pub fn with_max_mtu(mut self, mtu: u16) -> Self {
-            self.connection.settings.max_mtu = Some(mtu);
-            self
-        }
+            /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500, or 16000 on
+            /// loopback).
+            ///
+            /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
+            /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides
+            /// speeds up messages of more than 1 KiB.
+            pub fn with_max_mtu(mtu: u16) => connection.settings.max_mtu = Some(mtu);
 
-        /// Waits for replies without sleeping, for up to `duration` at a time (default: zero, which disables it).
-        ///
-        /// Waking a sleeping thread often takes longer than a round trip in a fast network. With busy polling on both
-        /// sides, sequential calls between two processes on the same machine took a quarter less time in a benchmark
-        /// (64 bytes, two cores). Start with 200 us. The maximum is 1 ms. If replies usually take longer than
-        /// `duration`, the endpoint rarely polls, and the setting has little effect.
-        ///
-        /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: on a server, an
-        /// [IO thread](crate::ServerConfigBuilder::with_io_threads), and on a client, a thread of the application's
-        /// tokio runtime. Do not use it where CPU time is limited or shared, or for many concurrent calls.
-        #[doc(alias = "busy_poll")]
-        pub fn with_busy_polling(mut self, duration: std::time::Duration) -> Self {
-            self.connection.settings.busy_polling = duration;
-            self
-        }
+            /// Waits for replies without sleeping, for up to `duration` at a time (default: zero, which disables it).
+            ///
+            /// Waking a sleeping thread often takes longer than a round trip in a fast network. With busy polling on
+            /// both sides, sequential calls between two processes on the same machine took a quarter less time in a
+            /// benchmark (64 bytes, two cores). Start with 200 us. The maximum is 1 ms. If replies usually take longer
+            /// than `duration`, the endpoint rarely polls, and the setting has little effect.
+            ///
+            /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: on a server,
+            /// an [IO thread](crate::ServerConfigBuilder::with_io_threads), and on a client, a thread of the
+            /// application's tokio runtime. Do not use it where CPU time is limited or shared, or for many concurrent
+            /// calls.
+            #[doc(alias = "busy_poll")]
+            pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
 
-        /// Sets the congestion control algorithm for sending (default: CUBIC). The peer may use a different one.
-        pub fn with_congestion_controller(mut self, controller: crate::CongestionController) -> Self {
-            self.connection.settings.congestion_controller = controller;
-            self
-        }
+            /// Sets the congestion control algorithm for sending (default: CUBIC). The peer may use a different one.
+            pub fn with_congestion_controller(controller: crate::CongestionController)
+                => connection.settings.congestion_controller = controller;
 
-        /// Sets the flow control window of a connection, in bytes (default: 64 MiB for clients, 18 MiB for servers).
-        ///
-        /// Must be between 16 KiB and 4 GiB - 1. The window limits the number of unread bytes that the peer may send on
-        /// all streams together. For full throughput, it must be at least the bandwidth multiplied by the round-trip
-        /// time. The unread data of all streams counts towards the window, so streams that are not read can block all
-        /// other calls on the connection.
-        pub fn with_connection_window_size(mut self, bytes: u32) -> Self {
-            self.connection.settings.connection_window_bytes = Some(bytes);
-            self
-        }
+            /// Sets the flow control window of a connection, in bytes (default: 64 MiB for clients, 18 MiB for
+            /// servers).
+            ///
+            /// Must be between 16 KiB and 4 GiB - 1. The window limits the number of unread bytes that the peer may
+            /// send on all streams together. For full throughput, it must be at least the bandwidth multiplied by the
+            /// round-trip time. The unread data of all streams counts towards the window, so streams that are not read
+            /// can block all other calls on the connection.
+            pub fn with_connection_window_size(bytes: u32) => connection.settings.connection_window_bytes = Some(bytes);
 
-        /// Sets the flow control window of a single stream, in bytes (default: 1 MiB).
-        ///
-        /// Must be between 16 KiB and 4 GiB - 1. Use at least 1 MiB, the size of the peer's send buffer. With a smaller
-        /// window, cancelling a call whose stream is not read can close the whole connection: s2n-quic 1.91 then sends
-        /// a final size beyond the window.
-        pub fn with_stream_window_size(mut self, bytes: u32) -> Self {
-            self.connection.settings.stream_window_bytes = Some(bytes);
-            self
-        }
+            /// Sets the flow control window of a single stream, in bytes (default: 1 MiB).
+            ///
+            /// Must be between 16 KiB and 4 GiB - 1. Use at least 1 MiB, the size of the peer's send buffer. With a
+            /// smaller window, cancelling a call whose stream is not read can close the whole connection: s2n-quic 1.91
+            /// then sends a final size beyond the window.
+            pub fn with_stream_window_size(bytes: u32) => connection.settings.stream_window_bytes = Some(bytes);
 
-        /// Sets the maximum number of concurrent streaming calls on a connection (default: 1,024).
-        ///
-        /// Must be between 1 and 1,000,000. The smaller value of the two peers applies. Further streaming calls wait
-        /// until another one ends, or fail at their deadline. The first call that has to wait is logged. Unary calls do
-        /// not count, whatever their size: see
-        /// [`with_max_unary_calls_per_connection`](crate::ServerConfigBuilder::with_max_unary_calls_per_connection).
-        ///
-        /// If a client address has more than four connections, the server allows fewer streaming calls on the
-        /// additional connections, but at least 79 (128 QUIC streams, of which 49 are reserved for other purposes).
-        /// Otherwise, one client could use up the server's memory with idle streams.
-        pub fn with_max_streaming_calls_per_connection(mut self, calls: u32) -> Self {
-            self.connection.settings.streams_max = calls;
-            self
-        }
+            /// Sets the maximum number of concurrent streaming calls on a connection (default: 1,024).
+            ///
+            /// Must be between 1 and 1,000,000. The smaller value of the two peers applies. Further streaming calls
+            /// wait until another one ends, or fail at their deadline. The first call that has to wait is logged. Unary
+            /// calls do not count, whatever their size: see
+            /// [`with_max_unary_calls_per_connection`](crate::ServerConfigBuilder::with_max_unary_calls_per_connection).
+            ///
+            /// If a client address has more than four connections, the server allows fewer streaming calls on the
+            /// additional connections, but at least 79 (128 QUIC streams, of which 49 are reserved for other purposes).
+            /// Otherwise, one client could use up the server's memory with idle streams.
+            pub fn with_max_streaming_calls_per_connection(calls: u32) => connection.settings.streams_max = calls;
 
-        /// Sets the TLS 1.3 cipher suites, in order of preference (default: AES-128-GCM, AES-256-GCM,
-        /// ChaCha20-Poly1305).
-        pub fn with_cipher_suites(mut self, suites: impl IntoIterator<Item = crate::CipherSuite>) -> Self {
-            self.connection.settings.cipher_suites = suites.into_iter().collect();
-            self
-        }
+            /// Sets the TLS 1.3 cipher suites, in order of preference (default: AES-128-GCM, AES-256-GCM,
+            /// ChaCha20-Poly1305).
+            pub fn with_cipher_suites(suites: impl IntoIterator<Item = crate::CipherSuite>)
+                => connection.settings.cipher_suites = suites.into_iter().collect();
 
-        /// Sets the age at which a connection is replaced (default: one hour for a server that verifies client
-        /// certificates, otherwise `None`).
-        ///
-        /// Takes a `Duration` from 1 s to 30 days, or `None` to keep connections open. Certificates are verified when a
-        /// connection is opened, so this setting limits how long a peer is trusted after its authority was removed or
-        /// its certificate has expired.
-        ///
-        /// The replacement begins at 80 to 90% of the age, at random, so that not all clients reconnect at once. New
-        /// calls then wait for a new connection, and fail only if none can be opened. Calls and streams in flight
-        /// continue on the old one. When the old connection reaches the full age, and again after each further period
-        /// of this length, the peer's certificate is verified again. If it is no longer trusted, the connection is
-        /// closed.
-        pub fn with_max_connection_age(mut self, age: impl Into<Option<std::time::Duration>>) -> Self {
-            self.connection.age_max = Some(age.into());
-            self
-        }
+            /// Sets the age at which a connection is replaced (default: one hour for a server that verifies client
+            /// certificates, otherwise `None`).
+            ///
+            /// Takes a `Duration` from 1 s to 30 days, or `None` to keep connections open. Certificates are verified
+            /// when a connection is opened, so this setting limits how long a peer is trusted after its authority was
+            /// removed or its certificate has expired.
+            ///
+            /// The replacement begins at 80 to 90% of the age, at random, so that not all clients reconnect at once.
+            /// New calls then wait for a new connection, and fail only if none can be opened. Calls and streams in
+            /// flight continue on the old one. When the old connection reaches the full age, and again after each
+            /// further period of this length, the peer's certificate is verified again. If it is no longer trusted, the
+            /// connection is closed.
+            pub fn with_max_connection_age(age: impl Into<Option<Duration>>) => connection.age_max = Some(age.into());
 
-        /// Sets how often certificate and key files are read again (default: `None`, only when the configuration is
-        /// built).
-        ///
-        /// Takes a `Duration` from 1 ms to 24 h, or `None`. If any file has changed, all of them are validated and then
-        /// replaced together, as by `reload_certificates`. If one is invalid, a warning is logged and the previous
-        /// certificates stay in use. A server checks the files in the background, and a client before it connects.
-        pub fn with_certificate_reload_interval(mut self, interval: impl Into<Option<std::time::Duration>>) -> Self {
-            self.connection.settings.certificate_reload_interval = interval.into();
-            self
+            /// Sets how often certificate and key files are read again (default: `None`, only when the configuration is
+            /// built).
+            ///
+            /// Takes a `Duration` from 1 ms to 24 h, or `None`. If any file has changed, all of them are validated and
+            /// then replaced together, as by `reload_certificates`. If one is invalid, a warning is logged and the
+            /// previous certificates stay in use. A server checks the files in the background, and a client before it
+            /// connects.
+            pub fn with_certificate_reload_interval(interval: impl Into<Option<Duration>>)
+                => connection.settings.certificate_reload_interval = interval.into();
+
+            /// Uses the simulated network of [turmoil](https://docs.rs/turmoil/0.7) instead of the system's network.
+            /// Client and server must both use it, and run on hosts of the simulation.
+            ///
+            /// Everything runs on the runtime of the simulated host and in its virtual time, without IO threads.
+            /// Clients connect by the name or address of a host. Certificates are verified, so the server needs an
+            /// identity for its host's name. Configure a latency above zero, and a socket capacity (`udp_capacity`) of
+            /// a few hundred packets.
+            ///
+            /// A simulation with the same seed has the same faults at the same times, but not the same packets: keys,
+            /// connection ids and the jitter of reconnecting use the system's random numbers.
+            ///
+            /// Requires the feature `simulation`.
+            #[cfg(feature = "simulation")]
+            pub fn with_simulated_network() => connection.settings.simulated_network = true;
         }
 
         /// Sets whether large messages are compressed if the peer enables this as well (default: `false`).
@@ -292,24 +288,6 @@ macro_rules! connection_setters {
         pub fn with_mutual_compression(mut self, enabled: bool) -> Self {
             use crate::proto::Compression;
             self.connection.settings.compression = if enabled { Compression::Lz4 } else { Compression::None };
-            self
-        }
-
-        /// Uses the simulated network of [turmoil](https://docs.rs/turmoil/0.7) instead of the system's network. Client
-        /// and server must both use it, and run on hosts of the simulation.
-        ///
-        /// Everything runs on the runtime of the simulated host and in its virtual time, without IO threads. Clients
-        /// connect by the name or address of a host. Certificates are verified, so the server needs an identity for its
-        /// host's name. Configure a latency above zero, and a socket capacity (`udp_capacity`) of a few hundred
-        /// packets.
-        ///
-        /// A simulation with the same seed has the same faults at the same times, but not the same packets: keys,
-        /// connection ids and the jitter of reconnecting use the system's random numbers.
-        ///
-        /// Requires the feature `simulation`.
-        #[cfg(feature = "simulation")]
-        pub fn with_simulated_network(mut self) -> Self {
-            self.connection.settings.simulated_network = true;
             self
         }
     };

@@ -13,6 +13,7 @@ mod identity;
 mod limits;
 #[cfg(feature = "config")]
 pub mod loader;
+mod macros;
 mod pem;
 mod pem_layout;
 mod places;

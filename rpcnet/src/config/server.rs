@@ -11,6 +11,7 @@ use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters}
 use super::error::ConfigError;
 use super::identity::Identity;
 use super::limits::{self, ServerLimits, in_range};
+use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
 use crate::call::is_pattern;
@@ -204,26 +205,170 @@ impl ServerConfigBuilder {
         }
     }
 
-    /// Sets the address to listen on (default: a free port on 127.0.0.1, which is only reachable from this machine).
-    ///
-    /// Use `"0.0.0.0:8080"` for all IPv4 addresses of the machine, and `"[::]:8080"` for all addresses.
-    pub fn with_bind_addr(mut self, addr: impl Into<IpAndPort>) -> Self {
-        self.bind_addr = addr.into();
-        self
-    }
+    setters! {
+        /// Sets the address to listen on (default: a free port on 127.0.0.1, which is only reachable from this
+        /// machine).
+        ///
+        /// Use `"0.0.0.0:8080"` for all IPv4 addresses of the machine, and `"[::]:8080"` for all addresses.
+        pub fn with_bind_addr(addr: impl Into<IpAndPort>) => bind_addr = addr.into();
 
-    /// Sets the server's certificate chain and private key, each as a PEM file or PEM text (see [`Pem`]).
-    ///
-    /// [`build`](Self::build) reads and validates them like [`Identity::from_pem`].
-    pub fn with_cert_and_key(mut self, certificate: impl Into<Pem>, key: impl Into<Pem>) -> Self {
-        self.identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
-        self
-    }
+        /// Sets the server's certificate chain and private key, each as a PEM file or PEM text (see [`Pem`]).
+        ///
+        /// [`build`](Self::build) reads and validates them like [`Identity::from_pem`].
+        pub fn with_cert_and_key(certificate: impl Into<Pem>, key: impl Into<Pem>)
+            => identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
 
-    /// Sets the server's identity.
-    pub fn with_identity(mut self, identity: Identity) -> Self {
-        self.identity = Some(IdentitySource::Loaded(identity));
-        self
+        /// Sets the server's identity.
+        pub fn with_identity(identity: Identity) => identity = Some(IdentitySource::Loaded(identity));
+
+        /// Sets whether clients without a certificate may connect as well (default: `false`).
+        ///
+        /// Their [`Context::peer_identity`](crate::Context::peer_identity) is `None`, and methods with `allow` refuse
+        /// them. Invalid certificates are rejected regardless. Requires
+        /// [`with_client_ca_cert`](Self::with_client_ca_cert).
+        pub fn with_client_auth_optional(optional: bool) => client_auth.optional = optional;
+
+        /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB).
+        ///
+        /// Must be between 1 byte and 1 GiB. The server refuses larger requests without buffering them.
+        pub fn with_max_message_size(bytes: usize) => limits.message_bytes_max = bytes;
+
+        /// Sets the maximum number of concurrent unary calls on a connection (default: 4096).
+        ///
+        /// Must be between 1 and 1,000,000. The server tells clients the limit, and they delay further calls until
+        /// others have ended. Streaming calls have [their own limit](Self::with_max_streaming_calls_per_connection).
+        ///
+        /// Clients that need a higher limit should use several connections. If a client starts more than about 6,000
+        /// small calls within one round trip, the server may close the connection, because QUIC would need too much
+        /// time for lost packets.
+        pub fn with_max_unary_calls_per_connection(calls: u32) => limits.calls_per_connection_max = calls;
+
+        /// Sets the maximum number of concurrent calls on all connections together (default: 65,536).
+        ///
+        /// Must be between 1 and 100,000,000. Further calls are refused with
+        /// [`Overloaded`](crate::ErrorKind::Overloaded), before their handlers run. A single connection gets at most
+        /// half of the limit, or 64 calls if that is more. When the limit is reached and a client with few calls makes
+        /// another one, the server makes room by disconnecting the client with the most calls, provided that it has
+        /// several times as many.
+        pub fn with_max_concurrent_calls(calls: usize) => limits.max_calls = calls;
+
+        /// Sets the maximum number of connections (default: 10,000).
+        ///
+        /// Must be between 1 and 100,000,000. Further connections are closed immediately.
+        pub fn with_max_connections(connections: usize) => limits.max_connections = connections;
+
+        /// Sets the maximum memory for the messages of all clients together, in bytes (default: 128 MiB, or 16 times
+        /// the maximum message size if that is more).
+        ///
+        /// Must be at least twice the maximum message size. The limit applies to requests until their handlers have
+        /// finished, stream messages until their handlers receive them, and responses until the client has acknowledged
+        /// them. Requests and responses of up to 1 KiB do not count, nor does unread data in QUIC's buffers (see
+        /// [`with_connection_window_size`](Self::with_connection_window_size)).
+        ///
+        /// Decoded values also count if they take more memory than their encoding: a list of a million small numbers is
+        /// 1 MB long in a request, and 8 MB in a `Vec<u64>`. Arguments count until their handler has finished, and an
+        /// item of a stream until the handler requests the next one. If arguments do not fit, the call is refused as
+        /// [`Overloaded`](crate::ErrorKind::Overloaded) before its handler runs. If an item does not fit, the handler's
+        /// stream ends with this error. A value that needs more than 70% of the limit can never fit, and the error is
+        /// [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
+        ///
+        /// Each connection has a share: it may use at most as much memory as remains free. Thus a single greedy client
+        /// gets half of the limit, and two get a third each. The share is always enough for one message of the maximum
+        /// size. A client that has used up its share must read earlier responses before its next calls start. Large
+        /// requests are refused as [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. A
+        /// response that does not fit is discarded, and its call fails as `Overloaded`. If the memory is exhausted and
+        /// a client that uses little of it needs more, the server disconnects the client that uses the most, provided
+        /// that it uses several times as much.
+        ///
+        /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit.
+        /// They wait without a time limit if clients can make room by reading their streams, and otherwise for up to
+        /// the [stall timeout](Self::with_stall_timeout).
+        pub fn with_max_memory_for_messages(bytes: usize) => limits.buffer_bytes_max = Some(bytes);
+
+        /// Sets the maximum memory for the messages of one connection, in bytes (default: only the share that
+        /// [`with_max_memory_for_messages`](Self::with_max_memory_for_messages) describes).
+        ///
+        /// Must be at least twice the maximum message size, and at most the limit for all clients. When a connection
+        /// reaches its limit, its calls wait or fail as described for `with_max_memory_for_messages`.
+        pub fn with_max_memory_per_connection(bytes: usize) => limits.buffer_bytes_per_connection_max = Some(bytes);
+
+        /// Sets how long a client may make no progress before it is disconnected (default: 30 s).
+        ///
+        /// Must be between 1 ms and 24 h. The server disconnects a client if it has started to send a request or
+        /// message and does not continue, if it does not read responses, or if it opens a stream and sends nothing. The
+        /// disconnection may take up to 1.5 times the timeout. A client is not disconnected while one of its streams
+        /// waits for the handler to read it. The timeout is four times as long for a client that only leaves responses
+        /// of streaming calls unread, up to 8 MiB, because QUIC reports late that a client has read data. Other traffic
+        /// on the connection counts as progress.
+        ///
+        /// The timeout also limits how long a response stream waits for memory, unless clients can make room by reading
+        /// their streams (see [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
+        pub fn with_stall_timeout(timeout: Duration) => limits.stall_timeout = timeout;
+
+        /// Sets the maximum duration of a unary call (default: 1 hour).
+        ///
+        /// Must be between 1 ms and 30 days. The server ends a call after this time, even if the call has a later
+        /// deadline or none. Streaming calls are not limited.
+        #[doc(alias = "timeout")]
+        pub fn with_max_unary_timeout(timeout: Duration) => limits.timeout_max = timeout;
+
+        /// Sets the interval of keep-alive packets on an idle connection (default: `None`, because clients already send
+        /// them).
+        ///
+        /// Takes a `Duration` of at least 1 ms and less than the idle timeout, or `None`.
+        pub fn with_keep_alive_interval(interval: impl Into<Option<Duration>>)
+            => connection.keep_alive_interval = Some(interval.into());
+
+        /// Sets the timeout for the handshake of a new connection (default: 10 s). Must be between 1 ms and 24 h.
+        pub fn with_handshake_timeout(timeout: Duration) => handshake_timeout = timeout;
+
+        /// Sets the number of IO threads, which process packets, encryption and timers (default: 1).
+        ///
+        /// Must be between 1 and 1024. Handlers that return within microseconds also run on these threads. Handlers
+        /// that wait continue on the tokio runtime, and handlers that compute for longer start there. Increase the
+        /// number if a single IO thread is fully loaded. Each thread has its own socket on the same port
+        /// (`SO_REUSEPORT`), and the system distributes the connections among them. If a client's address changes, the
+        /// thread that receives its packets passes them on to the thread of its connection.
+        pub fn with_io_threads(threads: usize) => io_threads = threads;
+
+        /// Enables zero-downtime restarts: a new server process takes over the port from the running one (default:
+        /// disabled).
+        ///
+        /// `path` is a Unix socket, which the server creates with access for its own user only. Use a directory where
+        /// no other user can write, such as `/run/my-service`. A new process with the same path and address takes over
+        /// as follows:
+        ///
+        /// 1. [`ServerBuilder::start`](crate::ServerBuilder::start) takes over the port when the new server is ready,
+        ///    and returns.
+        /// 2. The new process accepts all new connections. The old one asks its clients to reconnect.
+        /// 3. [`Server::port_handed_over`](crate::Server::port_handed_over) returns in the old process, which finishes
+        ///    its calls and exits.
+        ///
+        /// A deployment therefore only starts the new program:
+        ///
+        /// ```no_run
+        /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+        /// use std::time::Duration;
+        /// use rpcnet::{Server, ServerConfig};
+        ///
+        /// let config = ServerConfig::builder()
+        ///     .with_bind_addr("0.0.0.0:7443")
+        ///     .with_cert_and_key("certs/server.pem", "certs/server-key.pem")
+        ///     .with_handover_socket("/run/my-service/handover.sock")
+        ///     .build()?;
+        /// let server = Server::builder(config).start().await?;
+        /// server.port_handed_over().await;
+        /// server.shutdown(Duration::from_secs(60)).await;
+        /// # Ok(()) }
+        /// ```
+        ///
+        /// If the new process fails before it is ready, the old one continues to serve. Both processes must run as the
+        /// same user. The new server needs at least as many [IO threads](Self::with_io_threads) as the old one. If no
+        /// server is running, the port is bound as usual, and a stale socket file is replaced.
+        ///
+        /// This is only supported on Linux. Other systems ignore the setting, and a second server on the port fails to
+        /// start.
+        pub fn with_handover_socket(path: impl Into<PathBuf>) => handover_socket = Some(path.into());
     }
 
     /// Requires clients to authenticate themselves with a certificate (mutual TLS).
@@ -266,15 +411,6 @@ impl ServerConfigBuilder {
         self
     }
 
-    /// Sets whether clients without a certificate may connect as well (default: `false`).
-    ///
-    /// Their [`Context::peer_identity`](crate::Context::peer_identity) is `None`, and methods with `allow` refuse them.
-    /// Invalid certificates are rejected regardless. Requires [`with_client_ca_cert`](Self::with_client_ca_cert).
-    pub fn with_client_auth_optional(mut self, optional: bool) -> Self {
-        self.client_auth.optional = optional;
-        self
-    }
-
     /// Sets the clients that may connect (default: all clients with a valid certificate).
     ///
     /// A client's certificate must match one of the names. Each is a DNS name, a URI such as `spiffe://prod/billing`,
@@ -287,46 +423,6 @@ impl ServerConfigBuilder {
         self
     }
 
-    /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB).
-    ///
-    /// Must be between 1 byte and 1 GiB. The server refuses larger requests without buffering them.
-    pub fn with_max_message_size(mut self, bytes: usize) -> Self {
-        self.limits.message_bytes_max = bytes;
-        self
-    }
-
-    /// Sets the maximum number of concurrent unary calls on a connection (default: 4096).
-    ///
-    /// Must be between 1 and 1,000,000. The server tells clients the limit, and they delay further calls until others
-    /// have ended. Streaming calls have [their own limit](Self::with_max_streaming_calls_per_connection).
-    ///
-    /// Clients that need a higher limit should use several connections. If a client starts more than about 6,000 small
-    /// calls within one round trip, the server may close the connection, because QUIC would need too much time for lost
-    /// packets.
-    pub fn with_max_unary_calls_per_connection(mut self, calls: u32) -> Self {
-        self.limits.calls_per_connection_max = calls;
-        self
-    }
-
-    /// Sets the maximum number of concurrent calls on all connections together (default: 65,536).
-    ///
-    /// Must be between 1 and 100,000,000. Further calls are refused with [`Overloaded`](crate::ErrorKind::Overloaded),
-    /// before their handlers run. A single connection gets at most half of the limit, or 64 calls if that is more. When
-    /// the limit is reached and a client with few calls makes another one, the server makes room by disconnecting the
-    /// client with the most calls, provided that it has several times as many.
-    pub fn with_max_concurrent_calls(mut self, calls: usize) -> Self {
-        self.limits.max_calls = calls;
-        self
-    }
-
-    /// Sets the maximum number of connections (default: 10,000).
-    ///
-    /// Must be between 1 and 100,000,000. Further connections are closed immediately.
-    pub fn with_max_connections(mut self, connections: usize) -> Self {
-        self.limits.max_connections = connections;
-        self
-    }
-
     /// Sets the maximum number of concurrent handshakes (default: 1024).
     ///
     /// Must be between 1 and 100,000,000. Handshakes are expensive, and any peer can start one. If more than half of
@@ -336,142 +432,6 @@ impl ServerConfigBuilder {
     pub fn with_max_concurrent_handshakes(mut self, handshakes: usize) -> Self {
         self.limits.handshakes_in_flight_max = handshakes;
         self.limits_handshakes_per_io_thread = false;
-        self
-    }
-
-    /// Sets the maximum memory for the messages of all clients together, in bytes (default: 128 MiB, or 16 times the
-    /// maximum message size if that is more).
-    ///
-    /// Must be at least twice the maximum message size. The limit applies to requests until their handlers have
-    /// finished, stream messages until their handlers receive them, and responses until the client has acknowledged
-    /// them. Requests and responses of up to 1 KiB do not count, nor does unread data in QUIC's buffers (see
-    /// [`with_connection_window_size`](Self::with_connection_window_size)).
-    ///
-    /// Decoded values also count if they take more memory than their encoding: a list of a million small numbers is 1
-    /// MB long in a request, and 8 MB in a `Vec<u64>`. Arguments count until their handler has finished, and an item of
-    /// a stream until the handler requests the next one. If arguments do not fit, the call is refused as
-    /// [`Overloaded`](crate::ErrorKind::Overloaded) before its handler runs. If an item does not fit, the handler's
-    /// stream ends with this error. A value that needs more than 70% of the limit can never fit, and the error is
-    /// [`MessageTooLarge`](crate::ErrorKind::MessageTooLarge).
-    ///
-    /// Each connection has a share: it may use at most as much memory as remains free. Thus a single greedy client gets
-    /// half of the limit, and two get a third each. The share is always enough for one message of the maximum size. A
-    /// client that has used up its share must read earlier responses before its next calls start. Large requests are
-    /// refused as [`Overloaded`](crate::ErrorKind::Overloaded) when half of the share is in use. A response that does
-    /// not fit is discarded, and its call fails as `Overloaded`. If the memory is exhausted and a client that uses
-    /// little of it needs more, the server disconnects the client that uses the most, provided that it uses several
-    /// times as much.
-    ///
-    /// Large items of a stream wait for memory, as long as all waiting items take less than a quarter of the limit.
-    /// They wait without a time limit if clients can make room by reading their streams, and otherwise for up to the
-    /// [stall timeout](Self::with_stall_timeout).
-    pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
-        self.limits.buffer_bytes_max = Some(bytes);
-        self
-    }
-
-    /// Sets the maximum memory for the messages of one connection, in bytes (default: only the share that
-    /// [`with_max_memory_for_messages`](Self::with_max_memory_for_messages) describes).
-    ///
-    /// Must be at least twice the maximum message size, and at most the limit for all clients. When a connection
-    /// reaches its limit, its calls wait or fail as described for `with_max_memory_for_messages`.
-    pub fn with_max_memory_per_connection(mut self, bytes: usize) -> Self {
-        self.limits.buffer_bytes_per_connection_max = Some(bytes);
-        self
-    }
-
-    /// Sets how long a client may make no progress before it is disconnected (default: 30 s).
-    ///
-    /// Must be between 1 ms and 24 h. The server disconnects a client if it has started to send a request or message
-    /// and does not continue, if it does not read responses, or if it opens a stream and sends nothing. The
-    /// disconnection may take up to 1.5 times the timeout. A client is not disconnected while one of its streams waits
-    /// for the handler to read it. The timeout is four times as long for a client that only leaves responses of
-    /// streaming calls unread, up to 8 MiB, because QUIC reports late that a client has read data. Other traffic on the
-    /// connection counts as progress.
-    ///
-    /// The timeout also limits how long a response stream waits for memory, unless clients can make room by reading
-    /// their streams (see [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).
-    pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
-        self.limits.stall_timeout = timeout;
-        self
-    }
-
-    /// Sets the maximum duration of a unary call (default: 1 hour).
-    ///
-    /// Must be between 1 ms and 30 days. The server ends a call after this time, even if the call has a later deadline
-    /// or none. Streaming calls are not limited.
-    #[doc(alias = "timeout")]
-    pub fn with_max_unary_timeout(mut self, timeout: Duration) -> Self {
-        self.limits.timeout_max = timeout;
-        self
-    }
-
-    /// Sets the interval of keep-alive packets on an idle connection (default: `None`, because clients already send
-    /// them).
-    ///
-    /// Takes a `Duration` of at least 1 ms and less than the idle timeout, or `None`.
-    pub fn with_keep_alive_interval(mut self, interval: impl Into<Option<Duration>>) -> Self {
-        self.connection.keep_alive_interval = Some(interval.into());
-        self
-    }
-
-    /// Sets the timeout for the handshake of a new connection (default: 10 s). Must be between 1 ms and 24 h.
-    pub fn with_handshake_timeout(mut self, timeout: Duration) -> Self {
-        self.handshake_timeout = timeout;
-        self
-    }
-
-    /// Sets the number of IO threads, which process packets, encryption and timers (default: 1).
-    ///
-    /// Must be between 1 and 1024. Handlers that return within microseconds also run on these threads. Handlers that
-    /// wait continue on the tokio runtime, and handlers that compute for longer start there. Increase the number if a
-    /// single IO thread is fully loaded. Each thread has its own socket on the same port (`SO_REUSEPORT`), and the
-    /// system distributes the connections among them. If a client's address changes, the thread that receives its
-    /// packets passes them on to the thread of its connection.
-    pub fn with_io_threads(mut self, threads: usize) -> Self {
-        self.io_threads = threads;
-        self
-    }
-
-    /// Enables zero-downtime restarts: a new server process takes over the port from the running one (default:
-    /// disabled).
-    ///
-    /// `path` is a Unix socket, which the server creates with access for its own user only. Use a directory where no
-    /// other user can write, such as `/run/my-service`. A new process with the same path and address takes over as
-    /// follows:
-    ///
-    /// 1. [`ServerBuilder::start`](crate::ServerBuilder::start) takes over the port when the new server is ready, and
-    ///    returns.
-    /// 2. The new process accepts all new connections. The old one asks its clients to reconnect.
-    /// 3. [`Server::port_handed_over`](crate::Server::port_handed_over) returns in the old process, which finishes its
-    ///    calls and exits.
-    ///
-    /// A deployment therefore only starts the new program:
-    ///
-    /// ```no_run
-    /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::Duration;
-    /// use rpcnet::{Server, ServerConfig};
-    ///
-    /// let config = ServerConfig::builder()
-    ///     .with_bind_addr("0.0.0.0:7443")
-    ///     .with_cert_and_key("certs/server.pem", "certs/server-key.pem")
-    ///     .with_handover_socket("/run/my-service/handover.sock")
-    ///     .build()?;
-    /// let server = Server::builder(config).start().await?;
-    /// server.port_handed_over().await;
-    /// server.shutdown(Duration::from_secs(60)).await;
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// If the new process fails before it is ready, the old one continues to serve. Both processes must run as the same
-    /// user. The new server needs at least as many [IO threads](Self::with_io_threads) as the old one. If no server is
-    /// running, the port is bound as usual, and a stale socket file is replaced.
-    ///
-    /// This is only supported on Linux. Other systems ignore the setting, and a second server on the port fails to
-    /// start.
-    pub fn with_handover_socket(mut self, path: impl Into<PathBuf>) -> Self {
-        self.handover_socket = Some(path.into());
         self
     }
 
