@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
-use crate::{ErrorKind, Executed, RpcError};
+use crate::{ErrorKind, Executed, RpcError, config::conversions};
 
 /// The address of a server: an IP address or a host name, and a port.
 ///
@@ -84,7 +84,7 @@ impl Target {
     /// Returns the name that the server's certificate must contain.
     pub(crate) fn server_name(&self) -> String {
         match &self.0 {
-            Inner::Address(addr) if is_wildcard(*addr) => "localhost".to_owned(),
+            Inner::Address(addr) if addr.ip().to_canonical().is_unspecified() => "localhost".to_owned(),
             Inner::Address(addr) => addr.ip().to_canonical().to_string(),
             // The interface of a link-local address, as in `fe80::1%eth0`, is not part of the name.
             Inner::Host(host, _) => host.split('%').next().unwrap_or_default().to_owned(),
@@ -132,36 +132,23 @@ fn without_brackets(host: &str) -> Option<&str> {
 pub(crate) static TEST_HOSTS: parking_lot::Mutex<Vec<(&str, SocketAddr)>> = parking_lot::Mutex::new(Vec::new());
 
 /// Replaces a wildcard address, to which no packet can be sent, with loopback addresses. TCP does the same on Linux.
-fn connectable(addr: SocketAddr) -> Vec<SocketAddr> {
+fn connectable(mut addr: SocketAddr) -> Vec<SocketAddr> {
     let (v4, v6) = ((Ipv4Addr::LOCALHOST, addr.port()).into(), (Ipv6Addr::LOCALHOST, addr.port()).into());
-    match addr.ip().to_canonical() {
-        // An IPv4-mapped IPv6 address is converted to IPv4, because it needs an IPv4 socket.
-        ip if !ip.is_unspecified() => vec![with_ip(addr, ip)],
+    // An IPv4-mapped IPv6 address is converted to IPv4, because it needs an IPv4 socket.
+    addr.set_ip(addr.ip().to_canonical());
+    match addr.ip() {
+        ip if !ip.is_unspecified() => vec![addr],
         IpAddr::V4(_) => vec![v4],
         // A server on `[::]` usually accepts both IPv4 and IPv6.
         IpAddr::V6(_) => vec![v6, v4],
     }
 }
 
-fn with_ip(mut addr: SocketAddr, ip: IpAddr) -> SocketAddr {
-    addr.set_ip(ip);
-    addr
-}
-
-fn is_wildcard(addr: SocketAddr) -> bool {
-    addr.ip().to_canonical().is_unspecified()
-}
-
-impl From<SocketAddr> for Target {
-    fn from(addr: SocketAddr) -> Self {
-        Self(Inner::Address(addr))
-    }
-}
-
-impl From<(IpAddr, u16)> for Target {
-    fn from(addr: (IpAddr, u16)) -> Self {
-        Self(Inner::Address(addr.into()))
-    }
+conversions! { Target:
+    |addr: SocketAddr| Self(Inner::Address(addr));
+    |addr: (IpAddr, u16)| Self(Inner::Address(addr.into()));
+    |text: &String| text.as_str().into();
+    |text: String| text.as_str().into();
 }
 
 impl From<(&str, u16)> for Target {
@@ -177,18 +164,6 @@ impl From<&str> for Target {
             Ok(parts) => parts.into(),
             Err(reason) => Self(Inner::Invalid(text.to_owned(), reason)),
         }
-    }
-}
-
-impl From<&String> for Target {
-    fn from(text: &String) -> Self {
-        text.as_str().into()
-    }
-}
-
-impl From<String> for Target {
-    fn from(text: String) -> Self {
-        text.as_str().into()
     }
 }
 

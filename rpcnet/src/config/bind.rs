@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::error::ConfigError;
+use super::macros::conversions;
 use crate::target::{socket_addr, split_host_and_port};
 
 /// An IP address and a port. If a socket is bound to port 0, the system chooses a free port.
@@ -42,33 +43,16 @@ impl IpAndPort {
     }
 }
 
-impl From<SocketAddr> for IpAndPort {
-    fn from(addr: SocketAddr) -> Self {
-        Self(Ok(addr))
-    }
+conversions! { IpAndPort:
+    |addr: SocketAddr| Self(Ok(addr));
+    |text: &str| Self::parse(text);
+    |text: String| Self::parse(&text);
+    |text: &String| Self::parse(text);
 }
 
 impl<I: Into<IpAddr>> From<(I, u16)> for IpAndPort {
     fn from(addr: (I, u16)) -> Self {
         Self(Ok(addr.into()))
-    }
-}
-
-impl From<&str> for IpAndPort {
-    fn from(text: &str) -> Self {
-        Self::parse(text)
-    }
-}
-
-impl From<String> for IpAndPort {
-    fn from(text: String) -> Self {
-        Self::parse(&text)
-    }
-}
-
-impl From<&String> for IpAndPort {
-    fn from(text: &String) -> Self {
-        Self::parse(text)
     }
 }
 

@@ -37,6 +37,7 @@ pub(crate) use certificates::{CurrentCertificates, Trust};
 pub(crate) use client::ClientSettings;
 pub(crate) use connection::ConnectionSettings;
 pub(crate) use limits::CALL_TIMEOUT;
+pub(crate) use macros::conversions;
 pub(crate) use server::ClientAuth;
 
 /// The timeout of calls whose channel and method set none.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::ConfigError;
+use super::macros::conversions;
 use super::pem_layout::{self, BEGIN};
 use crate::input_file::{self, harmless_path};
 
@@ -104,10 +105,6 @@ impl Pem {
     pub(super) fn is_text(text: &str) -> bool {
         text.contains(BEGIN)
     }
-
-    fn text_or_path(text: String) -> Self {
-        if Self::is_text(&text) { Self(Source::Memory(text.into_bytes())) } else { Self(Source::File(text.into())) }
-    }
 }
 
 impl fmt::Debug for Pem {
@@ -120,61 +117,24 @@ impl fmt::Debug for Pem {
     }
 }
 
-impl From<&Path> for Pem {
-    fn from(path: &Path) -> Self {
-        Self(Source::File(path.to_owned()))
-    }
-}
-
-impl From<PathBuf> for Pem {
-    fn from(path: PathBuf) -> Self {
-        Self(Source::File(path))
-    }
-}
-
-impl From<&PathBuf> for Pem {
-    fn from(path: &PathBuf) -> Self {
-        Self(Source::File(path.clone()))
-    }
-}
-
-impl From<Vec<u8>> for Pem {
-    fn from(bytes: Vec<u8>) -> Self {
-        Self(Source::Memory(bytes))
-    }
-}
-
-impl From<&[u8]> for Pem {
-    fn from(bytes: &[u8]) -> Self {
-        Self(Source::Memory(bytes.to_vec()))
-    }
+conversions! { Pem:
+    |path: &Path| Self(Source::File(path.to_owned()));
+    |path: PathBuf| Self(Source::File(path));
+    |path: &PathBuf| Self(Source::File(path.clone()));
+    |bytes: Vec<u8>| Self(Source::Memory(bytes));
+    |bytes: &[u8]| Self(Source::Memory(bytes.to_vec()));
+    /// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
+    |text: String| if Self::is_text(&text) { text.into_bytes().into() } else { PathBuf::from(text).into() };
+    /// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
+    |text: &str| text.to_owned().into();
+    /// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
+    |text: &String| text.clone().into();
 }
 
 /// Accepts the result of `include_bytes!`.
 impl<const N: usize> From<&[u8; N]> for Pem {
     fn from(bytes: &[u8; N]) -> Self {
         Self(Source::Memory(bytes.to_vec()))
-    }
-}
-
-/// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
-impl From<&str> for Pem {
-    fn from(text: &str) -> Self {
-        Self::text_or_path(text.to_owned())
-    }
-}
-
-/// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
-impl From<String> for Pem {
-    fn from(text: String) -> Self {
-        Self::text_or_path(text)
-    }
-}
-
-/// Treats the string as PEM text if it contains `-----BEGIN `, and as a path otherwise.
-impl From<&String> for Pem {
-    fn from(text: &String) -> Self {
-        Self::text_or_path(text.clone())
     }
 }
 
