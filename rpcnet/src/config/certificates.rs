@@ -71,7 +71,6 @@ pub(super) struct TrustSources {
     pub(super) general: Vec<Pem>,
     /// SPIFFE trust domains, each with its authorities.
     pub(super) domains: Vec<(String, Pem)>,
-    #[cfg(feature = "system-roots")]
     pub(super) system_roots: bool,
 }
 
@@ -82,11 +81,7 @@ impl TrustSources {
 
     /// Returns whether no authority is trusted for DNS names and IP addresses.
     pub(super) fn has_only_domains(&self) -> bool {
-        #[cfg(feature = "system-roots")]
-        if self.system_roots {
-            return false;
-        }
-        self.general.is_empty()
+        !self.system_roots && self.general.is_empty()
     }
 }
 
@@ -149,12 +144,9 @@ impl Certificates {
 
     /// Returns whether both sets contain the same certificates.
     fn is_same(&self, other: &Self) -> bool {
-        let is_same_identity = match (&self.identity, &other.identity) {
-            (Some(own), Some(other)) => own.key_pair().has_same_chain(other.key_pair()),
-            (None, None) => true,
-            _ => false,
-        };
-        is_same_identity
+        let [own_chain, other_chain] = [self, other].map(|set| Some(set.identity.as_ref()?.key_pair().chain()));
+        // If the chains are equal, the keys are equal, too.
+        own_chain == other_chain
             && match (&self.trust, &other.trust) {
                 (Trust::Certificates(own), Trust::Certificates(other)) => own.has_same_certificates(other),
                 _ => true,
@@ -254,7 +246,7 @@ impl CurrentCertificates {
 
     /// Loads changed certificate files if a check is due, and warns if the own certificate expires soon.
     pub(crate) async fn check(self: &Arc<Self>) {
-        if self.is_check_due() {
+        if self.check_interval.is_some_and(|interval| self.checks.lock().last.elapsed() >= interval) {
             let files = Arc::clone(self);
             // This fails only if the runtime is shut down.
             let _ = tokio::task::spawn_blocking(move || files.check_files()).await;
@@ -262,17 +254,8 @@ impl CurrentCertificates {
         self.check_expiry();
     }
 
-    /// Returns whether the files must be checked now, because the interval since the last check has passed.
-    pub(crate) fn is_check_due(&self) -> bool {
-        self.check_interval.is_some_and(|interval| self.checks.lock().last.elapsed() >= interval)
-    }
-
-    /// Loads changed files if periodic checks are enabled, and logs the result. Blocks the thread while it reads the
-    /// files.
-    pub(crate) fn check_files(&self) {
-        if self.check_interval.is_none() {
-            return;
-        }
+    /// Loads changed files, and logs the result. Blocks the thread while it reads the files.
+    fn check_files(&self) {
         self.checks.lock().last = Instant::now();
         let reloaded = self.reload();
         let mut checks = self.checks.lock();

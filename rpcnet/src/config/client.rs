@@ -10,7 +10,7 @@ use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, Tr
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
 use super::error::ConfigError;
 use super::identity::Identity;
-use super::limits::{self, in_range};
+use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
@@ -67,14 +67,30 @@ impl ClientConfig {
     /// # let _ = config; Ok(()) }
     /// ```
     pub fn builder() -> ClientConfigBuilder {
-        ClientConfigBuilder::new()
+        ClientConfigBuilder {
+            identity: None,
+            trusted: TrustSources::default(),
+            #[cfg(feature = "development")]
+            trust_any_on_loopback: false,
+            server_name: None,
+            bind_addr: None,
+            timeout: DEFAULT_TIMEOUT,
+            connect_timeout: Duration::from_secs(10),
+            message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
+            reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
+            wait_for_ready: false,
+            probe_interval: None,
+            lanes: None,
+            connection: ConnectionDraft::default(),
+            places: Places::default(),
+        }
     }
 
     /// Returns a builder for a client that trusts the certificates of `identity`.
     ///
     /// This is meant for self-signed servers whose identity is available, as in tests.
     pub fn trusting(identity: &Identity) -> ClientConfigBuilder {
-        ClientConfigBuilder::new().with_ca_cert(identity.certificate_pem())
+        Self::builder().with_ca_cert(identity.certificate_pem())
     }
 
     /// Returns a builder for experiments on one machine. The client trusts any certificate, and only connects to
@@ -89,9 +105,7 @@ impl ClientConfig {
     /// ```
     #[cfg(feature = "development")]
     pub fn development() -> ClientConfigBuilder {
-        let mut builder = ClientConfigBuilder::new();
-        builder.trust_any_on_loopback = true;
-        builder
+        ClientConfigBuilder { trust_any_on_loopback: true, ..Self::builder() }
     }
 
     /// Returns the [default timeout](ClientConfigBuilder::with_timeout) of calls.
@@ -176,26 +190,6 @@ pub struct ClientConfigBuilder {
 }
 
 impl ClientConfigBuilder {
-    fn new() -> Self {
-        Self {
-            identity: None,
-            trusted: TrustSources::default(),
-            #[cfg(feature = "development")]
-            trust_any_on_loopback: false,
-            server_name: None,
-            bind_addr: None,
-            timeout: DEFAULT_TIMEOUT,
-            connect_timeout: Duration::from_secs(10),
-            message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
-            reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
-            wait_for_ready: false,
-            probe_interval: None,
-            lanes: None,
-            connection: ConnectionDraft::default(),
-            places: Places::default(),
-        }
-    }
-
     /// Trusts the certificates in `certificates`, and all certificates that were issued by one of them.
     ///
     /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the authority
@@ -371,12 +365,8 @@ impl ClientConfigBuilder {
         let (min, max) = self.reconnect_backoff;
         in_range("with_reconnect_backoff", min, limits::TIMEOUT)?;
         in_range("with_reconnect_backoff", max, min..=*limits::TIMEOUT.end())?;
-        if let Some(interval) = self.probe_interval.flatten() {
-            in_range("with_in_flight_probe_interval", interval, limits::TIMEOUT)?;
-        }
-        if let Some(lanes) = self.lanes {
-            in_range("with_unary_stream_count", lanes, limits::LANES)?;
-        }
+        optional_in_range("with_in_flight_probe_interval", self.probe_interval.flatten(), limits::TIMEOUT)?;
+        optional_in_range("with_unary_stream_count", self.lanes, limits::LANES)?;
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
         let peer = self.peer()?;
         if server_spiffe_id.is_none() && !self.trusted.domains.is_empty() && self.trusted.has_only_domains() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::error::ConfigError;
-use super::limits::{self, in_range};
+use super::limits::{self, in_range, optional_in_range};
 use crate::proto::{Compression, LANES_MAX, RESERVED_STREAMS};
 
 /// The congestion control algorithm of a connection.
@@ -98,28 +98,18 @@ impl ConnectionDraft {
     pub(crate) fn check(self, keep_alive_default: Option<Duration>) -> Result<ConnectionSettings, ConfigError> {
         let Self { mut settings, keep_alive_interval, age_max } = self;
         in_range("with_idle_timeout", settings.idle_timeout, limits::TIMEOUT)?;
-        if let Some(mtu) = settings.max_mtu {
-            in_range("with_max_mtu", mtu, limits::MTU)?;
-        }
+        optional_in_range("with_max_mtu", settings.max_mtu, limits::MTU)?;
         in_range("with_busy_polling", settings.busy_polling, limits::BUSY_POLLING)?;
-        if let Some(window) = settings.connection_window_bytes {
-            in_range("with_connection_window_size", window, limits::WINDOW_BYTES)?;
-        }
-        if let Some(window) = settings.stream_window_bytes {
-            in_range("with_stream_window_size", window, limits::WINDOW_BYTES)?;
-        }
+        optional_in_range("with_connection_window_size", settings.connection_window_bytes, limits::WINDOW_BYTES)?;
+        optional_in_range("with_stream_window_size", settings.stream_window_bytes, limits::WINDOW_BYTES)?;
         in_range("with_max_streaming_calls_per_connection", settings.streams_max, limits::STREAMS_PER_CONNECTION)?;
         if settings.cipher_suites.is_empty() {
             let reason = "the list is empty: pass at least one cipher suite";
             return Err(ConfigError::setting("with_cipher_suites", reason));
         }
-        if let Some(interval) = settings.certificate_reload_interval {
-            in_range("with_certificate_reload_interval", interval, limits::TIMEOUT)?;
-        }
+        optional_in_range("with_certificate_reload_interval", settings.certificate_reload_interval, limits::TIMEOUT)?;
         settings.age_max = age_max.flatten();
-        if let Some(age) = settings.age_max {
-            in_range("with_max_connection_age", age, limits::CONNECTION_AGE)?;
-        }
+        optional_in_range("with_max_connection_age", settings.age_max, limits::CONNECTION_AGE)?;
         // The default must be shorter than the idle timeout, and tolerate two lost packets.
         let default = keep_alive_default.map(|interval| interval.min(settings.idle_timeout / 3));
         settings.keep_alive_interval = keep_alive_interval.unwrap_or(default);

@@ -76,16 +76,8 @@ fn unreadable(role: &str, path: &Path, error: &std::io::Error) -> String {
              value is not shown, because it may be a secret)"
         );
     }
-    let note = from_where(path);
+    let directory = std::env::current_dir().ok().filter(|_| path.is_relative());
+    let note = directory.map(|directory| format!(" (relative to the working directory `{}`)", directory.display()));
+    let note = note.unwrap_or_default();
     format!("cannot read the {role} file `{}`: {error}; check the path{note} and the permissions", path.display())
-}
-
-/// Returns a note that names the working directory if `path` is relative, for use in an error message.
-fn from_where(path: &Path) -> String {
-    match std::env::current_dir() {
-        Ok(directory) if path.is_relative() => {
-            format!(" (relative to the working directory `{}`)", directory.display())
-        }
-        _ => String::new(),
-    }
 }

@@ -1,6 +1,5 @@
 //! The identity of a server or client: a certificate chain and its private key.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -12,7 +11,7 @@ use crate::carrier::tls::KeyPair;
 ///
 /// An identity is validated when it is created: the key belongs to the certificate, and the certificate is currently
 /// valid. Cloning is cheap. The `Debug` output contains the source and names of the certificate, but never the key.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Identity(Arc<KeyPair>);
 
 impl Identity {
@@ -115,12 +114,6 @@ impl Identity {
 
     pub(crate) fn key_pair(&self) -> &KeyPair {
         &self.0
-    }
-}
-
-impl fmt::Debug for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Identity").field(&self.0).finish()
     }
 }
 

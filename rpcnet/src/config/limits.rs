@@ -33,6 +33,14 @@ pub fn in_range<T: PartialOrd + Debug>(setting: &str, value: T, legal: RangeIncl
     Err(ConfigError::setting(setting, reason))
 }
 
+/// Checks an optional setting with [`in_range`]. `None` is valid.
+pub(super) fn optional_in_range<T>(setting: &str, value: Option<T>, legal: RangeInclusive<T>) -> Result<(), ConfigError>
+where
+    T: PartialOrd + Debug,
+{
+    value.map_or(Ok(()), |value| in_range(setting, value, legal))
+}
+
 /// The valid range of the maximum message size. A message is kept in memory as a whole, so streams are better suited
 /// for larger amounts of data.
 pub(crate) const MESSAGE_BYTES: RangeInclusive<usize> = 1..=1024 * 1024 * 1024;

@@ -74,7 +74,20 @@ impl ServerConfig {
     /// # let _ = config; Ok(()) }
     /// ```
     pub fn builder() -> ServerConfigBuilder {
-        ServerConfigBuilder::new()
+        ServerConfigBuilder {
+            identity: None,
+            trusted: TrustSources::default(),
+            client_auth: ClientAuth::default(),
+            bind_addr: IpAndPort::loopback(),
+            development: false,
+            limits: ServerLimits::default(),
+            limits_handshakes_per_io_thread: false,
+            handshake_timeout: Duration::from_secs(10),
+            io_threads: 1,
+            handover_socket: None,
+            connection: ConnectionDraft::default(),
+            places: Places::default(),
+        }
     }
 
     /// Returns a builder for experiments on one machine. The server uses a new self-signed identity, and by default a
@@ -91,10 +104,7 @@ impl ServerConfig {
     /// ```
     #[cfg(feature = "development")]
     pub fn development() -> ServerConfigBuilder {
-        let mut builder = ServerConfigBuilder::new();
-        builder.bind_addr = IpAndPort::loopback();
-        builder.development = true;
-        builder
+        ServerConfigBuilder { development: true, ..Self::builder() }
     }
 
     /// Returns the server's current identity, for example to export the time until its certificate expires.
@@ -188,23 +198,6 @@ pub struct ServerConfigBuilder {
 }
 
 impl ServerConfigBuilder {
-    fn new() -> Self {
-        Self {
-            identity: None,
-            trusted: TrustSources::default(),
-            client_auth: ClientAuth::default(),
-            bind_addr: IpAndPort::loopback(),
-            development: false,
-            limits: ServerLimits::default(),
-            limits_handshakes_per_io_thread: false,
-            handshake_timeout: Duration::from_secs(10),
-            io_threads: 1,
-            handover_socket: None,
-            connection: ConnectionDraft::default(),
-            places: Places::default(),
-        }
-    }
-
     setters! {
         /// Sets the address to listen on (default: a free port on 127.0.0.1, which is only reachable from this
         /// machine).
@@ -466,13 +459,11 @@ impl ServerConfigBuilder {
         let verifies_clients = !self.trusted.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CONNECTION_AGE_DEFAULT));
         let connection = self.connection.check(None)?;
-        let identity = match self.identity {
-            #[cfg(feature = "development")]
-            None if self.development => {
-                IdentitySource::Loaded(Identity::self_signed(["localhost", "127.0.0.1", "::1"])?)
-            }
-            identity => identity.ok_or_else(no_identity)?,
-        };
+        #[cfg(feature = "development")]
+        if self.development && self.identity.is_none() {
+            self.identity = Some(IdentitySource::Loaded(Identity::self_signed(["localhost", "127.0.0.1", "::1"])?));
+        }
+        let identity = self.identity.ok_or_else(no_identity)?;
         let sources = Sources { peer: Peer::Client, identity: Some(identity), trusted: self.trusted };
         let certificates = sources.load()?;
         let has_spiffe_ids = self.client_auth.allowed.iter().flatten().any(|name| spiffe::is_id(name));
@@ -494,31 +485,27 @@ impl ServerConfigBuilder {
     }
 
     fn check_client_auth(&self) -> Result<(), ConfigError> {
-        let setting = match &self.client_auth {
-            ClientAuth { optional: true, allowed: Some(_) } => {
-                let reason = "`with_client_auth_optional` admits every client that sends no certificate: remove one of the \
-                              two settings, or restrict services with `#[rpcnet::service(allow = \"…\")]`";
-                return Err(ConfigError::setting("with_allowed_clients", reason));
+        let ClientAuth { optional, allowed } = &self.client_auth;
+        let unverified = "the server does not verify client certificates: call `with_client_ca_cert` as well";
+        let reason = match allowed {
+            None if *optional && self.trusted.is_empty() => {
+                return Err(ConfigError::setting("with_client_auth_optional", unverified));
             }
-            ClientAuth { optional: true, .. } => "with_client_auth_optional",
-            ClientAuth { allowed: Some(_), .. } => "with_allowed_clients",
-            ClientAuth { .. } => return Ok(()),
+            Some(_) if *optional => {
+                "`with_client_auth_optional` admits every client that sends no certificate: remove one of the two \
+                 settings, or restrict services with `#[rpcnet::service(allow = \"…\")]`"
+            }
+            Some(_) if self.trusted.is_empty() => unverified,
+            Some(names) if names.is_empty() => {
+                "the list is empty, so no client could connect: add names, or remove the setting"
+            }
+            Some(names) if !names.iter().all(|name| is_pattern(name)) => {
+                "one of the names is invalid: pass DNS names, URIs such as `spiffe://prod/billing`, or all URIs below \
+                 a path such as `spiffe://prod/*`"
+            }
+            _ => return Ok(()),
         };
-        if self.trusted.is_empty() {
-            let reason = "the server does not verify client certificates: call `with_client_ca_cert` as well";
-            return Err(ConfigError::setting(setting, reason));
-        }
-        let allowed = self.client_auth.allowed.as_deref();
-        if allowed.is_some_and(<[_]>::is_empty) {
-            let reason = "the list is empty, so no client could connect: add names, or remove the setting";
-            return Err(ConfigError::setting("with_allowed_clients", reason));
-        }
-        if !allowed.unwrap_or_default().iter().all(|name| is_pattern(name)) {
-            let reason = "one of the names is invalid: pass DNS names, URIs such as `spiffe://prod/billing`, or all URIs \
-                          below a path such as `spiffe://prod/*`";
-            return Err(ConfigError::setting("with_allowed_clients", reason));
-        }
-        Ok(())
+        Err(ConfigError::setting("with_allowed_clients", reason))
     }
 }
 

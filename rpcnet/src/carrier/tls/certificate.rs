@@ -98,9 +98,9 @@ impl KeyPair {
         identity.names().next().map(str::to_owned)
     }
 
-    /// Returns whether both chains are equal. In that case, the keys are equal, too.
-    pub(crate) fn has_same_chain(&self, other: &Self) -> bool {
-        self.certified.cert == other.certified.cert
+    /// Returns the certificates, starting with the identity's own.
+    pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
+        &self.certified.cert
     }
 
     /// Returns the time at which the first certificate of the chain expires, or `None` if it never does.
