@@ -2,10 +2,7 @@
 
 use std::path::Path;
 
-use super::{
-    Input, Section,
-    connection::{cert_and_key, connection_keys},
-};
+use super::{Input, connection::section};
 use crate::{ClientConfig, ClientConfigBuilder, ConfigError};
 
 impl ClientConfig {
@@ -41,47 +38,29 @@ impl ClientConfig {
     }
 }
 
-pub(super) fn load(input: &Input) -> Result<ClientConfigBuilder, ConfigError> {
-    let settings = SECTION.read(input)?;
-    let mut builder = ClientConfig::builder();
-    #[cfg(feature = "development")]
-    if settings.get("development", super::Value::parse)?.unwrap_or(false) {
-        builder = ClientConfig::development();
-    }
-    builder = SECTION.apply(&settings, builder)?;
-    if let Some((certificate, key)) = cert_and_key(&settings)? {
-        builder = builder.with_cert_and_key(certificate, key);
-    }
-    builder.places = settings.places();
-    Ok(builder)
-}
-
-pub(super) const SECTION: Section<ClientConfigBuilder> = Section {
-    name: "client",
-    keys: connection_keys![
-        ("ca_cert", |builder, value| Ok(value.pems()?.into_iter().fold(builder, ClientConfigBuilder::with_ca_cert))),
-        ("trust_domains", |builder, value| {
-            let domains = value.named_pems()?.into_iter();
-            Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_trust_domain(domain, pem)))
-        }),
-        #[cfg(feature = "system-roots")]
-        ("system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
-        #[cfg(not(feature = "system-roots"))]
-        ("system_roots", |builder, value| match value.parse()? {
-            false => Ok(builder),
-            true => Err("enable the feature `system-roots` of the crate `rpcnet`".to_owned()),
-        }),
-        ("server_name", |builder, value| Ok(builder.with_server_name(value.string()?))),
-        ("timeout", |builder, value| Ok(builder.with_timeout(value.duration()?))),
-        ("connect_timeout", |builder, value| Ok(builder.with_connect_timeout(value.duration()?))),
-        ("reconnect_backoff", |builder, value| {
-            let [min, max] = value.pair()?;
-            Ok(builder.with_reconnect_backoff(min.duration()?, max.duration()?))
-        }),
-        ("wait_for_ready", |builder, value| Ok(builder.with_wait_for_ready(value.parse()?))),
-        ("in_flight_probe_interval", |builder, value| {
-            Ok(builder.with_in_flight_probe_interval(value.optional_duration()?))
-        }),
-        ("unary_stream_count", |builder, value| Ok(builder.with_unary_stream_count(value.parse::<usize>()?))),
-    ],
-};
+section! { "client", ClientConfig, ClientConfigBuilder, [
+    ("ca_cert", |builder, value| Ok(value.pems()?.into_iter().fold(builder, ClientConfigBuilder::with_ca_cert))),
+    ("trust_domains", |builder, value| {
+        let domains = value.named_pems()?.into_iter();
+        Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_trust_domain(domain, pem)))
+    }),
+    #[cfg(feature = "system-roots")]
+    ("system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
+    #[cfg(not(feature = "system-roots"))]
+    ("system_roots", |builder, value| match value.parse()? {
+        false => Ok(builder),
+        true => Err("enable the feature `system-roots` of the crate `rpcnet`".to_owned()),
+    }),
+    ("server_name", |builder, value| Ok(builder.with_server_name(value.string()?))),
+    ("timeout", |builder, value| Ok(builder.with_timeout(value.duration()?))),
+    ("connect_timeout", |builder, value| Ok(builder.with_connect_timeout(value.duration()?))),
+    ("reconnect_backoff", |builder, value| {
+        let [min, max] = value.pair()?;
+        Ok(builder.with_reconnect_backoff(min.duration()?, max.duration()?))
+    }),
+    ("wait_for_ready", |builder, value| Ok(builder.with_wait_for_ready(value.parse()?))),
+    ("in_flight_probe_interval", |builder, value| {
+        Ok(builder.with_in_flight_probe_interval(value.optional_duration()?))
+    }),
+    ("unary_stream_count", |builder, value| Ok(builder.with_unary_stream_count(value.parse::<usize>()?))),
+]}

@@ -3,16 +3,30 @@
 use super::{Settings, Value};
 use crate::{CipherSuite, ConfigError, CongestionController, Pem};
 
-/// Lists the given keys, and the keys that clients and servers have in common.
-macro_rules! connection_keys {
-    ($($own:expr),* $(,)?) => {
-        &[
+/// Defines `SECTION` with the given keys and the keys that clients and servers have in common, and the function `load`,
+/// which returns a builder with these settings.
+macro_rules! section {
+    ($name:literal, $config:ty, $builder:ty, [$($own:expr),* $(,)?]) => {
+        pub(super) fn load(input: &Input) -> Result<$builder, ConfigError> {
+            let settings = SECTION.read(input)?;
+            let mut builder = SECTION.apply(&settings, <$config>::builder())?;
+            if let Some((certificate, key)) = super::connection::cert_and_key(&settings)? {
+                builder = builder.with_cert_and_key(certificate, key);
+            }
+            builder.places = settings.places();
+            Ok(builder)
+        }
+
+        pub(super) const SECTION: super::Section<$builder> = super::Section { name: $name, keys: KEYS };
+
+        const KEYS: &[super::Key<$builder>] = &[
+            // This key must be the first, because it replaces the builder.
+            #[cfg(feature = "development")]
+            ("development", |builder, value| Ok(if value.parse()? { <$config>::development() } else { builder })),
             $($own,)*
             // These keys are only listed here. The function `load` passes their values to the builder.
             ("cert", |builder, _| Ok(builder)),
             ("key", |builder, _| Ok(builder)),
-            #[cfg(feature = "development")]
-            ("development", |builder, _| Ok(builder)),
             ("bind_addr", |builder, value| Ok(builder.with_bind_addr(value.string()?))),
             ("max_message_size", |builder, value| Ok(builder.with_max_message_size(value.bytes()?))),
             ("idle_timeout", |builder, value| Ok(builder.with_idle_timeout(value.duration()?))),
@@ -39,10 +53,10 @@ macro_rules! connection_keys {
                 false => Ok(builder),
                 true => Err("enable the feature `compression` of the crate `rpcnet`".to_owned()),
             }),
-        ]
+        ];
     };
 }
-pub(super) use connection_keys;
+pub(super) use section;
 
 pub(super) const CONGESTION_CONTROLLERS: &[(&str, CongestionController)] =
     &[("cubic", CongestionController::Cubic), ("bbr", CongestionController::Bbr)];

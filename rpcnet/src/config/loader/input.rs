@@ -58,13 +58,10 @@ impl fmt::Debug for Input {
 
 impl File {
     fn read(path: PathBuf) -> Result<Self, ConfigError> {
-        match input_file::read_text(&path) {
-            Ok(text) => Ok(Self { path, text }),
-            Err(error) => {
-                let reason = format!("cannot read the configuration file: {error}");
-                Err(ConfigError::setting(path.display().to_string(), reason))
-            }
-        }
+        let text = input_file::read_text(&path).map_err(|error| {
+            ConfigError::setting(path.display().to_string(), format!("cannot read the configuration file: {error}"))
+        })?;
+        Ok(Self { path, text })
     }
 }
 
@@ -72,18 +69,12 @@ fn variables() -> Result<Vec<(String, String)>, ConfigError> {
     let mut found = Vec::new();
     for (name, value) in env::vars_os() {
         if let Some(meant) = name.to_str().and_then(misspelled) {
-            return Err(ConfigError::setting(
-                format!("{name:?}"),
-                format!("unknown variable: did you mean `{meant}`?"),
-            ));
+            let reason = format!("unknown variable: did you mean `{meant}`?");
+            return Err(ConfigError::setting(format!("{name:?}"), reason));
         }
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
-        match value.into_string() {
-            Ok(value) => found.push((name.to_owned(), value)),
-            Err(_) => {
-                return Err(ConfigError::setting(name, "the value is not valid Unicode"));
-            }
-        }
+        let value = value.into_string().map_err(|_| ConfigError::setting(name, "the value is not valid Unicode"))?;
+        found.push((name.to_owned(), value));
     }
     Ok(found)
 }

@@ -2,10 +2,7 @@
 
 use std::path::Path;
 
-use super::{
-    Input, Section,
-    connection::{cert_and_key, connection_keys},
-};
+use super::{Input, connection::section};
 use crate::{ConfigError, ServerConfig, ServerConfigBuilder};
 
 impl ServerConfig {
@@ -44,45 +41,27 @@ impl ServerConfig {
     }
 }
 
-pub(super) fn load(input: &Input) -> Result<ServerConfigBuilder, ConfigError> {
-    let settings = SECTION.read(input)?;
-    let mut builder = ServerConfig::builder();
-    #[cfg(feature = "development")]
-    if settings.get("development", super::Value::parse)?.unwrap_or(false) {
-        builder = ServerConfig::development();
-    }
-    builder = SECTION.apply(&settings, builder)?;
-    if let Some((certificate, key)) = cert_and_key(&settings)? {
-        builder = builder.with_cert_and_key(certificate, key);
-    }
-    builder.places = settings.places();
-    Ok(builder)
-}
-
-pub(super) const SECTION: Section<ServerConfigBuilder> = Section {
-    name: "server",
-    keys: connection_keys![
-        ("client_ca_cert", |builder, value| {
-            Ok(value.pems()?.into_iter().fold(builder, ServerConfigBuilder::with_client_ca_cert))
-        }),
-        ("client_trust_domains", |builder, value| {
-            let domains = value.named_pems()?.into_iter();
-            Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_client_trust_domain(domain, pem)))
-        }),
-        ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
-        ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
-        ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
-        ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
-        ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
-        ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),
-        ("max_unary_timeout", |builder, value| Ok(builder.with_max_unary_timeout(value.duration()?))),
-        ("max_unary_calls_per_connection", |builder, value| {
-            Ok(builder.with_max_unary_calls_per_connection(value.parse()?))
-        }),
-        ("max_concurrent_calls", |builder, value| Ok(builder.with_max_concurrent_calls(value.parse()?))),
-        ("max_connections", |builder, value| Ok(builder.with_max_connections(value.parse()?))),
-        ("max_concurrent_handshakes", |builder, value| Ok(builder.with_max_concurrent_handshakes(value.parse()?))),
-        ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
-        ("max_memory_per_connection", |builder, value| { Ok(builder.with_max_memory_per_connection(value.bytes()?)) }),
-    ],
-};
+section! { "server", ServerConfig, ServerConfigBuilder, [
+    ("client_ca_cert", |builder, value| {
+        Ok(value.pems()?.into_iter().fold(builder, ServerConfigBuilder::with_client_ca_cert))
+    }),
+    ("client_trust_domains", |builder, value| {
+        let domains = value.named_pems()?.into_iter();
+        Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_client_trust_domain(domain, pem)))
+    }),
+    ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
+    ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
+    ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
+    ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
+    ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
+    ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),
+    ("max_unary_timeout", |builder, value| Ok(builder.with_max_unary_timeout(value.duration()?))),
+    ("max_unary_calls_per_connection", |builder, value| {
+        Ok(builder.with_max_unary_calls_per_connection(value.parse()?))
+    }),
+    ("max_concurrent_calls", |builder, value| Ok(builder.with_max_concurrent_calls(value.parse()?))),
+    ("max_connections", |builder, value| Ok(builder.with_max_connections(value.parse()?))),
+    ("max_concurrent_handshakes", |builder, value| Ok(builder.with_max_concurrent_handshakes(value.parse()?))),
+    ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
+    ("max_memory_per_connection", |builder, value| Ok(builder.with_max_memory_per_connection(value.bytes()?))),
+]}

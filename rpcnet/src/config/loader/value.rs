@@ -193,11 +193,8 @@ const EMPTY: &str = "the value is empty: set it, or remove the setting";
 
 fn find<T: Copy>(given: &str, values: &[(&str, T)]) -> Parsed<T> {
     let plain = |name: &str| name.replace(['-', '_'], "").to_lowercase();
-    match values.iter().find(|(name, _)| plain(name) == plain(given)) {
-        Some((_, value)) => Ok(*value),
-        None => {
-            let names: Vec<_> = values.iter().map(|(name, _)| format!("`{name}`")).collect();
-            Err(format!("`{given}` is unknown: use {}", names.join(", ")))
-        }
-    }
+    values.iter().find(|(name, _)| plain(name) == plain(given)).map(|(_, value)| *value).ok_or_else(|| {
+        let names: Vec<_> = values.iter().map(|(name, _)| format!("`{name}`")).collect();
+        format!("`{given}` is unknown: use {}", names.join(", "))
+    })
 }

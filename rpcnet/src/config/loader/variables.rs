@@ -10,21 +10,16 @@ const OTHERS: [&str; 4] = [FILE_VARIABLE, SERVER_THREADS_VARIABLE, "RPCNET_TOKEN
 pub(super) fn entries(variables: &[(String, String)], section: &str) -> Result<Vec<Entry>, ConfigError> {
     let mut entries = Vec::new();
     for (variable, value) in variables {
-        let is_other = OTHERS.contains(&variable.as_str());
-        if is_other || is_service_link(variable, value) {
+        if OTHERS.contains(&variable.as_str()) || is_service_link(variable, value) {
             continue;
         }
-        match split(variable) {
-            Some((found, key)) if found == section => {
-                let value = Value::from_variable(value);
-                entries.push(Entry { key, value, place: variable.clone(), is_variable: true });
-            }
-            Some(_) => {}
-            None => {
-                let prefixes = SECTIONS.map(|section| name(section, "")).join(", ");
-                let reason = format!("unknown variable: rpcnet's variables start with {prefixes}");
-                return Err(ConfigError::setting(variable, reason));
-            }
+        let Some((found, key)) = split(variable) else {
+            let prefixes = SECTIONS.map(|section| name(section, "")).join(", ");
+            let reason = format!("unknown variable: rpcnet's variables start with {prefixes}");
+            return Err(ConfigError::setting(variable, reason));
+        };
+        if found == section {
+            entries.push(Entry { key, value: Value::from_variable(value), place: variable.clone(), is_variable: true });
         }
     }
     Ok(entries)
