@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::ServerName;
 
@@ -59,18 +58,12 @@ pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientCon
     let provider = provider(&settings.connection.cipher_suites);
     let verifier = verifier::ServerVerifier::new(settings);
     let log = verifier.log.clone();
-    let certificates = Arc::clone(&settings.certificates);
-    let verifier: Arc<dyn ServerCertVerifier> = match &certificates.load().trust {
-        #[cfg(feature = "development")]
-        crate::config::Trust::AnyOnLoopback => Arc::new(verifier::AnyCertificate { provider: Arc::clone(&provider) }),
-        _ => Arc::new(verifier),
-    };
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .map_err(refused)?
         .dangerous()
-        .with_custom_certificate_verifier(verifier)
-        .with_client_cert_resolver(Arc::new(CurrentIdentity(certificates)));
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_client_cert_resolver(Arc::new(CurrentIdentity(Arc::clone(&settings.certificates))));
     tls.alpn_protocols = vec![ALPN.to_vec()];
     tls.max_fragment_size = None;
     tls.resumption = rustls::client::Resumption::disabled();
@@ -80,14 +73,11 @@ pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientCon
 
 /// Checks that `name` is a DNS name or an IP address. s2n-quic would panic for others.
 pub(crate) fn check_server_name(name: &str) -> Result<(), ConfigError> {
-    match ServerName::try_from(name) {
-        Ok(_) => Ok(()),
-        Err(_) => {
-            let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port, or a \
-                          SPIFFE ID such as `spiffe://prod/ledger`";
-            Err(ConfigError::setting("with_server_name", format!("`{name}` is not a valid server name: {advice}")))
-        }
-    }
+    let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port, or a SPIFFE ID \
+                  such as `spiffe://prod/ledger`";
+    let invalid =
+        |_| ConfigError::setting("with_server_name", format!("`{name}` is not a valid server name: {advice}"));
+    ServerName::try_from(name).map(drop).map_err(invalid)
 }
 
 fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {

@@ -118,10 +118,6 @@ impl KeyPair {
     pub(crate) fn reset_secret(&self) -> &ResetSecret {
         &self.reset_secret
     }
-
-    fn certified(&self) -> Arc<CertifiedKey> {
-        Arc::clone(&self.certified)
-    }
 }
 
 impl fmt::Debug for KeyPair {
@@ -169,7 +165,7 @@ pub(super) struct CurrentIdentity(pub(super) Arc<CurrentCertificates>);
 
 impl CurrentIdentity {
     fn certified(&self) -> Option<Arc<CertifiedKey>> {
-        self.0.load().identity.as_ref().map(|identity| identity.key_pair().certified())
+        self.0.load().identity.as_ref().map(|identity| Arc::clone(&identity.key_pair().certified))
     }
 }
 
@@ -297,11 +293,8 @@ pub(super) fn unusable(origin: &str, reason: impl fmt::Display) -> ConfigError {
 /// Returns the certificates in `pem`. Fails if there are none.
 pub(super) fn certificates(pem: &PemText) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let sections = sections(pem)?;
-    let certificates: Vec<_> = sections
-        .iter()
-        .filter(|(kind, _)| *kind == SectionKind::Certificate)
-        .map(|(_, der)| CertificateDer::from(der.clone()))
-        .collect();
+    let decoded = sections.iter().filter_map(|(kind, der)| CertificateDer::from_pem(*kind, der.clone()));
+    let certificates: Vec<_> = decoded.collect();
     if certificates.is_empty() {
         let hint = match sections.first() {
             Some((SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey, _)) => {
@@ -369,14 +362,12 @@ fn sections(pem: &PemText) -> Result<Vec<(SectionKind, Vec<u8>)>, ConfigError> {
 }
 
 fn explain_not_pem(bytes: &[u8], role: PemRole) -> String {
-    match (bytes, role) {
-        ([], _) => "it is empty".to_owned(),
+    let command = if role == PemRole::PrivateKey { "pkey" } else { "x509" };
+    match bytes {
+        [] => "it is empty".to_owned(),
         // These bytes start the outermost SEQUENCE of a certificate or key, with a length of one or two bytes.
-        ([0x30, 0x81 | 0x82, ..], PemRole::PrivateKey) => {
-            "it looks like DER: convert it with `openssl pkey -inform der -in FILE -out FILE.pem`".to_owned()
-        }
-        ([0x30, 0x81 | 0x82, ..], PemRole::Certificate | PemRole::CaCertificate) => {
-            "it looks like DER: convert it with `openssl x509 -inform der -in FILE -out FILE.pem`".to_owned()
+        [0x30, 0x81 | 0x82, ..] => {
+            format!("it looks like DER: convert it with `openssl {command} -inform der -in FILE -out FILE.pem`")
         }
         _ => "no line starts with `-----BEGIN `".to_owned(),
     }
@@ -390,16 +381,8 @@ fn is_encrypted(bytes: &[u8]) -> bool {
 /// Returns only the certificate sections, in case the file also contains a key.
 fn certificate_sections(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
-    let mut rest = text.as_ref();
-    let mut certificates = String::new();
-    while let Some(start) = rest.find(BEGIN_CERTIFICATE) {
-        let Some(length) = rest[start..].find(END_CERTIFICATE) else { break };
-        let end = start + length + END_CERTIFICATE.len();
-        certificates.push_str(&rest[start..end]);
-        certificates.push('\n');
-        rest = &rest[end..];
-    }
-    certificates
+    let parts = text.split_inclusive(END_CERTIFICATE).filter(|part| part.ends_with(END_CERTIFICATE));
+    parts.filter_map(|part| part.get(part.find(BEGIN_CERTIFICATE)?..)).flat_map(|section| [section, "\n"]).collect()
 }
 
 fn contains(haystack: &[u8], needle: &[u8]) -> bool {

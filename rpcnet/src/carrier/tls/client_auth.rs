@@ -16,7 +16,7 @@ use super::trusted::TrustedCertificates;
 use super::verifier::{signature_methods, verify_directly_trusted};
 use super::{names, utc, verification_error};
 use crate::call::PeerIdentity;
-use crate::config::{ClientAuth, CurrentCertificates, ServerConfig, Trust};
+use crate::config::{ServerConfig, Trust};
 
 /// The certificate chain of a connected client, and the names in it.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl ClientCertificate {
         let (own, issuers) = self.chain.split_first()?;
         let (settings, now) = (config.settings(), UnixTime::now());
         let provider = super::provider(&settings.connection.cipher_suites);
-        let error = verify(&settings.certificates, &settings.client_auth, &provider, own, issuers, now).err()?;
+        let error = verify(config, &provider, own, issuers, now).err()?;
         Some(explain(&error, own, now))
     }
 }
@@ -67,23 +67,20 @@ impl Rejection {
 /// Verifies clients against the certificates that the server currently trusts.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
-    certificates: Arc<CurrentCertificates>,
-    auth: ClientAuth,
+    config: ServerConfig,
     provider: Arc<CryptoProvider>,
     rejection: Rejection,
 }
 
 impl ClientVerifier {
     pub(super) fn new(config: &ServerConfig, provider: Arc<CryptoProvider>, rejection: Rejection) -> Self {
-        let settings = config.settings();
-        let (certificates, auth) = (Arc::clone(&settings.certificates), settings.client_auth.clone());
-        Self { certificates, auth, provider, rejection }
+        Self { config: config.clone(), provider, rejection }
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        !self.auth.optional
+        !self.config.settings().client_auth.optional
     }
 
     /// Returns no hints about trusted issuers, because a client has only one certificate to choose from. If it is the
@@ -102,7 +99,7 @@ impl ClientCertVerifier for ClientVerifier {
         if chain_bytes > CHAIN_BYTES_MAX {
             return Err(Error::General(format!("the client's certificate chain exceeds {CHAIN_BYTES_MAX} bytes")));
         }
-        let verified = verify(&self.certificates, &self.auth, &self.provider, end_entity, intermediates, now);
+        let verified = verify(&self.config, &self.provider, end_entity, intermediates, now);
         *self.rejection.0.lock() = verified.as_ref().err().map(|error| explain(error, end_entity, now));
         verified.map(|()| ClientCertVerified::assertion())
     }
@@ -111,14 +108,13 @@ impl ClientCertVerifier for ClientVerifier {
 }
 
 fn verify(
-    certificates: &CurrentCertificates,
-    auth: &ClientAuth,
+    config: &ServerConfig,
     provider: &Arc<CryptoProvider>,
     end_entity: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
     now: UnixTime,
 ) -> Result<(), Error> {
-    let certificates = certificates.load();
+    let (certificates, auth) = (config.settings().certificates.load(), &config.settings().client_auth);
     let Trust::Certificates(trusted) = &certificates.trust else {
         return Err(Error::General("no client CA certificates are configured; use `with_client_ca_cert`".to_owned()));
     };

@@ -113,6 +113,7 @@ async fn trusts_every_certificate_of_a_bundle() {
 
 #[test]
 fn searches_only_the_first_four_issuers_of_a_chain() {
+    use rustls::client::danger::ServerCertVerifier;
     use rustls::pki_types::{CertificateDer, pem::PemObject};
     use rustls::server::danger::ClientCertVerifier;
     let root = Authority::new("Root CA");

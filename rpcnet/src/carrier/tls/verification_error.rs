@@ -1,6 +1,7 @@
 //! Explains why a client has rejected a server's certificate.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -53,12 +54,8 @@ fn key(server_name: &ServerName<'_>) -> String {
 /// Describes the problem, the certificate and the solution.
 pub(super) fn explain(error: &Error, end_entity: &CertificateDer<'_>, server_name: &str, now: UnixTime) -> String {
     let certificate = describe(end_entity);
-    if let Some(reason) = InvalidSvid::of(error) {
-        return format!("the server's certificate ({certificate}) was refused: {reason}");
-    }
-    let Error::InvalidCertificate(reason) = error else {
-        return format!("the server's certificate ({certificate}) was refused: {error}");
-    };
+    let refused = |reason: &dyn Display| format!("the server's certificate ({certificate}) was refused: {reason}");
+    let Error::InvalidCertificate(reason) = error else { return refused(error) };
     match reason {
         CertificateError::UnknownIssuer => format!(
             "the issuer of the server's certificate ({certificate}) is not trusted; pass the certificate of the issuing \
@@ -95,7 +92,7 @@ pub(super) fn explain(error: &Error, end_entity: &CertificateDer<'_>, server_nam
              trusts the certificate itself; pass it to `with_ca_cert`, or replace it with one that has \
              `basicConstraints=CA:FALSE`"
         ),
-        other => format!("the server's certificate ({certificate}) was refused: {other}"),
+        other => InvalidSvid::of(error).map_or_else(|| refused(other), |reason| refused(reason)),
     }
 }
 
@@ -109,7 +106,7 @@ pub(super) fn describe(certificate: &CertificateDer<'_>) -> String {
     let Ok(parsed) = webpki::EndEntityCert::try_from(certificate) else {
         return "which cannot be read".to_owned();
     };
-    let mut names = names(&parsed);
+    let mut names: Vec<_> = presented(&parsed).iter().map(|name| quoted(&bare(name))).collect();
     let more = names.len().saturating_sub(NAMES_MAX);
     names.truncate(NAMES_MAX);
     let mut text = match names.as_slice() {
@@ -140,11 +137,6 @@ pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
 pub(super) fn has_host_names(certificate: &CertificateDer<'_>) -> bool {
     let is_host = |name: &String| name.starts_with("DnsName") || name.starts_with("IpAddress");
     webpki::EndEntityCert::try_from(certificate).is_ok_and(|parsed| presented(&parsed).iter().any(is_host))
-}
-
-/// Returns the names for which the certificate is valid.
-fn names(certificate: &webpki::EndEntityCert<'_>) -> Vec<String> {
-    presented(certificate).iter().map(|name| quoted(&bare(name))).collect()
 }
 
 /// Returns all names of a certificate with their kinds, such as `DnsName("localhost")`.

@@ -73,8 +73,12 @@ impl ServerVerifier {
         now: UnixTime,
     ) -> Result<(), Error> {
         let certificates = self.certificates.load();
-        let Trust::Certificates(trusted) = &certificates.trust else {
-            return Err(Error::General("the client has no trusted certificates".to_owned()));
+        let trusted = match &certificates.trust {
+            Trust::Certificates(trusted) => trusted,
+            // The handshake still verifies that the server has the private key of its certificate.
+            #[cfg(feature = "development")]
+            Trust::AnyOnLoopback => return Ok(()),
+            Trust::AnyClient => return Err(Error::General("the client has no trusted certificates".to_owned())),
         };
         let parsed = ParsedCertificate::try_from(end_entity)?;
         trusted.verify(self.spiffe_id.as_deref(), |authorities| {
@@ -166,27 +170,4 @@ pub(super) fn verify_directly_trusted(
         Err(webpki::Error::RequiredEkuNotFoundContext(_)) => CertificateError::InvalidPurpose.into(),
         Err(error) => CertificateError::Other(OtherError(Arc::new(error))).into(),
     })
-}
-
-/// Accepts any certificate, but still verifies that the peer has its private key. Only for loopback connections.
-#[cfg(feature = "development")]
-#[derive(Debug)]
-pub(super) struct AnyCertificate {
-    pub(super) provider: Arc<CryptoProvider>,
-}
-
-#[cfg(feature = "development")]
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    signature_methods!();
 }
