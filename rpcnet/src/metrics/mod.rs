@@ -47,30 +47,6 @@ pub(crate) use certificate_expiry::CertificateExpiry;
 pub use durations::MethodDurations;
 pub use metric::MetricDefinition;
 
-/// All metrics that this crate records.
-pub const METRICS: &[MetricDefinition] = &[
-    SERVER_CALL_DURATION,
-    SERVER_QUEUE_DURATION,
-    SERVER_FIRST_ITEM_DURATION,
-    CLIENT_CALL_DURATION,
-    CLIENT_FIRST_ITEM_DURATION,
-    CLIENT_ATTEMPT_DURATION,
-    CLIENT_CONNECTIONS,
-    CLIENT_CERTIFICATE_EXPIRY,
-    CLIENT_AUTHORITY_EXPIRY,
-    SERVER_CONNECTIONS,
-    SERVER_STREAMS,
-    SERVER_CALLS,
-    SERVER_MEMORY,
-    SERVER_RECEIVED,
-    SERVER_SENT,
-    SERVER_REFUSALS,
-    SERVER_METHOD_REFUSALS,
-    SERVER_SCHEMA_CALLS,
-    SERVER_CERTIFICATE_EXPIRY,
-    SERVER_AUTHORITY_EXPIRY,
-];
-
 /// The upper bounds of the buckets for durations, in seconds, from 10 µs to 100 s. Recorders that need buckets should
 /// use these, because the usual defaults start at 5 ms.
 pub const DURATION_BUCKETS: &[f64] = &[
@@ -96,99 +72,61 @@ macro_rules! call_labels {
     };
 }
 
-const SERVER_CALL_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpc.server.call.duration",
-    call_labels!(),
-    "Duration of served calls, until the end of the last stream",
-);
-const SERVER_QUEUE_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpcnet.server.queue.duration",
-    &[],
-    "Time between the arrival of a request and the start of its handler",
-);
-const SERVER_FIRST_ITEM_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpcnet.server.first_item.duration",
-    &["rpc.method"],
-    "Time until a handler has produced the first item of its stream",
-);
-const CLIENT_FIRST_ITEM_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpcnet.client.first_item.duration",
-    &["rpc.method"],
-    "Time until a caller has received the first item of a stream",
-);
-const CLIENT_CALL_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpc.client.call.duration",
-    call_labels!("server.address"),
-    "Duration of calls by clients, including retries",
-);
-const CLIENT_ATTEMPT_DURATION: MetricDefinition = MetricDefinition::seconds(
-    "rpcnet.client.attempt.duration",
-    call_labels!(),
-    "Duration of the attempts of calls by clients, including retries and hedged attempts",
-);
-pub(crate) const CLIENT_CONNECTIONS: MetricDefinition =
-    MetricDefinition::gauge("rpcnet.client.connections", &[], "Open connections of all clients");
-pub(crate) const CLIENT_CERTIFICATE_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
-    "rpcnet.client.certificate.expiry",
-    &["certificate"],
-    "When the first certificate in the chain of a client expires, as seconds since 1970, or infinity after its last \
-     use. `certificate` is the first name of the client",
-);
-pub(crate) const CLIENT_AUTHORITY_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
-    "rpcnet.client.authority.expiry",
-    &["authority"],
-    "When the first certificate that a client trusts expires, as seconds since 1970, or infinity after its last use",
-);
-pub(crate) const SERVER_CONNECTIONS: MetricDefinition =
-    MetricDefinition::gauge("rpcnet.server.connections", &["server.port"], "Open connections of a server");
-pub(crate) const SERVER_STREAMS: MetricDefinition =
-    MetricDefinition::gauge("rpcnet.server.streams", &["server.port"], "Streaming calls in progress at a server");
-pub(crate) const SERVER_CALLS: MetricDefinition = MetricDefinition::gauge(
-    "rpcnet.server.calls",
-    &["server.port"],
-    "Calls in progress at a server, except calls that complete at their first poll",
-);
-pub(crate) const SERVER_MEMORY: MetricDefinition = MetricDefinition::bytes(
-    "rpcnet.server.memory",
-    &["server.port"],
-    "Memory of a server for requests and unacknowledged responses",
-);
-pub(crate) const SERVER_RECEIVED: MetricDefinition = MetricDefinition::bytes_total(
-    "rpcnet.server.received",
-    &["server.port"],
-    "Size of the requests that a server has accepted, without headers and metadata",
-);
-pub(crate) const SERVER_SENT: MetricDefinition = MetricDefinition::bytes_total(
-    "rpcnet.server.sent",
-    &["server.port"],
-    "Size of the responses that a server has sent, without headers and metadata",
-);
-pub(crate) const SERVER_REFUSALS: MetricDefinition = MetricDefinition::counter(
-    "rpcnet.server.refusals",
-    &["server.port", "reason"],
-    "Connections and calls that a server has refused, and responses that it has discarded",
-);
-pub(crate) const SERVER_METHOD_REFUSALS: MetricDefinition = MetricDefinition::counter(
-    "rpcnet.server.method.refusals",
-    &["server.port", "rpc.method"],
-    "Calls that a server has refused before its interceptors saw them, because of `allow` or a limit",
-);
-pub(crate) const SERVER_SCHEMA_CALLS: MetricDefinition = MetricDefinition::counter(
-    "rpcnet.server.schema.calls",
-    &["server.port", "rpc.method", "schema"],
-    "Calls of a server with the reflection service. `schema` tells whether the caller's version of the method `matches` \
-     the server's, `differs`, or is `unknown`",
-);
-pub(crate) const SERVER_CERTIFICATE_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
-    "rpcnet.server.certificate.expiry",
-    &["server.port"],
-    "When the first certificate in the chain of a server expires, as seconds since 1970",
-);
-pub(crate) const SERVER_AUTHORITY_EXPIRY: MetricDefinition = MetricDefinition::timestamp(
-    "rpcnet.server.authority.expiry",
-    &["server.port"],
-    "When the first certificate that a server trusts for its clients expires, as seconds since 1970",
-);
+/// Defines a constant for each metric, and lists all of them in [`METRICS`].
+macro_rules! definitions {
+    ($($constant:ident: $kind:ident($name:literal, $labels:expr) $description:literal;)*) => {
+        $(pub(crate) const $constant: MetricDefinition = MetricDefinition::$kind($name, $labels, $description);)*
+
+        /// All metrics that this crate records.
+        pub const METRICS: &[MetricDefinition] = &[$($constant),*];
+    };
+}
+
+definitions! {
+    SERVER_CALL_DURATION: seconds("rpc.server.call.duration", call_labels!())
+        "Duration of served calls, until the end of the last stream";
+    SERVER_QUEUE_DURATION: seconds("rpcnet.server.queue.duration", &[])
+        "Time between the arrival of a request and the start of its handler";
+    SERVER_FIRST_ITEM_DURATION: seconds("rpcnet.server.first_item.duration", &["rpc.method"])
+        "Time until a handler has produced the first item of its stream";
+    CLIENT_CALL_DURATION: seconds("rpc.client.call.duration", call_labels!("server.address"))
+        "Duration of calls by clients, including retries";
+    CLIENT_FIRST_ITEM_DURATION: seconds("rpcnet.client.first_item.duration", &["rpc.method"])
+        "Time until a caller has received the first item of a stream";
+    CLIENT_ATTEMPT_DURATION: seconds("rpcnet.client.attempt.duration", call_labels!())
+        "Duration of the attempts of calls by clients, including retries and hedged attempts";
+    CLIENT_CONNECTIONS: gauge("rpcnet.client.connections", &[])
+        "Open connections of all clients";
+    CLIENT_CERTIFICATE_EXPIRY: timestamp("rpcnet.client.certificate.expiry", &["certificate"])
+        "When the first certificate in the chain of a client expires, as seconds since 1970, or infinity after its \
+         last use. `certificate` is the first name of the client";
+    CLIENT_AUTHORITY_EXPIRY: timestamp("rpcnet.client.authority.expiry", &["authority"])
+        "When the first certificate that a client trusts expires, as seconds since 1970, or infinity after its last \
+         use";
+    SERVER_CONNECTIONS: gauge("rpcnet.server.connections", &["server.port"])
+        "Open connections of a server";
+    SERVER_STREAMS: gauge("rpcnet.server.streams", &["server.port"])
+        "Streaming calls in progress at a server";
+    SERVER_CALLS: gauge("rpcnet.server.calls", &["server.port"])
+        "Calls in progress at a server, except calls that complete at their first poll";
+    SERVER_MEMORY: bytes("rpcnet.server.memory", &["server.port"])
+        "Memory of a server for requests and unacknowledged responses";
+    SERVER_RECEIVED: bytes_total("rpcnet.server.received", &["server.port"])
+        "Size of the requests that a server has accepted, without headers and metadata";
+    SERVER_SENT: bytes_total("rpcnet.server.sent", &["server.port"])
+        "Size of the responses that a server has sent, without headers and metadata";
+    SERVER_REFUSALS: counter("rpcnet.server.refusals", &["server.port", "reason"])
+        "Connections and calls that a server has refused, and responses that it has discarded";
+    SERVER_METHOD_REFUSALS: counter("rpcnet.server.method.refusals", &["server.port", "rpc.method"])
+        "Calls that a server has refused before its interceptors saw them, because of `allow` or a limit";
+    SERVER_SCHEMA_CALLS: counter("rpcnet.server.schema.calls", &["server.port", "rpc.method", "schema"])
+        "Calls of a server with the reflection service. `schema` tells whether the caller's version of the method \
+         `matches` the server's, `differs`, or is `unknown`";
+    SERVER_CERTIFICATE_EXPIRY: timestamp("rpcnet.server.certificate.expiry", &["server.port"])
+        "When the first certificate in the chain of a server expires, as seconds since 1970";
+    SERVER_AUTHORITY_EXPIRY: timestamp("rpcnet.server.authority.expiry", &["server.port"])
+        "When the first certificate that a server trusts for its clients expires, as seconds since 1970";
+}
 
 /// Passes the descriptions and units of all metrics to the recorder. Prometheus needs them for the `HELP` lines and the
 /// suffixes of the names.
