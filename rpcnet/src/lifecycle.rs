@@ -1,6 +1,7 @@
 //! The lifecycle of a server: serving, draining, stopped.
 
 use std::{
+    pin::pin,
     sync::{
         OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -14,8 +15,9 @@ use tokio::{
 };
 
 /// The phase of a server. A server never returns to an earlier phase.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
+    #[default]
     Serving,
     /// New connections are refused, and clients are asked to use another server. Calls in flight may continue until the
     /// time `until`, or without a limit if it is `None`.
@@ -26,6 +28,7 @@ pub(crate) enum Phase {
 }
 
 /// The state that tasks and connections watch to learn of a shutdown.
+#[derive(Default)]
 pub(crate) struct Lifecycle {
     phase: watch::Sender<Phase>,
     /// Whether the server is draining or stopped. This copy of the phase lets every request check it with a single
@@ -42,14 +45,7 @@ pub(crate) struct Lifecycle {
 
 impl Lifecycle {
     pub(crate) fn new() -> Self {
-        Self {
-            phase: watch::Sender::new(Phase::Serving),
-            draining: AtomicBool::new(false),
-            connections: AtomicUsize::new(0),
-            waiting: AtomicUsize::new(0),
-            ended: Notify::new(),
-            stop_limit: OnceLock::new(),
-        }
+        Self::default()
     }
 
     /// Starts draining. If called several times, the earliest `until` applies.
@@ -122,8 +118,7 @@ impl Lifecycle {
     pub(crate) async fn wait_for(&self, condition: impl Fn() -> bool) {
         let _waiting = CountGuard::begin(&self.waiting);
         loop {
-            let ended = self.ended.notified();
-            tokio::pin!(ended);
+            let mut ended = pin!(self.ended.notified());
             // Notifications are enabled before the check, so that none is missed in between.
             ended.as_mut().enable();
             if condition() {
