@@ -154,7 +154,8 @@ impl Drop for Summaries {
 }
 
 const INTERVAL: Duration = Duration::from_secs(30);
-const INTERVAL_MAX: Duration = Duration::from_secs(300);
+/// The time between two log lines about a problem that persists.
+pub(crate) const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 #[cfg(test)]
 mod tests {

@@ -13,6 +13,7 @@ use super::expiry::ExpiryWarning;
 use super::identity::Identity;
 use super::pem::{Pem, PemRole};
 use crate::carrier::tls::{TrustedCertificates, Validity};
+use crate::log_limit;
 #[cfg(feature = "metrics")]
 use crate::metrics::{CLIENT_AUTHORITY_EXPIRY, CLIENT_CERTIFICATE_EXPIRY, CertificateExpiry};
 
@@ -267,7 +268,8 @@ impl CurrentCertificates {
                 }
             }
             Err(error) => {
-                if checks.failure_logged.is_none_or(|logged| logged.elapsed() >= FAILURE_LOG_INTERVAL) {
+                // The files may stay invalid for a long time.
+                if checks.failure_logged.is_none_or(|logged| logged.elapsed() >= log_limit::INTERVAL_MAX) {
                     checks.failure_logged = Some(Instant::now());
                     tracing::warn!("new certificates rejected, the previous ones stay in use: {error}");
                 }
@@ -332,7 +334,7 @@ impl CurrentCertificates {
 /// The minimum time between two checks of whether the certificate expires soon.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The maximum time between two checks of whether the certificate expires soon.
-const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
-
-/// The minimum time between two warnings about invalid files, which may stay invalid for a long time.
-const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(600);
+///
+/// It is also the default maximum age of connections to a server that verifies client certificates, which limits how
+/// long the server trusts clients whose certificate authority was removed.
+pub(super) const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);

@@ -373,7 +373,9 @@ impl ClientConfigBuilder {
             let reason = "a trust domain only has SPIFFE IDs: pass the ID of the server to `with_server_name`";
             return Err(ConfigError::setting("with_trust_domain", reason));
         }
-        let connection = self.connection.check(Some(KEEP_ALIVE_DEFAULT))?;
+        // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
+        // also shorter than the usual UDP timeout of firewalls.
+        let connection = self.connection.check(Some(ConnectionSettings::default().idle_timeout / 3))?;
         let sources = Sources { peer, identity: self.identity, trusted: self.trusted };
         let certificates = CurrentCertificates::new(sources.load()?, connection.certificate_reload_interval);
         Ok(ClientConfig(Arc::new(ClientSettings {
@@ -419,10 +421,6 @@ impl ClientConfigBuilder {
 /// server is usually back within a second. The maximum is a compromise between the load that clients cause while the
 /// server is down, and the time until they notice that it is available again.
 const RECONNECT_BACKOFF_DEFAULT: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(10));
-
-/// The default interval of keep-alive packets: a third of the default idle timeout, so that the connection survives the
-/// loss of two packets. It is also shorter than the usual UDP timeout of firewalls.
-const KEEP_ALIVE_DEFAULT: Duration = Duration::from_secs(10);
 
 // Most of these tests generate an identity, which requires the feature `development`.
 #[cfg(all(test, feature = "development"))]

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bind::{IpAndPort, is_loopback};
-use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources};
+use super::certificates::{
+    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources,
+};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
 use super::error::ConfigError;
 use super::identity::Identity;
@@ -457,7 +459,7 @@ impl ServerConfigBuilder {
         }
         self.check_client_auth()?;
         let verifies_clients = !self.trusted.is_empty();
-        self.connection.age_max.get_or_insert(verifies_clients.then_some(CONNECTION_AGE_DEFAULT));
+        self.connection.age_max.get_or_insert(verifies_clients.then_some(CHECK_INTERVAL_MAX));
         let connection = self.connection.check(None)?;
         #[cfg(feature = "development")]
         if self.development && self.identity.is_none() {
@@ -515,10 +517,6 @@ fn no_identity() -> ConfigError {
          `ServerConfig::development()` for experiments on this machine",
     )
 }
-
-/// The default maximum age of connections to a server that verifies client certificates. It limits how long the server
-/// trusts clients whose certificate authority was removed.
-const CONNECTION_AGE_DEFAULT: Duration = Duration::from_secs(3600);
 
 // Most of these tests generate an identity, which requires the feature `development`.
 #[cfg(all(test, feature = "development"))]
