@@ -1,6 +1,6 @@
 //! Macros for methods that only store or convert their argument.
 
-/// Defines builder methods that assign to one field. Each is written as `pub fn name(argument: Type) => field = value;`.
+/// Defines builder methods that assign to one field, written as `pub fn name(argument: Type) => field = value;`.
 macro_rules! setters {
     ($(
         $(#[$attribute:meta])*
