@@ -36,7 +36,7 @@ fn package_folder(name: &str) -> &'static Path {
     static METADATA: LazyLock<Value> = LazyLock::new(|| {
         let version = cargo(&["-vV"]);
         let host = version.lines().find_map(|line| line.strip_prefix("host: ")).expect("the host in cargo's version");
-        let json = cargo(&["metadata", "--offline", "--format-version", "1", "--filter-platform", host]);
+        let json = cargo(&["metadata", "--locked", "--format-version", "1", "--filter-platform", host]);
         serde_json::from_str(&json).expect("JSON from `cargo metadata`")
     });
     let packages = METADATA["packages"].as_array().expect("a list of packages");
