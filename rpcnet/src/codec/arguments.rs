@@ -78,7 +78,7 @@ macro_rules! tuples {
                             match index {
                                 $(Some($index) if $value.is_none() => $value = Some(map.next_value()?),)*
                                 Some(index) => return Err(de::Error::duplicate_field(self.0.known[usize::from(index)])),
-                                None => unknown.keep_if(map.next_value::<IsSet>()?),
+                                None => unknown.keep_if_set(map.next_value()?),
                             }
                         }
                         Ok(($(match $value { Some(value) => value, None => missing(self.0.known[$index], &unknown)? },)*))
@@ -143,37 +143,11 @@ impl Unknown {
         self.last = printable(&String::from_utf8_lossy(name));
     }
 
-    fn keep_if(&mut self, IsSet(is_set): IsSet) {
-        if is_set {
+    /// Remembers the last unknown argument, unless its `value` is `None`.
+    fn keep_if_set(&mut self, value: Option<IgnoredAny>) {
+        if value.is_some() {
             self.ignored = Some(mem::take(&mut self.last));
         }
-    }
-}
-
-/// Whether the value of an unknown argument is something other than `None`. The value is decoded and discarded.
-struct IsSet(bool);
-
-impl<'de> Deserialize<'de> for IsSet {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct AnyOption;
-
-        impl<'de> Visitor<'de> for AnyOption {
-            type Value = IsSet;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("any value")
-            }
-
-            fn visit_none<E: de::Error>(self) -> Result<IsSet, E> {
-                Ok(IsSet(false))
-            }
-
-            fn visit_some<D: Deserializer<'de>>(self, value: D) -> Result<IsSet, D::Error> {
-                IgnoredAny::deserialize(value).map(|_| IsSet(true))
-            }
-        }
-
-        deserializer.deserialize_option(AnyOption)
     }
 }
 

@@ -28,13 +28,7 @@ impl Body {
 
     /// Returns the message as one buffer. Copies the message if it consists of several buffers.
     pub(crate) fn into_bytes(self) -> Bytes {
-        if self.rest().is_empty() {
-            return self.first;
-        }
-        let mut whole = Vec::with_capacity(self.len());
-        whole.extend_from_slice(&self.first);
-        self.rest().iter().for_each(|piece| whole.extend_from_slice(piece));
-        whole.into()
+        if self.rest().is_empty() { self.first } else { Cursor::from(&self).into_vec().into() }
     }
 
     #[inline]

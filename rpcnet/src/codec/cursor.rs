@@ -155,9 +155,9 @@ impl<'de> Cursor<'de> {
     }
 
     /// Returns a copy of the unread part of the message.
-    #[cfg(feature = "json")]
     pub(super) fn into_vec(self) -> Vec<u8> {
-        let mut unread = self.current.to_vec();
+        let mut unread = Vec::with_capacity(self.bytes_left());
+        unread.extend_from_slice(self.current);
         self.rest.iter().for_each(|piece| unread.extend_from_slice(piece));
         unread
     }

@@ -300,6 +300,16 @@ impl<'de> Decoder<'de> {
     }
 }
 
+/// Defines methods that ignore their arguments, and pass the visitor on to another method.
+macro_rules! forward {
+    ($($(#[$attribute:meta])* $method:ident($($Ignored:ty),*) => $target:ident($($argument:expr)?);)*) => {$(
+        $(#[$attribute])*
+        fn $method<V: Visitor<'de>>(self, $(_: $Ignored,)* visitor: V) -> Result<V::Value, DecodeError> {
+            self.$target(visitor, $($argument)?)
+        }
+    )*};
+}
+
 macro_rules! integers {
     ($($method:ident)*) => {$(
         #[inline]
@@ -372,11 +382,6 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     #[inline]
-    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.deserialize_str(visitor)
-    }
-
-    #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.cursor.peek()? {
             NIL => {
@@ -400,23 +405,6 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     #[inline]
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, DecodeError> {
         self.wrapped(|decoder| visitor.visit_newtype_struct(decoder))
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, true)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, true)
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        _: usize,
-        visitor: V,
-    ) -> Result<V::Value, DecodeError> {
-        self.value(visitor, true)
     }
 
     #[inline]
@@ -461,17 +449,16 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         visitor.visit_unit()
     }
 
-    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, false)
-    }
-
-    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.value(visitor, false)
-    }
-
-    #[inline]
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        self.deserialize_str(visitor)
+    forward! {
+        #[inline]
+        deserialize_string() => deserialize_str();
+        #[inline]
+        deserialize_identifier() => deserialize_str();
+        deserialize_bytes() => value(false);
+        deserialize_byte_buf() => value(false);
+        deserialize_seq() => value(true);
+        deserialize_tuple(usize) => value(true);
+        deserialize_tuple_struct(&'static str, usize) => value(true);
     }
 
     forward_to_deserialize_any! { unit map char }

@@ -106,6 +106,16 @@ impl Encoder<'_> {
     }
 }
 
+/// Defines methods that encode a small integer like a 64-bit integer with the same value.
+macro_rules! widen {
+    ($($method:ident($Type:ty) => $wide:ident;)*) => {$(
+        #[inline]
+        fn $method(self, value: $Type) -> Result<(), EncodeError> {
+            self.$wide(value.into())
+        }
+    )*};
+}
+
 impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
     type Ok = ();
     type Error = EncodeError;
@@ -123,19 +133,13 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
         Ok(())
     }
 
-    #[inline]
-    fn serialize_i8(self, value: i8) -> Result<(), EncodeError> {
-        self.serialize_i64(value.into())
-    }
-
-    #[inline]
-    fn serialize_i16(self, value: i16) -> Result<(), EncodeError> {
-        self.serialize_i64(value.into())
-    }
-
-    #[inline]
-    fn serialize_i32(self, value: i32) -> Result<(), EncodeError> {
-        self.serialize_i64(value.into())
+    widen! {
+        serialize_i8(i8) => serialize_i64;
+        serialize_i16(i16) => serialize_i64;
+        serialize_i32(i32) => serialize_i64;
+        serialize_u8(u8) => serialize_u64;
+        serialize_u16(u16) => serialize_u64;
+        serialize_u32(u32) => serialize_u64;
     }
 
     #[inline]
@@ -160,21 +164,6 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
                 Ok(())
             }
         }
-    }
-
-    #[inline]
-    fn serialize_u8(self, value: u8) -> Result<(), EncodeError> {
-        self.serialize_u64(value.into())
-    }
-
-    #[inline]
-    fn serialize_u16(self, value: u16) -> Result<(), EncodeError> {
-        self.serialize_u64(value.into())
-    }
-
-    #[inline]
-    fn serialize_u32(self, value: u32) -> Result<(), EncodeError> {
-        self.serialize_u64(value.into())
     }
 
     #[inline(always)]
@@ -423,7 +412,8 @@ fn replace_header(
 }
 
 /// The error for a value that can't be encoded. It has the size of a pointer, so that results fit into a register.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct EncodeError(Box<Box<str>>);
 
 #[cfg(feature = "json")]
@@ -440,11 +430,3 @@ impl ser::Error for EncodeError {
         Self(Box::new(message.to_string().into()))
     }
 }
-
-impl fmt::Display for EncodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for EncodeError {}

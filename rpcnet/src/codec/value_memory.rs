@@ -3,7 +3,7 @@
 //! A value can take far more memory than its encoding: an empty list takes one byte in a message, and 24 bytes in a
 //! `Vec<Vec<_>>`. So the decoders estimate the size of a value while they create it, and reserve memory in steps.
 
-use std::{cell::Cell, fmt};
+use std::cell::Cell;
 
 use super::Cursor;
 
@@ -92,14 +92,9 @@ impl<'a> ValueMemory<'a> {
 }
 
 /// The error if a decoded value would exceed the memory limit.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("the decoded value needs too much memory")]
 pub(crate) struct OutOfMemory;
-
-impl fmt::Display for OutOfMemory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the decoded value needs too much memory")
-    }
-}
 
 /// Returns the limit for the value of a response, or of another message that does not count towards the server's memory
 /// budget for a client. The result is an argument for [`ValueMemory::new`].

@@ -62,10 +62,7 @@ struct Byte {
 
 impl Byte {
     fn unwrapped(self) -> Result<Self, DecodeError> {
-        match self.wrappers.checked_sub(1) {
-            Some(wrappers) => Ok(Self { wrappers, ..self }),
-            None => Err(DecodeError::TooDeep),
-        }
+        Ok(Self { wrappers: self.wrappers.checked_sub(1).ok_or(DecodeError::TooDeep)?, ..self })
     }
 }
 

@@ -11,19 +11,27 @@ use crate::{
 };
 
 /// The error for a message that does not contain a value of the expected type.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum DecodeError {
+    #[error("the message ends in the middle of a value")]
     Truncated,
     /// A value starts with a byte that is invalid, or that belongs to a different type.
+    #[error("unexpected byte {0:#04x} at the start of a value")]
     Marker(u8),
     /// A container has more elements than its type allows.
+    #[error("a container has more elements than its type allows")]
     TooLong,
+    #[error("a string is not UTF-8")]
     NotUtf8,
+    #[error("values are nested more than {DEPTH_MAX} levels deep")]
     TooDeep,
+    #[error("more than {LISTS_MAX} lists of field names are defined")]
     TooManyLists,
-    OutOfMemory(OutOfMemory),
+    #[error(transparent)]
+    OutOfMemory(#[from] OutOfMemory),
     /// An error from the type's `Deserialize` implementation. Its text may contain parts of the message.
     /// The second box makes all results smaller.
+    #[error("{0}")]
     Custom(Box<Box<str>>),
 }
 
@@ -33,26 +41,3 @@ impl de::Error for DecodeError {
         Self::Custom(Box::new(printable(&message.to_string()).into()))
     }
 }
-
-impl From<OutOfMemory> for DecodeError {
-    fn from(error: OutOfMemory) -> Self {
-        Self::OutOfMemory(error)
-    }
-}
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated => f.write_str("the message ends in the middle of a value"),
-            Self::Marker(marker) => write!(f, "unexpected byte {marker:#04x} at the start of a value"),
-            Self::TooLong => f.write_str("a container has more elements than its type allows"),
-            Self::NotUtf8 => f.write_str("a string is not UTF-8"),
-            Self::TooDeep => write!(f, "values are nested more than {DEPTH_MAX} levels deep"),
-            Self::TooManyLists => write!(f, "more than {LISTS_MAX} lists of field names are defined"),
-            Self::OutOfMemory(error) => error.fmt(f),
-            Self::Custom(message) => f.write_str(message),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}

@@ -1,28 +1,19 @@
 //! Detects whether a value serializes as a `u8`.
 
-use std::fmt;
+use std::fmt::{self, Display};
 
 use serde::{Serialize, Serializer, ser};
 
 /// A serializer that accepts a `u8` and fails for all other types.
 pub(super) struct ByteSerializer;
 
-/// The error for a value that does not serialize as a `u8`.
-#[derive(Debug)]
-pub(super) struct NotAByte;
+/// The error for a value that does not serialize as a `u8`. It has no content, so creating it costs nothing.
+type NotAByte = fmt::Error;
 
 macro_rules! refuse {
-    ($($method:ident($($argument:ty),*);)*) => {$(
-        fn $method(self, $(_: $argument),*) -> Result<u8, NotAByte> {
-            Err(NotAByte)
-        }
-    )*};
-}
-
-macro_rules! refuse_containers {
-    ($($method:ident($($argument:ty),*) $container:ident;)*) => {$(
-        fn $method(self, $(_: $argument),*) -> Result<Self::$container, NotAByte> {
-            Err(NotAByte)
+    ($($method:ident$(<$T:ident: $Bound:ident>)?($($Argument:ty),*) -> $Output:ident;)*) => {$(
+        fn $method$(<$T: $Bound + ?Sized>)?(self, $(_: $Argument),*) -> Result<Self::$Output, NotAByte> {
+            Err(fmt::Error)
         }
     )*};
 }
@@ -44,68 +35,33 @@ impl Serializer for ByteSerializer {
     }
 
     refuse! {
-        serialize_bool(bool);
-        serialize_i8(i8);
-        serialize_i16(i16);
-        serialize_i32(i32);
-        serialize_i64(i64);
-        serialize_u16(u16);
-        serialize_u32(u32);
-        serialize_u64(u64);
-        serialize_f32(f32);
-        serialize_f64(f64);
-        serialize_char(char);
-        serialize_str(&str);
-        serialize_bytes(&[u8]);
-        serialize_none();
-        serialize_unit();
-        serialize_unit_struct(&'static str);
-        serialize_unit_variant(&'static str, u32, &'static str);
-    }
-
-    fn serialize_some<T: Serialize + ?Sized>(self, _: &T) -> Result<u8, NotAByte> {
-        Err(NotAByte)
-    }
-
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, _: &T) -> Result<u8, NotAByte> {
-        Err(NotAByte)
-    }
-
-    fn serialize_newtype_variant<T: Serialize + ?Sized>(
-        self,
-        _: &'static str,
-        _: u32,
-        _: &'static str,
-        _: &T,
-    ) -> Result<u8, NotAByte> {
-        Err(NotAByte)
-    }
-
-    refuse_containers! {
-        serialize_seq(Option<usize>) SerializeSeq;
-        serialize_tuple(usize) SerializeTuple;
-        serialize_tuple_struct(&'static str, usize) SerializeTupleStruct;
-        serialize_tuple_variant(&'static str, u32, &'static str, usize) SerializeTupleVariant;
-        serialize_map(Option<usize>) SerializeMap;
-        serialize_struct(&'static str, usize) SerializeStruct;
-        serialize_struct_variant(&'static str, u32, &'static str, usize) SerializeStructVariant;
-    }
-
-    fn collect_str<T: fmt::Display + ?Sized>(self, _: &T) -> Result<u8, NotAByte> {
-        Err(NotAByte)
+        serialize_bool(bool) -> Ok;
+        serialize_i8(i8) -> Ok;
+        serialize_i16(i16) -> Ok;
+        serialize_i32(i32) -> Ok;
+        serialize_i64(i64) -> Ok;
+        serialize_u16(u16) -> Ok;
+        serialize_u32(u32) -> Ok;
+        serialize_u64(u64) -> Ok;
+        serialize_f32(f32) -> Ok;
+        serialize_f64(f64) -> Ok;
+        serialize_char(char) -> Ok;
+        serialize_str(&str) -> Ok;
+        serialize_bytes(&[u8]) -> Ok;
+        serialize_none() -> Ok;
+        serialize_unit() -> Ok;
+        serialize_unit_struct(&'static str) -> Ok;
+        serialize_unit_variant(&'static str, u32, &'static str) -> Ok;
+        serialize_some<T: Serialize>(&T) -> Ok;
+        serialize_newtype_struct<T: Serialize>(&'static str, &T) -> Ok;
+        serialize_newtype_variant<T: Serialize>(&'static str, u32, &'static str, &T) -> Ok;
+        collect_str<T: Display>(&T) -> Ok;
+        serialize_seq(Option<usize>) -> SerializeSeq;
+        serialize_tuple(usize) -> SerializeTuple;
+        serialize_tuple_struct(&'static str, usize) -> SerializeTupleStruct;
+        serialize_tuple_variant(&'static str, u32, &'static str, usize) -> SerializeTupleVariant;
+        serialize_map(Option<usize>) -> SerializeMap;
+        serialize_struct(&'static str, usize) -> SerializeStruct;
+        serialize_struct_variant(&'static str, u32, &'static str, usize) -> SerializeStructVariant;
     }
 }
-
-impl ser::Error for NotAByte {
-    fn custom<T: fmt::Display>(_: T) -> Self {
-        Self
-    }
-}
-
-impl fmt::Display for NotAByte {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("not a byte")
-    }
-}
-
-impl std::error::Error for NotAByte {}

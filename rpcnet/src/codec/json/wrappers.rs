@@ -15,42 +15,48 @@ use crate::codec::ValueMemory;
 /// Wraps serde's deserializers, visitors and access types, to pass the limits on to nested values.
 pub(in crate::codec) struct Limited<'m, T> {
     inner: T,
-    /// How many more newtypes and options can be nested.
-    left: u16,
-    /// The number of lists and maps around the value.
-    depth: u16,
+    limits: Limits<'m>,
     /// Whether the next entry is the first one of a map.
     is_first: bool,
-    memory: &'m ValueMemory<'m>,
 }
 
 impl<'m, T> Limited<'m, T> {
     pub(super) fn new(inner: T, left: u16, memory: &'m ValueMemory<'m>) -> Self {
-        Self { inner, left, depth: 0, is_first: false, memory }
+        Limits { left, depth: 0, memory }.wrap(inner)
     }
+}
 
-    fn with<U>(&self, inner: U) -> Limited<'m, U> {
-        Limited { inner, left: self.left, depth: self.depth, is_first: false, memory: self.memory }
+#[derive(Clone, Copy)]
+struct Limits<'m> {
+    /// How many more newtypes and options can be nested.
+    left: u16,
+    /// The number of lists and maps around the value.
+    depth: u16,
+    memory: &'m ValueMemory<'m>,
+}
+
+impl<'m> Limits<'m> {
+    fn wrap<T>(self, inner: T) -> Limited<'m, T> {
+        Limited { inner, limits: self, is_first: true }
     }
 
     /// Enters a newtype or an option.
-    fn enter<U, E: de::Error>(&self, inner: U) -> Result<Limited<'m, U>, E> {
+    fn enter<T, E: de::Error>(self, inner: T) -> Result<Limited<'m, T>, E> {
         let left = self.left.checked_sub(1);
         let left = left.ok_or_else(|| E::custom("recursion limit exceeded: too many nested newtypes and options"))?;
-        Ok(Limited { left, ..self.with(inner) })
+        Ok(Self { left, ..self }.wrap(inner))
     }
 
     /// Enters a list or a map.
-    fn deeper<U>(&self, inner: U) -> Limited<'m, U> {
-        Limited { depth: self.depth + 1, is_first: true, ..self.with(inner) }
+    fn deeper<T>(self, inner: T) -> Limited<'m, T> {
+        Self { depth: self.depth + 1, ..self }.wrap(inner)
     }
 }
 
 macro_rules! deserialize {
     ($($method:ident($($argument:ident: $Type:ty),*);)*) => {$(
         fn $method<V: Visitor<'de>>(self, $($argument: $Type,)* visitor: V) -> Result<V::Value, D::Error> {
-            let visitor = self.with(visitor);
-            self.inner.$method($($argument,)* visitor)
+            self.inner.$method($($argument,)* self.limits.wrap(visitor))
         }
     )*};
 }
@@ -94,19 +100,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Limited<'_, D> {
 }
 
 macro_rules! visit {
-    ($($method:ident($($Type:ty)?);)*) => {$(
-        visit! { @one $method $($Type)? }
+    ($($method:ident($($value:ident: $Type:ty)?);)*) => {$(
+        fn $method<E: de::Error>(self, $($value: $Type)?) -> Result<V::Value, E> {
+            self.inner.$method($($value)?)
+        }
     )*};
-    (@one $method:ident $Type:ty) => {
-        fn $method<E: de::Error>(self, value: $Type) -> Result<V::Value, E> {
-            self.inner.$method(value)
-        }
-    };
-    (@one $method:ident) => {
-        fn $method<E: de::Error>(self) -> Result<V::Value, E> {
-            self.inner.$method()
-        }
-    };
 }
 
 impl<'de, V: Visitor<'de>> Visitor<'de> for Limited<'_, V> {
@@ -117,53 +115,48 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Limited<'_, V> {
     }
 
     visit! {
-        visit_bool(bool);
-        visit_i8(i8);
-        visit_i16(i16);
-        visit_i32(i32);
-        visit_i64(i64);
-        visit_i128(i128);
-        visit_u8(u8);
-        visit_u16(u16);
-        visit_u32(u32);
-        visit_u64(u64);
-        visit_u128(u128);
-        visit_f32(f32);
-        visit_f64(f64);
-        visit_char(char);
-        visit_str(&str);
-        visit_borrowed_str(&'de str);
-        visit_string(String);
-        visit_bytes(&[u8]);
-        visit_borrowed_bytes(&'de [u8]);
-        visit_byte_buf(Vec<u8>);
+        visit_bool(value: bool);
+        visit_i8(value: i8);
+        visit_i16(value: i16);
+        visit_i32(value: i32);
+        visit_i64(value: i64);
+        visit_i128(value: i128);
+        visit_u8(value: u8);
+        visit_u16(value: u16);
+        visit_u32(value: u32);
+        visit_u64(value: u64);
+        visit_u128(value: u128);
+        visit_f32(value: f32);
+        visit_f64(value: f64);
+        visit_char(value: char);
+        visit_str(value: &str);
+        visit_borrowed_str(value: &'de str);
+        visit_string(value: String);
+        visit_bytes(value: &[u8]);
+        visit_borrowed_bytes(value: &'de [u8]);
+        visit_byte_buf(value: Vec<u8>);
         visit_none();
         visit_unit();
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.enter(deserializer)?;
-        self.inner.visit_some(deserializer)
+        self.inner.visit_some(self.limits.enter(deserializer)?)
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.enter(deserializer)?;
-        self.inner.visit_newtype_struct(deserializer)
+        self.inner.visit_newtype_struct(self.limits.enter(deserializer)?)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        let access = self.deeper(access);
-        self.inner.visit_seq(access)
+        self.inner.visit_seq(self.limits.deeper(access))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        let access = self.deeper(access);
-        self.inner.visit_map(access)
+        self.inner.visit_map(self.limits.deeper(access))
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        let access = self.with(access);
-        self.inner.visit_enum(access)
+        self.inner.visit_enum(self.limits.wrap(access))
     }
 }
 
@@ -171,8 +164,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Limited<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        let deserializer = self.with(deserializer);
-        self.inner.deserialize(deserializer)
+        self.inner.deserialize(self.limits.wrap(deserializer))
     }
 }
 
@@ -180,15 +172,13 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Limited<'_, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.memory.add_buffered::<S::Value>(self.depth).map_err(de::Error::custom)?;
-        let seed = self.with(seed);
-        self.inner.next_element_seed(seed)
+        self.limits.memory.add_buffered::<S::Value>(self.limits.depth).map_err(de::Error::custom)?;
+        self.inner.next_element_seed(self.limits.wrap(seed))
     }
 
     fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, A::Error> {
-        self.memory.add_value::<T>().map_err(de::Error::custom)?;
-        let seed = self.with(PhantomData::<T>);
-        self.inner.next_element_seed(seed)
+        self.limits.memory.add_value::<T>().map_err(de::Error::custom)?;
+        self.inner.next_element_seed(self.limits.wrap(PhantomData::<T>))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -200,27 +190,24 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Limited<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.memory.add_key::<S::Value>().map_err(de::Error::custom)?;
-        let seed = self.with(seed);
-        self.inner.next_key_seed(seed)
+        self.limits.memory.add_key::<S::Value>().map_err(de::Error::custom)?;
+        self.inner.next_key_seed(self.limits.wrap(seed))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.memory.add_buffered::<S::Value>(self.depth).map_err(de::Error::custom)?;
-        let seed = self.with(seed);
-        self.inner.next_value_seed(seed)
+        self.limits.memory.add_buffered::<S::Value>(self.limits.depth).map_err(de::Error::custom)?;
+        self.inner.next_value_seed(self.limits.wrap(seed))
     }
 
     fn next_value<T: Deserialize<'de>>(&mut self) -> Result<T, A::Error> {
-        self.memory.add_value::<T>().map_err(de::Error::custom)?;
-        let seed = self.with(PhantomData::<T>);
-        self.inner.next_value_seed(seed)
+        self.limits.memory.add_value::<T>().map_err(de::Error::custom)?;
+        self.inner.next_value_seed(self.limits.wrap(PhantomData::<T>))
     }
 
     fn next_entry<K: Deserialize<'de>, V: Deserialize<'de>>(&mut self) -> Result<Option<(K, V)>, A::Error> {
         let Some(key) = self.next_key()? else { return Ok(None) };
         if mem::take(&mut self.is_first) {
-            self.memory.add_unused_slots::<V>().map_err(de::Error::custom)?;
+            self.limits.memory.add_unused_slots::<V>().map_err(de::Error::custom)?;
         }
         Ok(Some((key, self.next_value()?)))
     }
@@ -235,9 +222,8 @@ impl<'de, 'm, A: EnumAccess<'de>> EnumAccess<'de> for Limited<'m, A> {
     type Variant = Limited<'m, A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
-        let (seed, limits) = (self.with(seed), self.with(()));
-        let (value, variant) = self.inner.variant_seed(seed)?;
-        Ok((value, limits.with(variant)))
+        let (value, variant) = self.inner.variant_seed(self.limits.wrap(seed))?;
+        Ok((value, self.limits.wrap(variant)))
     }
 }
 
@@ -249,13 +235,11 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        let seed = self.with(seed);
-        self.inner.newtype_variant_seed(seed)
+        self.inner.newtype_variant_seed(self.limits.wrap(seed))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, A::Error> {
-        let visitor = self.with(visitor);
-        self.inner.tuple_variant(length, visitor)
+        self.inner.tuple_variant(length, self.limits.wrap(visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -263,7 +247,6 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        let visitor = self.with(visitor);
-        self.inner.struct_variant(fields, visitor)
+        self.inner.struct_variant(fields, self.limits.wrap(visitor))
     }
 }
