@@ -7,90 +7,55 @@
 
 use bytes::{BufMut, BytesMut};
 
+use super::byte_enum::byte_enum;
+
 /// The size of a frame's header.
 pub(crate) const HEADER_BYTES: usize = 4;
 
 /// The largest payload length that fits into the header's 24-bit field.
 const LENGTH_MAX: usize = (1 << 24) - 1;
 
-/// The type of a frame. The description of each type starts with the [kind of stream](super::StreamKind) on which it is
-/// sent.
-///
-/// Types from 0x80 are critical: a peer that does not know one must close the connection. Other unknown types are
-/// skipped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FrameKind {
-    /// Control stream: the sender's protocol versions and limits. The first frame of each side.
-    Hello,
-    /// Control stream: eight opaque bytes, which the peer returns in a [`FrameKind::Pong`].
-    Ping,
-    /// Control stream: the response to a ping.
-    Pong,
-    /// Control stream: the server accepts no more calls. The client closes the connection when it has all responses.
-    GoAway,
-    /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
-    Request,
-    /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.
-    Response,
-    /// Response stream: the id of the lane that carried the request.
-    Lane,
-    /// Lane: the caller has cancelled the call.
-    Cancel,
-    /// Lane, sent by the server: the number of calls in flight on the server's other connections. Only sent to clients
-    /// that request it.
-    Load,
-    /// Lane: replaces a request that was cancelled while it was in the send buffer. The receiver skips the frame.
-    Void,
-    /// Streaming call: the handler has returned a stream of responses.
-    Started,
-    /// Any stream except lanes and the control stream: a part of a message that continues in the next frame.
-    Fragment,
-    /// Any stream except lanes and the control stream: a whole message, or the last part of one.
-    Message,
-    /// Streaming call: the caller has sent its last request.
-    End,
+byte_enum! {
+    /// The type of a frame. The description of each type starts with the [kind of stream](super::StreamKind) on which
+    /// it is sent.
+    ///
+    /// Types from 0x80 are critical: a peer that does not know one must close the connection. Other unknown types are
+    /// skipped.
+    pub(crate) enum FrameKind {
+        /// Control stream: the sender's protocol versions and limits. The first frame of each side.
+        Hello = 0x81,
+        /// Control stream: eight opaque bytes, which the peer returns in a [`FrameKind::Pong`].
+        Ping = 0x02,
+        /// Control stream: the response to a ping.
+        Pong = 0x03,
+        /// Control stream: the server accepts no more calls. The client closes the connection when it has all
+        /// responses.
+        GoAway = 0x84,
+        /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
+        Request = 0x90,
+        /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.
+        Response = 0x91,
+        /// Response stream: the id of the lane that carried the request.
+        Lane = 0x92,
+        /// Lane: the caller has cancelled the call.
+        Cancel = 0x12,
+        /// Lane, sent by the server: the number of calls in flight on the server's other connections. Only sent to
+        /// clients that request it.
+        Load = 0x14,
+        /// Lane: replaces a request that was cancelled while it was in the send buffer. The receiver skips the frame.
+        Void = 0x13,
+        /// Streaming call: the handler has returned a stream of responses.
+        Started = 0x93,
+        /// Any stream except lanes and the control stream: a part of a message that continues in the next frame.
+        Fragment = 0xa0,
+        /// Any stream except lanes and the control stream: a whole message, or the last part of one.
+        Message = 0xa1,
+        /// Streaming call: the caller has sent its last request.
+        End = 0xa2,
+    }
 }
 
 impl FrameKind {
-    pub(crate) const fn byte(self) -> u8 {
-        match self {
-            Self::Hello => 0x81,
-            Self::Ping => 0x02,
-            Self::Pong => 0x03,
-            Self::GoAway => 0x84,
-            Self::Request => 0x90,
-            Self::Response => 0x91,
-            Self::Lane => 0x92,
-            Self::Cancel => 0x12,
-            Self::Void => 0x13,
-            Self::Load => 0x14,
-            Self::Started => 0x93,
-            Self::Fragment => 0xa0,
-            Self::Message => 0xa1,
-            Self::End => 0xa2,
-        }
-    }
-
-    pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
-        match byte {
-            0x81 => Some(Self::Hello),
-            0x02 => Some(Self::Ping),
-            0x03 => Some(Self::Pong),
-            0x84 => Some(Self::GoAway),
-            0x90 => Some(Self::Request),
-            0x91 => Some(Self::Response),
-            0x92 => Some(Self::Lane),
-            0x12 => Some(Self::Cancel),
-            0x13 => Some(Self::Void),
-            0x14 => Some(Self::Load),
-            0x93 => Some(Self::Started),
-            0xa0 => Some(Self::Fragment),
-            0xa1 => Some(Self::Message),
-            0xa2 => Some(Self::End),
-            _ => None,
-        }
-    }
-
     /// Returns whether an unknown frame type is critical. Such a frame is an error, and others are skipped.
     pub(crate) const fn is_critical(byte: u8) -> bool {
         byte & 0x80 != 0

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BytesMut};
 
 use super::{FrameKind, ProtocolError, frame};
 
@@ -25,9 +25,7 @@ impl GoAway {
     }
 
     pub(crate) fn put(&self, out: &mut BytesMut) {
-        let start = frame::begin_frame(out);
-        out.put_u32_le(self.time_left_ms);
-        frame::end_frame(out, start, FrameKind::GoAway);
+        frame::put_frame(out, FrameKind::GoAway, &self.time_left_ms.to_le_bytes());
     }
 
     /// Reads the payload of a go-away frame. Ignores fields that later versions append.
@@ -39,6 +37,8 @@ impl GoAway {
 
 #[cfg(test)]
 mod tests {
+    use bytes::BufMut;
+
     use super::*;
 
     #[test]

@@ -3,6 +3,7 @@
 //! This module does no IO and uses neither a clock nor an async runtime. `docs/WIRE.md` is the specification. The tests
 //! compare the encoding of each frame with the documented bytes.
 
+mod byte_enum;
 mod error_class;
 mod fields;
 mod frame;
@@ -23,11 +24,12 @@ pub(crate) use head::{
     RequestHead, ResponseHead, put_cancel, put_load, read_cancel, read_lane, read_load, read_started,
     response_stream_head, started,
 };
-pub(crate) use hello::{Hello, VERSION};
-pub(crate) use hello::{SchemaVersion, read_schemas};
+pub(crate) use hello::{Hello, SchemaVersion, VERSION, read_schemas};
 pub(crate) use message::{begin_message, end_message, put_end, put_message};
 pub(crate) use reader::{Frame, FrameReader, Piece};
 pub(crate) use status::Status;
+
+use byte_enum::byte_enum;
 
 /// The name of the application protocol, negotiated by TLS (ALPN, RFC 7301).
 pub(crate) const ALPN: &[u8] = b"rpcnet/1";
@@ -58,43 +60,19 @@ pub(crate) const FRAME_BYTES_MAX: usize = LANE_MESSAGE_BYTES_MAX + HEAD_BYTES_MA
 /// The size of a message's fragments: large enough that the frame headers are negligible.
 pub(crate) const FRAGMENT_BYTES: usize = LANE_MESSAGE_BYTES_MAX;
 
-/// The kind of a stream, identified by the stream's first byte.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StreamKind {
-    /// The control stream, which the client opens first. Each connection has exactly one.
-    Control,
-    /// A stream that multiplexes small unary calls, identified by their call ids.
-    Lane,
-    /// One unary call whose request is too large for a lane. The response uses the same stream.
-    Call,
-    /// One response that is too large for its lane, on a unidirectional stream that the server opens.
-    Response,
-    /// One call with a stream of requests, a stream of responses, or both.
-    Streaming,
-}
-
-impl StreamKind {
-    /// Returns the first byte of a stream of this kind.
-    pub(crate) const fn byte(self) -> u8 {
-        match self {
-            Self::Control => 0x01,
-            Self::Lane => 0x02,
-            Self::Call => 0x03,
-            Self::Response => 0x04,
-            Self::Streaming => 0x05,
-        }
-    }
-
-    /// Returns the kind of a stream that starts with `byte`, or `None` if it is unknown.
-    pub(crate) const fn from_byte(byte: u8) -> Option<Self> {
-        match byte {
-            0x01 => Some(Self::Control),
-            0x02 => Some(Self::Lane),
-            0x03 => Some(Self::Call),
-            0x04 => Some(Self::Response),
-            0x05 => Some(Self::Streaming),
-            _ => None,
-        }
+byte_enum! {
+    /// The kind of a stream, identified by the stream's first byte.
+    pub(crate) enum StreamKind {
+        /// The control stream, which the client opens first. Each connection has exactly one.
+        Control = 0x01,
+        /// A stream that multiplexes small unary calls, identified by their call ids.
+        Lane = 0x02,
+        /// One unary call whose request is too large for a lane. The response uses the same stream.
+        Call = 0x03,
+        /// One response that is too large for its lane, on a unidirectional stream that the server opens.
+        Response = 0x04,
+        /// One call with a stream of requests, a stream of responses, or both.
+        Streaming = 0x05,
     }
 }
 
@@ -102,33 +80,25 @@ impl StreamKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CloseCode {
     /// The connection is no longer needed.
-    Done,
+    Done = 0x00,
     /// The peer violated the protocol.
-    Protocol,
+    Protocol = 0x01,
     /// There is no common protocol version.
-    Version,
+    Version = 0x02,
     /// The peer's hello frame did not arrive in time.
-    HelloTimeout,
+    HelloTimeout = 0x03,
     /// The client does not read responses, or does not continue a request that it has started.
-    Stalled,
+    Stalled = 0x04,
     /// The server is shutting down. The client has received all responses; requests without a response never ran.
-    Drained,
+    Drained = 0x05,
     /// The server no longer trusts the client's certificate.
-    Untrusted,
+    Untrusted = 0x06,
 }
 
 impl CloseCode {
     /// Returns the number that is sent to the peer.
     pub(crate) const fn number(self) -> u32 {
-        match self {
-            Self::Done => 0x00,
-            Self::Protocol => 0x01,
-            Self::Version => 0x02,
-            Self::HelloTimeout => 0x03,
-            Self::Stalled => 0x04,
-            Self::Drained => 0x05,
-            Self::Untrusted => 0x06,
-        }
+        self as u32
     }
 
     /// Describes a code that the peer has sent, for error messages.
