@@ -72,24 +72,12 @@ impl Display for Type {
 
 impl Display for Primitive {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Bool => "bool",
-            Self::I8 => "i8",
-            Self::I16 => "i16",
-            Self::I32 => "i32",
-            Self::I64 => "i64",
-            Self::I128 => "i128",
-            Self::U8 => "u8",
-            Self::U16 => "u16",
-            Self::U32 => "u32",
-            Self::U64 => "u64",
-            Self::U128 => "u128",
-            Self::F32 => "f32",
-            Self::F64 => "f64",
-            Self::Char => "char",
-            Self::Str => "String",
-            Self::Unit => "()",
-        })
+        match self {
+            Self::Str => f.write_str("String"),
+            Self::Unit => f.write_str("()"),
+            // The other variants are named after their Rust types.
+            _ => f.write_str(&format!("{self:?}").to_lowercase()),
+        }
     }
 }
 
@@ -145,13 +133,9 @@ impl Fields {
 const INDENT: &str = "    ";
 
 fn tuple(f: &mut Formatter<'_>, elements: &[Type]) -> fmt::Result {
-    f.write_str("(")?;
-    for (index, element) in elements.iter().enumerate() {
-        let separator = if index > 0 { ", " } else { "" };
-        write!(f, "{separator}{element}")?;
-    }
+    let names: Vec<_> = elements.iter().map(Type::to_string).collect();
     // `(T,)` is a tuple, and `(T)` is not.
-    f.write_str(if elements.len() == 1 { ",)" } else { ")" })
+    write!(f, "({}{})", names.join(", "), if names.len() == 1 { "," } else { "" })
 }
 
 fn documentation(f: &mut Formatter<'_>, indent: &str, text: &str) -> fmt::Result {

@@ -3,6 +3,7 @@
 //! `probe` runs a type's `Deserialize` implementation and observes which kinds of values it requests. `types` collects
 //! the results, `description` defines the resulting description, and `display` formats it.
 
+mod access;
 mod compatibility;
 mod description;
 mod display;

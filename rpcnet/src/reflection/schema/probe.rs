@@ -12,13 +12,14 @@ use std::{
 
 use serde::{
     Deserializer,
-    de::{self, DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor},
+    de::{self, DeserializeSeed, Expected, VariantAccess, Visitor},
 };
 
 use super::{
+    access::{Elements, Entries, Source, Variant},
     description::Primitive,
     names::contained_type,
-    sample::{Sample, Samples, text},
+    sample::Samples,
 };
 
 /// A step on the path from a value to one of its parts, such as a field.
@@ -89,9 +90,17 @@ pub(super) struct Search<'a> {
     /// records the type at the end of the path.
     pub(super) fill: Option<&'a [&'static str]>,
     pub(super) samples: &'a Samples,
-    pub(super) found: RefCell<Option<Found>>,
-    /// The error that occurred when creating the struct from the fields in `fill`, if any.
-    pub(super) rejected: RefCell<Option<Stop>>,
+    pub(super) outcome: RefCell<Outcome>,
+}
+
+/// The result of a [`Search`].
+#[derive(Default)]
+pub(super) struct Outcome {
+    pub(super) found: Option<Found>,
+    /// The error that occurred when creating the struct from the fields in [`Search::fill`], if any.
+    pub(super) rejected: Option<Stop>,
+    /// The error of the outermost type, if any.
+    pub(super) stop: Option<Stop>,
 }
 
 /// A deserializer that follows the path of a [`Search`].
@@ -125,36 +134,35 @@ impl<'a> Probe<'a> {
     }
 
     /// Returns a probe that has followed one more step of the path.
-    fn next(self) -> Self {
+    pub(super) fn next(self) -> Self {
         Self { position: self.position + 1, ..self }
     }
 
-    fn at<T>(self) -> Self {
+    pub(super) fn at<T>(self) -> Self {
         Self { place: type_name::<T>(), ..self }
     }
 
-    fn sample(self) -> Sample<'a> {
-        self.search.samples.sample()
-    }
-
     fn visit<'de, V: Visitor<'de>>(self, shape: Shape, visitor: V) -> Result<V::Value, Stop> {
+        let (sample, part) = (self.search.samples.sample(), Source::Part(self));
         match self.step() {
             Some(Step::Some) => visitor.visit_some(self.next()),
             Some(Step::Newtype) => visitor.visit_newtype_struct(self.next()),
-            Some(Step::Item | Step::Element(_)) => {
-                visitor.visit_seq(Elements { probe: self, position: 0, is_done: false })
-            }
-            Some(Step::Key | Step::Value) => visitor.visit_map(Entry { probe: self, is_done: false }),
-            Some(Step::Field(name)) => visitor.visit_map(Fields::to(self, &[], name)),
+            Some(Step::Item) => visitor.visit_seq(Elements { sample, count: 0, last: Some(self) }),
+            Some(Step::Element(index)) => visitor.visit_seq(Elements { sample, count: index, last: Some(self) }),
+            Some(Step::Key) => visitor.visit_map(Entries::new(vec![(part, part)])),
+            Some(Step::Value) => visitor.visit_map(Entries::new(vec![(Source::Sample(sample), part)])),
+            Some(Step::Field(name)) => visitor.visit_map(Entries::new(vec![(Source::Name(name), part)])),
             Some(Step::Content { tag, content, variant }) => {
-                visitor.visit_map(Fields::to(self, &[(tag, Some(variant))], content))
+                let fields = vec![(Source::Name(tag), Source::Name(variant)), (Source::Name(content), part)];
+                visitor.visit_map(Entries::new(fields))
             }
-            Some(Step::Variant(name)) => visitor.visit_enum(Variant { probe: self, name }),
-            Some(Step::Tag) => visitor.visit_map(Tag(Some(self))),
+            Some(Step::Variant(name)) => visitor.visit_enum(Variant { name, data: self.next() }),
+            // The value of the tag matches no variant, so the resulting error lists all variants.
+            Some(Step::Tag) => visitor.visit_map(Entries::new(vec![(Source::TagName(self), Source::Name("\0"))])),
             None => match self.search.fill {
                 Some(names) => {
-                    let filled = visitor.visit_map(Fields::filled(self, names));
-                    self.search.rejected.replace(filled.err());
+                    let filled = visitor.visit_map(Entries::samples(names, sample));
+                    self.search.outcome.borrow_mut().rejected = filled.err();
                     // Deserialization stops here, because otherwise the surrounding types would request more values.
                     Err(Stop::Found)
                 }
@@ -165,27 +173,18 @@ impl<'a> Probe<'a> {
 
     /// Records the type at the end of the path.
     fn record<'de, V: Visitor<'de>, T>(self, shape: Shape, visitor: &V) -> Result<T, Stop> {
-        let expected = Expected(visitor).to_string();
+        let expected = (visitor as &dyn Expected).to_string();
         let place = contained_type(self.place);
         let found = Found { shape, type_name: type_name::<V::Value>(), place, expected };
         // Only the first shape is recorded, because a type may try another one after the error.
-        self.search.found.borrow_mut().get_or_insert(found);
+        self.search.outcome.borrow_mut().found.get_or_insert(found);
         Err(Stop::Found)
     }
 }
 
-/// Formats what a visitor expects.
-struct Expected<'a, V>(&'a V);
-
-impl<'de, V: Visitor<'de>> Display for Expected<'_, V> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.expecting(f)
-    }
-}
-
 macro_rules! shapes {
-    ($($method:ident: $shape:expr;)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
+    ($($method:ident$(($($argument:ident: $Type:ty),*))?: $shape:expr;)*) => {$(
+        fn $method<V: Visitor<'de>>(self, $($($argument: $Type,)*)? visitor: V) -> Result<V::Value, Stop> {
             self.visit($shape, visitor)
         }
     )*};
@@ -220,218 +219,44 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         deserialize_seq: Shape::List;
         deserialize_map: Shape::Map;
         deserialize_ignored_any: Shape::Any;
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Stop> {
-        self.visit(Shape::Unit(name), visitor)
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Stop> {
-        self.visit(Shape::Newtype(name), visitor)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Stop> {
-        self.visit(Shape::Tuple(length), visitor)
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        length: usize,
-        visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.visit(Shape::TupleStruct(name, length), visitor)
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.visit(Shape::Struct(name, fields), visitor)
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.visit(Shape::Enum(name, variants), visitor)
+        deserialize_unit_struct(name: &'static str): Shape::Unit(name);
+        deserialize_newtype_struct(name: &'static str): Shape::Newtype(name);
+        deserialize_tuple(length: usize): Shape::Tuple(length);
+        deserialize_tuple_struct(name: &'static str, length: usize): Shape::TupleStruct(name, length);
+        deserialize_struct(name: &'static str, fields: &'static [&'static str]): Shape::Struct(name, fields);
+        deserialize_enum(name: &'static str, variants: &'static [&'static str]): Shape::Enum(name, variants);
     }
 }
 
-/// The elements of a sequence. The path leads to one of them, and the elements before it have sample values.
-struct Elements<'a> {
-    probe: Probe<'a>,
-    position: usize,
-    /// Whether the visitor has requested the element that the path leads to. This request returns an error, but the
-    /// visitor may ignore it and request more elements.
-    is_done: bool,
-}
-
-impl<'de> SeqAccess<'de> for Elements<'_> {
-    type Error = Stop;
-
-    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Stop> {
-        if self.is_done {
-            return Ok(None);
-        }
-        self.position += 1;
-        match self.probe.step() {
-            Some(Step::Element(index)) if self.position <= index => seed.deserialize(self.probe.sample()).map(Some),
-            _ => {
-                self.is_done = true;
-                seed.deserialize(self.probe.next().at::<T::Value>()).map(Some)
-            }
-        }
-    }
-}
-
-/// The only entry of a map. The path leads to its key or its value.
-struct Entry<'a> {
-    probe: Probe<'a>,
-    is_done: bool,
-}
-
-impl<'de> MapAccess<'de> for Entry<'_> {
-    type Error = Stop;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Stop> {
-        if std::mem::replace(&mut self.is_done, true) {
-            return Ok(None);
-        }
-        let key = match self.probe.step() {
-            Some(Step::Value) => seed.deserialize(self.probe.sample()),
-            _ => seed.deserialize(self.probe.next().at::<K::Value>()),
-        };
-        key.map(Some)
-    }
-
-    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Stop> {
-        seed.deserialize(self.probe.next().at::<T::Value>())
-    }
-}
-
-/// The fields that the visitor of a struct receives: some with sample values, and then the next field on the probe's
-/// path, if any.
-struct Fields<'a> {
-    probe: Probe<'a>,
-    /// The names of the fields with sample values, in reverse order. For the tag of an enum, the second element is the
-    /// tag's value: the name of a variant.
-    samples: Vec<(&'static str, Option<&'static str>)>,
-    /// The name of the field that the path leads to, if any. The visitor receives it after the others.
-    last: Option<&'static str>,
-    current: Current,
-}
-
-#[derive(Clone, Copy)]
-enum Current {
-    Sample,
-    Variant(&'static str),
-    Part,
-}
-
-impl<'a> Fields<'a> {
-    fn to(probe: Probe<'a>, samples: &[(&'static str, Option<&'static str>)], last: &'static str) -> Self {
-        Self { probe, samples: samples.to_vec(), last: Some(last), current: Current::Sample }
-    }
-
-    fn filled(probe: Probe<'a>, names: &[&'static str]) -> Self {
-        let samples = names.iter().rev().map(|name| (*name, None)).collect();
-        Self { probe, samples, last: None, current: Current::Sample }
-    }
-}
-
-impl<'de> MapAccess<'de> for Fields<'_> {
-    type Error = Stop;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Stop> {
-        let name = if let Some((name, variant)) = self.samples.pop() {
-            self.current = variant.map_or(Current::Sample, Current::Variant);
-            Some(name)
-        } else {
-            self.current = Current::Part;
-            self.last.take()
-        };
-        name.map(|name| seed.deserialize(text(name))).transpose()
-    }
-
-    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Stop> {
-        match self.current {
-            Current::Sample => seed.deserialize(self.probe.sample()),
-            Current::Variant(name) => seed.deserialize(text(name)),
-            Current::Part => seed.deserialize(self.probe.next().at::<T::Value>()),
-        }
-    }
-}
-
-/// A variant of an enum.
-struct Variant<'a> {
-    probe: Probe<'a>,
-    name: &'static str,
-}
-
-impl<'a, 'de> EnumAccess<'de> for Variant<'a> {
-    type Error = Stop;
-    type Variant = VariantData<'a>;
-
-    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, VariantData<'a>), Stop> {
-        Ok((seed.deserialize(text(self.name))?, VariantData(self.probe.next())))
-    }
-}
-
-/// The data of a variant.
-struct VariantData<'a>(Probe<'a>);
-
-impl<'de> VariantAccess<'de> for VariantData<'_> {
+impl<'de> VariantAccess<'de> for Probe<'_> {
     type Error = Stop;
 
     fn unit_variant(self) -> Result<(), Stop> {
-        self.0.visit(Shape::UnitVariant, de::IgnoredAny).map(drop)
+        self.visit(Shape::UnitVariant, de::IgnoredAny).map(drop)
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Stop> {
-        match self.0.step() {
-            Some(_) => seed.deserialize(self.0.next().at::<T::Value>()),
-            None => self.0.record(Shape::NewtypeVariant, &de::IgnoredAny),
+        match self.step() {
+            Some(_) => Source::Part(self).provide(seed),
+            None => self.record(Shape::NewtypeVariant, &de::IgnoredAny),
         }
     }
 
-    fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Stop> {
-        self.0.visit(Shape::TupleVariant(length), visitor)
-    }
-
-    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Stop> {
-        self.0.visit(Shape::StructVariant(fields), visitor)
-    }
-}
-
-/// The tag of an internally tagged enum. Its value matches no variant, so the resulting error lists all variants.
-struct Tag<'a>(Option<Probe<'a>>);
-
-impl<'de> MapAccess<'de> for Tag<'_> {
-    type Error = Stop;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Stop> {
-        self.0.take().map(|probe| seed.deserialize(TagName(probe))).transpose()
-    }
-
-    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Stop> {
-        seed.deserialize(text("\0"))
+    shapes! {
+        tuple_variant(length: usize): Shape::TupleVariant(length);
+        struct_variant(fields: &'static [&'static str]): Shape::StructVariant(fields);
     }
 }
 
 /// The name of the field that contains an enum's tag, such as `type`. It is extracted from the output of
 /// [`Visitor::expecting`], which contains it in backquotes.
-struct TagName<'a>(Probe<'a>);
+pub(super) struct TagName<'a>(pub(super) Probe<'a>);
 
 impl<'de> Deserializer<'de> for TagName<'_> {
     type Error = Stop;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        let expected = Expected(&visitor).to_string();
+        let expected = (&visitor as &dyn Expected).to_string();
         let name = expected.split('`').nth(1).unwrap_or_default().to_owned();
         // The caller of the probe takes the tag's field name from the recorded description.
         let _ = self.0.record::<V, ()>(Shape::Any, &visitor);

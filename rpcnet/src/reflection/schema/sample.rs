@@ -12,13 +12,13 @@ use std::{
 
 use serde::{
     Deserializer,
-    de::{
-        DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor,
-        value::StrDeserializer,
-    },
+    de::{DeserializeSeed, VariantAccess, Visitor},
 };
 
-use super::probe::Stop;
+use super::{
+    access::{Elements, Entries, Variant},
+    probe::Stop,
+};
 
 /// Text in the formats of common types: numbers, addresses, UUIDs, times and URLs.
 const TEXTS: &[&str] = &[
@@ -92,7 +92,11 @@ pub(super) struct Sample<'a> {
     depth: usize,
 }
 
-impl Sample<'_> {
+impl<'a> Sample<'a> {
+    fn elements(self, count: usize) -> Elements<'a> {
+        Elements { sample: self, count, last: None }
+    }
+
     fn nested(self) -> Result<Self, Stop> {
         if self.depth == DEPTH_MAX {
             return Err(Stop::Failed("the value is nested too deeply".into()));
@@ -115,10 +119,11 @@ impl Sample<'_> {
     }
 }
 
-macro_rules! values {
-    ($($method:ident: $visit:ident($($value:expr)?);)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-            visitor.$visit($($value)?)
+/// Defines methods from a table of their arguments and bodies, after the names of the receiver and the visitor.
+macro_rules! methods {
+    (|$self:ident, $visitor:ident| $($method:ident($($argument:tt: $Type:ty),*) => $body:expr;)*) => {$(
+        fn $method<V: Visitor<'de>>($self, $($argument: $Type,)* $visitor: V) -> Result<V::Value, Stop> {
+            $body
         }
     )*};
 }
@@ -126,68 +131,37 @@ macro_rules! values {
 impl<'de> Deserializer<'de> for Sample<'_> {
     type Error = Stop;
 
-    values! {
-        deserialize_any: visit_unit();
-        deserialize_bool: visit_bool(false);
-        deserialize_i8: visit_i8(1);
-        deserialize_i16: visit_i16(1);
-        deserialize_i32: visit_i32(1);
-        deserialize_i64: visit_i64(1);
-        deserialize_i128: visit_i128(1);
-        deserialize_u8: visit_u8(1);
-        deserialize_u16: visit_u16(1);
-        deserialize_u32: visit_u32(1);
-        deserialize_u64: visit_u64(1);
-        deserialize_u128: visit_u128(1);
-        deserialize_f32: visit_f32(1.0);
-        deserialize_f64: visit_f64(1.0);
-        deserialize_char: visit_char('a');
-        deserialize_bytes: visit_bytes(&[]);
-        deserialize_byte_buf: visit_bytes(&[]);
-        deserialize_option: visit_none();
-        deserialize_unit: visit_unit();
-        deserialize_ignored_any: visit_unit();
-    }
-
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        self.choose::<V>(TEXTS.len(), |index| visitor.visit_str(TEXTS[index]))
-    }
-
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        self.deserialize_str(visitor)
-    }
-
-    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        self.deserialize_str(visitor)
-    }
-
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(Values { sample: self, left: 0 })
-    }
-
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_map(Fields { sample: self, names: [].iter() })
-    }
-
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_unit()
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_newtype_struct(self.nested()?)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(Values { sample: self.nested()?, left: length })
-    }
-
-    fn deserialize_tuple_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        length: usize,
-        visitor: V,
-    ) -> Result<V::Value, Stop> {
-        self.deserialize_tuple(length, visitor)
+    methods! {
+        |self, visitor|
+        deserialize_any() => visitor.visit_unit();
+        deserialize_bool() => visitor.visit_bool(false);
+        deserialize_i8() => visitor.visit_i8(1);
+        deserialize_i16() => visitor.visit_i16(1);
+        deserialize_i32() => visitor.visit_i32(1);
+        deserialize_i64() => visitor.visit_i64(1);
+        deserialize_i128() => visitor.visit_i128(1);
+        deserialize_u8() => visitor.visit_u8(1);
+        deserialize_u16() => visitor.visit_u16(1);
+        deserialize_u32() => visitor.visit_u32(1);
+        deserialize_u64() => visitor.visit_u64(1);
+        deserialize_u128() => visitor.visit_u128(1);
+        deserialize_f32() => visitor.visit_f32(1.0);
+        deserialize_f64() => visitor.visit_f64(1.0);
+        deserialize_char() => visitor.visit_char('a');
+        deserialize_bytes() => visitor.visit_bytes(&[]);
+        deserialize_byte_buf() => visitor.visit_bytes(&[]);
+        deserialize_option() => visitor.visit_none();
+        deserialize_unit() => visitor.visit_unit();
+        deserialize_ignored_any() => visitor.visit_unit();
+        deserialize_str() => self.choose::<V>(TEXTS.len(), |index| visitor.visit_str(TEXTS[index]));
+        deserialize_string() => self.deserialize_str(visitor);
+        deserialize_identifier() => self.deserialize_str(visitor);
+        deserialize_seq() => visitor.visit_seq(self.elements(0));
+        deserialize_map() => visitor.visit_map(Entries::new(Vec::new()));
+        deserialize_unit_struct(_: &'static str) => visitor.visit_unit();
+        deserialize_newtype_struct(_: &'static str) => visitor.visit_newtype_struct(self.nested()?);
+        deserialize_tuple(length: usize) => visitor.visit_seq(self.nested()?.elements(length));
+        deserialize_tuple_struct(_: &'static str, length: usize) => self.deserialize_tuple(length, visitor);
     }
 
     /// Passes the values of the fields in order, without names. `fields` also contains aliases, so a visitor might
@@ -200,8 +174,8 @@ impl<'de> Deserializer<'de> for Sample<'_> {
     ) -> Result<V::Value, Stop> {
         let sample = self.nested()?;
         self.choose::<V>(2, |form| match form {
-            0 => visitor.visit_seq(Values { sample, left: fields.len() }),
-            _ => visitor.visit_map(Fields { sample, names: fields.iter() }),
+            0 => visitor.visit_seq(sample.elements(fields.len())),
+            _ => visitor.visit_map(Entries::samples(fields, sample)),
         })
     }
 
@@ -213,60 +187,9 @@ impl<'de> Deserializer<'de> for Sample<'_> {
     ) -> Result<V::Value, Stop> {
         let sample = self.nested()?;
         self.choose::<V>(variants.len(), |index| match variants.get(index) {
-            Some(name) => visitor.visit_enum(Variant { sample, name }),
+            Some(name) => visitor.visit_enum(Variant { name, data: sample }),
             None => Err(Stop::Failed("the enum has no variants".into())),
         })
-    }
-}
-
-/// The elements of a tuple.
-struct Values<'a> {
-    sample: Sample<'a>,
-    left: usize,
-}
-
-impl<'de> SeqAccess<'de> for Values<'_> {
-    type Error = Stop;
-
-    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Stop> {
-        if self.left == 0 {
-            return Ok(None);
-        }
-        self.left -= 1;
-        seed.deserialize(self.sample).map(Some)
-    }
-}
-
-/// The fields of a struct.
-struct Fields<'a> {
-    sample: Sample<'a>,
-    names: std::slice::Iter<'static, &'static str>,
-}
-
-impl<'de> MapAccess<'de> for Fields<'_> {
-    type Error = Stop;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Stop> {
-        self.names.next().map(|name| seed.deserialize(text(name))).transpose()
-    }
-
-    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Stop> {
-        seed.deserialize(self.sample)
-    }
-}
-
-/// A variant of an enum.
-struct Variant<'a> {
-    sample: Sample<'a>,
-    name: &'static str,
-}
-
-impl<'a, 'de> EnumAccess<'de> for Variant<'a> {
-    type Error = Stop;
-    type Variant = Sample<'a>;
-
-    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Sample<'a>), Stop> {
-        Ok((seed.deserialize(text(self.name))?, self.sample))
     }
 }
 
@@ -286,10 +209,6 @@ impl<'de> VariantAccess<'de> for Sample<'_> {
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(Values { sample: self, left: fields.len() })
+        visitor.visit_seq(self.elements(fields.len()))
     }
-}
-
-pub(super) fn text(name: &'static str) -> StrDeserializer<'static, Stop> {
-    name.into_deserializer()
 }

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::{
     description::{EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant},
     names::short_name,
-    probe::{Found, Probe, Search, Shape, Step, Stop},
+    probe::{Found, Outcome, Probe, Search, Shape, Step, Stop},
     sample::Samples,
 };
 
@@ -97,26 +97,20 @@ impl Walk<'_> {
             Shape::Tuple(length) => Type::Tuple(self.elements(length)),
             Shape::Any if found.expected.starts_with("internally tagged enum ") => {
                 // serde first reads the enum into a buffer, so `type_name` is the type of the buffer.
-                let name = enum_name(&found);
-                self.named(found.place, &name, Self::internally_tagged)
+                let name = found.expected.rsplit(' ').next().unwrap_or_default();
+                self.named(found.place, name, Self::internally_tagged)
             }
             Shape::Any if found.expected == "any value" => opaque(&found, "it may be an untagged enum"),
             Shape::Any => opaque(&found, &format!("it accepts {}", found.expected)),
-            Shape::Unit(name) => self.named(found.type_name, name, |_| TypeDefinition::Struct(Fields::Unit)),
-            Shape::Newtype(name) => self
-                .named(found.type_name, name, |walk| TypeDefinition::Struct(Fields::Newtype(walk.part(Step::Newtype)))),
+            Shape::Unit(name) => self.named_struct(&found, name, |_| Fields::Unit),
+            Shape::Newtype(name) => self.named_struct(&found, name, |walk| Fields::Newtype(walk.part(Step::Newtype))),
             Shape::TupleStruct(name, length) => {
-                self.named(found.type_name, name, |walk| TypeDefinition::Struct(Fields::Tuple(walk.elements(length))))
+                self.named_struct(&found, name, |walk| Fields::Tuple(walk.elements(length)))
             }
-            Shape::Struct(name, fields) => {
-                if let [tag, content] = fields
-                    && found.expected.starts_with("adjacently tagged enum ")
-                {
-                    return self
-                        .named(found.type_name, name, |walk| walk.adjacently_tagged(found.type_name, tag, content));
-                }
-                self.named(found.type_name, name, |walk| TypeDefinition::Struct(Fields::Named(walk.fields(fields))))
+            Shape::Struct(name, [tag, content]) if found.expected.starts_with("adjacently tagged enum ") => {
+                self.named(found.type_name, name, |walk| walk.adjacently_tagged(found.type_name, tag, content))
             }
+            Shape::Struct(name, fields) => self.named_struct(&found, name, |walk| Fields::Named(walk.fields(fields))),
             Shape::Enum(name, variants) => self.named(found.type_name, name, |walk| {
                 let mut variants: Vec<_> = variants.iter().map(|name| walk.variant(name)).collect();
                 variants.extend(walk.other_variants(Step::Variant(UNKNOWN)));
@@ -163,6 +157,10 @@ impl Walk<'_> {
         let definition = define(self);
         self.table.definitions.insert(name.clone(), definition);
         Type::Named(name)
+    }
+
+    fn named_struct(&mut self, found: &Found, serde_name: &str, fields: impl FnOnce(&mut Self) -> Fields) -> Type {
+        self.named(found.type_name, serde_name, |walk| TypeDefinition::Struct(fields(walk)))
     }
 
     /// Describes the fields of the struct, or of the variant, at the end of the path.
@@ -296,30 +294,17 @@ impl Walk<'_> {
         search.rejected.or_else(|| search.stop.filter(|stop| *stop != Stop::Found))
     }
 
-    fn search(&self, fill: Option<&[&'static str]>) -> SearchResult {
+    fn search(&self, fill: Option<&[&'static str]>) -> Outcome {
         self.samples.retry(|| {
-            let (found, rejected) = (RefCell::default(), RefCell::default());
-            let search = Search { path: &self.path, fill, samples: self.samples, found, rejected };
+            let search = Search { path: &self.path, fill, samples: self.samples, outcome: RefCell::default() };
             let stop = (self.deserialize)(&search);
-            SearchResult { found: search.found.into_inner(), rejected: search.rejected.into_inner(), stop }
+            Outcome { stop, ..search.outcome.into_inner() }
         })
     }
 }
 
-/// The result of a search.
-struct SearchResult {
-    found: Option<Found>,
-    rejected: Option<Stop>,
-    stop: Option<Stop>,
-}
-
 fn is_string(type_name: &str) -> bool {
     matches!(type_name, "alloc::string::String" | "&str")
-}
-
-/// Returns the name at the end of a description such as "internally tagged enum Event".
-fn enum_name(found: &Found) -> String {
-    found.expected.rsplit(' ').next().unwrap_or_default().to_owned()
 }
 
 fn opaque(found: &Found, reason: &str) -> Type {
