@@ -311,10 +311,13 @@ impl CapturedMetadata {
         self.received.lock().clone()
     }
 
-    /// Stores the encoded metadata of a response. Invalid metadata is treated as empty, because the response is still
-    /// valid.
-    pub(crate) fn set(&self, field: Option<&Bytes>) {
-        *self.received.lock() = field.and_then(|field| Metadata::decode(field)).unwrap_or_default();
+    /// Stores the encoded metadata of a response in `target`, if there is one. `None` removes the metadata of an
+    /// earlier call. Invalid metadata is treated as empty, because the response is still valid.
+    #[inline]
+    pub(crate) fn store(target: &Option<Self>, field: Option<&Bytes>) {
+        if let Some(target) = target {
+            *target.received.lock() = field.and_then(|field| Metadata::decode(field)).unwrap_or_default();
+        }
     }
 }
 

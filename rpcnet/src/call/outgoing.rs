@@ -12,7 +12,8 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
-    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, method_id, timeline::Timeline,
+    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, method_id, signature::Signature,
+    timeline::Timeline,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -72,11 +73,32 @@ pub struct StreamingCall {
     /// Whether the call has a single request. The client keeps it until the handler has started, to send it again if
     /// necessary.
     pub(crate) keeps_request: bool,
-    attempts: FailedAttempts,
+    pub(crate) attempts: FailedAttempts,
     attempt_count: u32,
     /// The ids of the servers at which the call has failed. The channel chooses the ids.
     failed_at: Vec<u64>,
     last_error: Option<RpcError>,
+}
+
+/// The method that a call is made to, and the encoding of its messages.
+pub(crate) struct Callee {
+    method_id: u64,
+    method: Option<&'static Method>,
+    schema: CalledSchema,
+    encoding: Encoding,
+}
+
+impl Callee {
+    /// Describes a method of which only the name is known.
+    pub(crate) fn named(name: &str, encoding: Encoding) -> Self {
+        Self { method_id: method_id(name), method: None, schema: CalledSchema::default(), encoding }
+    }
+
+    /// Describes the method with the index `METHOD` of a service.
+    pub(crate) fn typed<S: Signature<METHOD>, const METHOD: usize>() -> Self {
+        let method = S::DESCRIPTOR;
+        Self { method_id: method.id(), method: Some(method), schema: CalledSchema::of::<S>(), encoding: Encoding::Rows }
+    }
 }
 
 /// A request that can be encoded repeatedly.
@@ -121,7 +143,7 @@ impl Clone for Stays {
 impl UnaryCall {
     /// Describes a raw call to the method `name`.
     pub fn raw(name: &str, timeout: Duration, idempotent: bool) -> Self {
-        Self::new(method_id(name), None, timeout, None, idempotent)
+        Self { idempotent, ..Self::new(Callee::named(name, Encoding::MessagePack), timeout, None) }
     }
 
     /// Sets the metadata of the request.
@@ -129,40 +151,21 @@ impl UnaryCall {
         Self { metadata, ..self }
     }
 
-    /// Describes a call to the method `name` with JSON.
-    #[cfg(feature = "json")]
-    pub(crate) fn json(name: &str, timeout: Duration, metadata: Option<Metadata>) -> Self {
-        Self { encoding: Encoding::Json, ..Self::new(method_id(name), None, timeout, metadata, false) }
-    }
-
-    /// Describes a call to `method`.
-    pub(crate) fn typed(method: &'static Method, timeout: Duration, metadata: Option<Metadata>) -> Self {
-        Self {
-            encoding: Encoding::Rows,
-            ..Self::new(method.id(), Some(method), timeout, metadata, method.is_idempotent())
-        }
-    }
-
-    fn new(
-        method_id: u64,
-        method: Option<&'static Method>,
-        timeout: Duration,
-        metadata: Option<Metadata>,
-        idempotent: bool,
-    ) -> Self {
+    /// Describes a call to `callee`.
+    pub(crate) fn new(callee: Callee, timeout: Duration, metadata: Option<Metadata>) -> Self {
+        let Callee { method_id, method, schema, encoding } = callee;
         let metadata = Context::metadata_for_call(metadata);
         let started_at = Instant::now();
-        let deadline = deadline_after(started_at, timeout);
         Self {
             method_id,
             method,
-            schema: CalledSchema::default(),
+            schema,
             timeline: Timeline::new(started_at),
-            deadline,
+            deadline: deadline_after(started_at, timeout),
             metadata,
-            encoding: Encoding::MessagePack,
+            encoding,
             interceptors: None,
-            idempotent,
+            idempotent: method.is_some_and(Method::is_idempotent),
             stays: Stays::default(),
         }
     }
@@ -222,45 +225,22 @@ impl UnaryCall {
 impl StreamingCall {
     /// Describes a raw call to the method `name`, whose response must start within `timeout`.
     pub fn raw(name: &str, timeout: Duration) -> Self {
-        Self::new(method_id(name), None, None, timeout, None, false)
+        Self::new(Callee::named(name, Encoding::MessagePack), None, timeout, None)
     }
 
-    /// Describes a call to the method `name` with JSON. The timeouts apply as in [`StreamingCall::typed`].
-    #[cfg(feature = "json")]
-    pub(crate) fn json(
-        name: &str,
-        timeout: Option<Duration>,
-        default_timeout: Duration,
-        metadata: Option<Metadata>,
-    ) -> Self {
-        let call = Self::new(method_id(name), None, timeout, default_timeout, metadata, false);
-        Self { encoding: Encoding::Json, ..call }
-    }
-
-    /// Describes a call to `method`.
+    /// Describes a call to `callee`.
     ///
     /// If the caller or the method sets a timeout, it applies to the whole stream. Otherwise, a stream of responses
     /// must start within `default_timeout`, and a single response must arrive within `default_timeout` after the last
     /// request. In both cases, the call ends at the deadline of the calling handler at the latest.
-    pub(crate) fn typed(
-        method: &'static Method,
+    pub(crate) fn new(
+        callee: Callee,
         timeout: Option<Duration>,
         default_timeout: Duration,
         metadata: Option<Metadata>,
     ) -> Self {
-        let timeout = timeout.or(method.default_timeout());
-        let call = Self::new(method.id(), Some(method), timeout, default_timeout, metadata, method.is_idempotent());
-        Self { encoding: Encoding::Rows, ..call }
-    }
-
-    fn new(
-        method_id: u64,
-        method: Option<&'static Method>,
-        timeout: Option<Duration>,
-        default_timeout: Duration,
-        metadata: Option<Metadata>,
-        idempotent: bool,
-    ) -> Self {
+        let Callee { method_id, method, schema, encoding } = callee;
+        let timeout = timeout.or(method.and_then(Method::default_timeout));
         let metadata = Context::metadata_for_call(metadata);
         let now = Instant::now();
         let deadline = match timeout {
@@ -271,17 +251,17 @@ impl StreamingCall {
         Self {
             method_id,
             method,
-            schema: CalledSchema::default(),
+            schema,
             timeline: Timeline::new(now),
             metadata,
-            encoding: Encoding::MessagePack,
+            encoding,
             interceptors: None,
             messages: CountedMessages::default(),
             response_metadata: None,
             deadline,
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
-            idempotent,
+            idempotent: method.is_some_and(Method::is_idempotent),
             stays: false,
             has_single_response: false,
             keeps_request: false,
@@ -386,11 +366,6 @@ impl StreamingCall {
     /// Returns whether a client that is connected to a single server may send the call again after `error`.
     pub(crate) fn may_retry(&self, error: &RpcError) -> bool {
         self.attempts.may_retry(error, self.is_repeatable())
-    }
-
-    /// See [`FailedAttempts::final_error`].
-    pub(crate) fn final_error(&self, last: RpcError) -> RpcError {
-        self.attempts.final_error(last)
     }
 
     /// Returns the time until the deadline in milliseconds, as sent in the request header, or `None` if the deadline

@@ -51,10 +51,8 @@ pub(crate) struct WaitingCall<C: CallInFlight> {
 
 /// The properties of a call that a report contains.
 pub(crate) trait CallInFlight {
-    fn method(&self) -> &'static str;
-    fn timeline(&self) -> &Timeline;
-    /// Returns the deadline at which the called server stops its handler.
-    fn deadline(&self) -> Option<Instant>;
+    /// Returns the name of the method, the timeline, and the deadline at which the called server stops its handler.
+    fn properties(&self) -> (&'static str, &Timeline, Option<Instant>);
 }
 
 /// A streaming call in flight. Contains copies of the call's properties, because the [`StreamingCall`] itself is passed
@@ -73,36 +71,20 @@ struct Stopped {
 }
 
 impl CallInFlight for &UnaryCall {
-    fn method(&self) -> &'static str {
-        UnaryCall::method(self)
-    }
-
-    fn timeline(&self) -> &Timeline {
-        &self.timeline
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.deadline)
-    }
-}
-
-impl StreamInFlight {
-    pub(crate) fn new(call: &StreamingCall) -> Self {
-        Self { method: call.method(), timeline: call.timeline.clone(), deadline: call.deadline }
+    fn properties(&self) -> (&'static str, &Timeline, Option<Instant>) {
+        (self.method(), &self.timeline, Some(self.deadline))
     }
 }
 
 impl CallInFlight for StreamInFlight {
-    fn method(&self) -> &'static str {
-        self.method
+    fn properties(&self) -> (&'static str, &Timeline, Option<Instant>) {
+        (self.method, &self.timeline, self.deadline)
     }
+}
 
-    fn timeline(&self) -> &Timeline {
-        &self.timeline
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        self.deadline
+impl WaitingCall<StreamInFlight> {
+    pub(crate) fn streaming(call: &StreamingCall) -> Self {
+        Self::new(StreamInFlight { method: call.method(), timeline: call.timeline.clone(), deadline: call.deadline })
     }
 }
 
@@ -116,15 +98,15 @@ impl<C: CallInFlight> WaitingCall<C> {
         self.call = None;
     }
 
-    /// Records that the call has failed, and returns its error. If the called server has stopped the call slightly
+    /// Records that the call has ended, and returns its result. If the called server has stopped the call slightly
     /// before the calling handler's deadline, first waits for this deadline. The calling handler is then stopped, and
     /// does not see the error (see [`fail`](Self::fail)).
-    pub(crate) async fn end_with(mut self, error: RpcError) -> RpcError {
-        if let Some(deadline) = self.fail(&error) {
+    pub(crate) async fn end_with<T>(mut self, result: Result<T, RpcError>) -> Result<T, RpcError> {
+        if let Some(deadline) = result.as_ref().err().and_then(|error| self.fail(error)) {
             deadline.await;
         }
         self.end();
-        error
+        result
     }
 
     /// Records that the call has failed.
@@ -136,14 +118,14 @@ impl<C: CallInFlight> WaitingCall<C> {
         if error.kind() != ErrorKind::DeadlineExceeded {
             return None;
         }
-        let call = self.call.as_ref()?;
-        let deadline = call.deadline().filter(|deadline| Context::inherited_deadline() == Some(*deadline))?;
+        let (_, timeline, deadline) = self.call.as_ref()?.properties();
+        let deadline = deadline.filter(|deadline| Context::inherited_deadline() == Some(*deadline))?;
         // If much time is left, another limit has ended the call, such as the maximum timeout of the called server. The
         // calling handler then gets the error.
         if deadline.saturating_duration_since(Instant::now()) > Duration::from_millis(RESPONSE_MS_MAX.into()) {
             return None;
         }
-        let after = call.timeline().started_at().elapsed();
+        let after = timeline.started_at().elapsed();
         self.stopped = Some(Box::new(Stopped { after, details: error.details().clone() }));
         Some(Box::pin(sleep_until(deadline)))
     }
@@ -175,15 +157,16 @@ impl Report {
         if self.text.len() > REPORT_BYTES_MAX {
             return;
         }
-        let started_at = call.timeline().started_at();
+        let (method, timeline, _) = call.properties();
+        let started_at = timeline.started_at();
         let waited = stopped.map_or_else(|| started_at.elapsed(), |stopped| stopped.after);
-        let delays = call.timeline().delays(started_at + waited);
+        let delays = timeline.delays(started_at + waited);
         // If the handler was first polled by the task that received the request, that poll is not part of the handler's
         // measured time. A call that started in that poll would seem to take longer than the handler, so its time is
         // limited to the handler's.
         let waited = Seconds(waited.min(self.duration));
         // Writing to a string never fails.
-        let _ = write!(self.text, ", {waited} of it waiting for {}", call.method());
+        let _ = write!(self.text, ", {waited} of it waiting for {method}");
         let details = stopped.and_then(|stopped| std::str::from_utf8(&stopped.details).ok());
         let details = details.filter(|details| !details.is_empty() && details.len() <= REPORT_BYTES_MAX);
         let _ = match (delays, details) {

@@ -3,30 +3,28 @@
 use std::{future::Future, time::Duration};
 
 use super::{
-    Channel, StreamingCallResult,
+    Channel, RawResponseStream, StreamingCallResult,
     intercepted::{intercept_response, intercept_responses},
-    responses::decode_error,
     streaming::{bidirectional, client_streaming, server_streaming},
 };
 use crate::{
-    CallError, CallResult, CapturedMetadata, Metadata, Method, Requests, RpcError,
+    CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, Requests, ResponseStream, RpcError,
     call::{
-        Encode, StreamingCall, UnaryCall,
+        Callee, Encode, StreamingCall, UnaryCall,
         signature::{ArgumentsOf, ErrorOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
-        time_spent::{StreamInFlight, WaitingCall},
+        time_spent::WaitingCall,
     },
     codec::{self, Arguments, ReceivedLists},
     proto::Encoding,
-    reflection::internal::{CalledSchema, Described},
 };
 
 /// A channel with the settings that a generated client applies to its calls.
 #[derive(Clone, Debug)]
 pub struct Caller<C> {
-    channel: C,
-    timeout: Option<Duration>,
-    metadata: Option<Metadata>,
-    response_metadata: Option<CapturedMetadata>,
+    pub(super) channel: C,
+    pub(super) timeout: Option<Duration>,
+    pub(super) metadata: Option<Metadata>,
+    pub(super) response_metadata: Option<CapturedMetadata>,
 }
 
 impl<C: Channel> Caller<C> {
@@ -64,15 +62,14 @@ impl<C: Channel> Caller<C> {
         let method = S::DESCRIPTOR;
         let Self { channel, timeout, metadata, response_metadata } = self.clone();
         async move {
-            clear(&response_metadata);
+            CapturedMetadata::store(&response_metadata, None);
             let timeout = timeout.or(method.default_timeout()).unwrap_or_else(|| channel.default_timeout());
-            let schema = CalledSchema::of::<S>();
-            let call = UnaryCall { schema, ..UnaryCall::typed(method, timeout, metadata) };
+            let call = UnaryCall::new(Callee::typed::<S, METHOD>(), timeout, metadata);
             let request = Request { names: method.arguments(), arguments };
             let mut waiting = WaitingCall::new(&call);
             let response = channel.unary(&call, request).await;
-            if let (Some(metadata), Ok(response)) = (response_metadata, &response) {
-                metadata.set(response.metadata.as_deref());
+            if let Ok(response) = &response {
+                CapturedMetadata::store(&response_metadata, response.metadata.as_deref());
             }
             let decode = |response| OutputOf::<S, METHOD>::from_response(response, channel.response_bytes_max());
             let error = match response.and_then(decode) {
@@ -99,19 +96,14 @@ impl<C: Channel> Caller<C> {
     where
         S: Signature<METHOD>,
     {
-        let (caller, method) = (self.clone(), S::DESCRIPTOR);
+        let caller = self.clone();
         async move {
-            let (call, first) = caller.streaming_call::<S, _>(method, arguments)?;
-            let mut waiting = WaitingCall::new(StreamInFlight::new(&call));
-            let start = |call| server_streaming(&caller.channel, method.full_name().into(), call, first);
-            match intercept_responses(&caller.channel, call, start).await {
-                Ok(responses) => {
-                    waiting.end();
-                    Ok(responses
-                        .typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>, caller.channel.response_bytes_max()))
-                }
-                Err(error) => Err(typed_error::<S, METHOD>(waiting.end_with(error).await)),
-            }
+            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let waiting = WaitingCall::streaming(&call);
+            let start = |call| server_streaming(&caller.channel, S::DESCRIPTOR.full_name().into(), call, first);
+            let responses = intercept_responses(&caller.channel, call, start).await;
+            let responses = waiting.end_with(responses).await;
+            caller.typed_stream::<S, METHOD>(responses)
         }
     }
 
@@ -125,20 +117,17 @@ impl<C: Channel> Caller<C> {
         S: Signature<METHOD, Types: RequestTypes>,
         R: Requests<RequestOf<S, METHOD>>,
     {
-        let (caller, method) = (self.clone(), S::DESCRIPTOR);
+        let caller = self.clone();
         async move {
-            let (call, first) = caller.streaming_call::<S, _>(method, arguments)?;
-            let mut waiting = WaitingCall::new(StreamInFlight::new(&call));
+            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let waiting = WaitingCall::streaming(&call);
             let start = |call| client_streaming(&caller.channel, call, Some(first), requests, codec::encode_item);
-            let response = match intercept_response(&caller.channel, call, start).await {
-                Ok(response) => {
-                    waiting.end();
-                    let (lists, bytes_max) = (&mut ReceivedLists::default(), caller.channel.response_bytes_max());
-                    OutputOf::<S, METHOD>::decode_value((&*response).into(), lists, bytes_max)
-                }
-                Err(error) => Err(waiting.end_with(error).await),
-            };
-            response.map_err(|error| typed_error::<S, METHOD>(error.in_call(method.full_name())))
+            let response = intercept_response(&caller.channel, call, start).await;
+            let response = waiting.end_with(response).await.and_then(|response| {
+                let (lists, bytes_max) = (&mut ReceivedLists::default(), caller.channel.response_bytes_max());
+                OutputOf::<S, METHOD>::decode_value((&*response).into(), lists, bytes_max)
+            });
+            response.map_err(|error| typed_error::<S, METHOD>(error.in_call(S::DESCRIPTOR.full_name())))
         }
     }
 
@@ -152,58 +141,60 @@ impl<C: Channel> Caller<C> {
         S: Signature<METHOD, Types: RequestTypes>,
         R: Requests<RequestOf<S, METHOD>>,
     {
-        let (caller, method) = (self.clone(), S::DESCRIPTOR);
+        let caller = self.clone();
         async move {
-            let (call, first) = caller.streaming_call::<S, _>(method, arguments)?;
-            let mut waiting = WaitingCall::new(StreamInFlight::new(&call));
-            let name = method.full_name().into();
+            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let waiting = WaitingCall::streaming(&call);
+            let name = S::DESCRIPTOR.full_name().into();
             let start = |call| bidirectional(&caller.channel, name, call, Some(first), requests, codec::encode_item);
-            match intercept_responses(&caller.channel, call, start).await {
-                Ok(responses) => {
-                    waiting.end();
-                    Ok(responses
-                        .typed::<OutputOf<S, METHOD>>(typed_error::<S, METHOD>, caller.channel.response_bytes_max()))
-                }
-                Err(error) => Err(typed_error::<S, METHOD>(waiting.end_with(error).await)),
-            }
+            let responses = intercept_responses(&caller.channel, call, start).await;
+            let responses = waiting.end_with(responses).await;
+            caller.typed_stream::<S, METHOD>(responses)
         }
     }
 
-    /// Describes a streaming call to `method` and encodes its arguments.
-    fn streaming_call<S: Described, A: Arguments>(
+    /// Describes a streaming call to `callee`.
+    pub(super) fn streaming_call(&self, callee: Callee) -> StreamingCall {
+        CapturedMetadata::store(&self.response_metadata, None);
+        let mut call = StreamingCall::new(callee, self.timeout, self.channel.default_timeout(), self.metadata.clone());
+        call.response_metadata.clone_from(&self.response_metadata);
+        call
+    }
+
+    /// Describes a typed streaming call and encodes its arguments.
+    fn typed_call<S: Signature<METHOD>, const METHOD: usize>(
         &self,
-        method: &'static Method,
-        arguments: A,
+        arguments: ArgumentsOf<S, METHOD>,
     ) -> Result<(StreamingCall, Vec<u8>), RpcError> {
-        clear(&self.response_metadata);
-        let describe = || {
-            let default_timeout = self.channel.default_timeout();
-            let mut call = StreamingCall::typed(method, self.timeout, default_timeout, self.metadata.clone());
-            call.schema = CalledSchema::of::<S>();
-            call.response_metadata.clone_from(&self.response_metadata);
-            let mut message = Vec::new();
-            // The server is not known yet, and may not accept rows.
-            arguments.encode(method.arguments(), Encoding::MessagePack, &mut message)?;
-            Ok((call, message))
-        };
-        describe().map_err(|error: RpcError| error.in_call(method.full_name()))
+        let (call, mut message) = (self.streaming_call(Callee::typed::<S, METHOD>()), Vec::new());
+        // The server is not known yet, and may not accept rows.
+        let encoded = arguments.encode(S::DESCRIPTOR.arguments(), Encoding::MessagePack, &mut message);
+        encoded.map_err(|error| error.in_call(call.method()))?;
+        Ok((call, message))
+    }
+
+    /// Converts the result of a call that returns a stream into the result of a typed call.
+    fn typed_stream<S: Signature<METHOD>, const METHOD: usize>(
+        &self,
+        responses: Result<RawResponseStream, RpcError>,
+    ) -> StreamingCallResult<OutputOf<S, METHOD>> {
+        let (decode, bytes_max) = (OutputOf::<S, METHOD>::decode_value, self.channel.response_bytes_max());
+        ResponseStream::new(responses, decode, bytes_max, typed_error::<S, METHOD>)
     }
 }
 
-/// Removes the response metadata of an earlier call.
-pub(super) fn clear(response_metadata: &Option<CapturedMetadata>) {
-    if let Some(metadata) = response_metadata {
-        metadata.set(None);
-    }
-}
-
-/// Decodes the error of a streaming call.
+/// Converts the error of a raw call into the error of a typed call.
 fn typed_error<S: Signature<METHOD>, const METHOD: usize>(error: RpcError) -> CallError<ErrorOf<S, METHOD>> {
-    let error = decode_error::<OutputOf<S, METHOD>>(error);
-    if let CallError::Application(_) = error {
-        S::register_errors();
+    if error.kind() != ErrorKind::Application {
+        return CallError::Rpc(error);
     }
-    error
+    match OutputOf::<S, METHOD>::decode_error(error.body()) {
+        Ok(application) => {
+            S::register_errors();
+            CallError::Application(application)
+        }
+        Err(undecodable) => CallError::Rpc(undecodable.in_call(error.method().unwrap_or_default().to_owned())),
+    }
 }
 
 /// The arguments of a unary call.

@@ -5,21 +5,18 @@ use std::{sync::Once, time::Duration};
 use bytes::Bytes;
 
 use super::{
-    Channel, ResponseStream,
-    caller::clear,
+    Caller, Channel, ResponseStream,
     intercepted::{intercept_response, intercept_responses},
-    streaming::{bidirectional, client_streaming, server_streaming},
+    streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, Metadata, Requests, RpcError,
     call::{
-        Raw, StreamingCall, UnaryCall,
+        Callee, Raw, StreamingCall, UnaryCall,
         error_traits::{Implemented, register},
     },
-    codec::{
-        SentLists,
-        json::{self, json_text},
-    },
+    codec::json::{json_text, response_text},
+    proto::Encoding,
 };
 
 /// Calls methods with JSON instead of typed values, for example in a tool or a gateway. Requires the feature `json`.
@@ -61,10 +58,7 @@ use crate::{
 /// ```
 #[derive(Clone, Debug)]
 pub struct JsonClient<C> {
-    channel: C,
-    timeout: Option<Duration>,
-    metadata: Option<Metadata>,
-    response_metadata: Option<CapturedMetadata>,
+    caller: Caller<C>,
     convert_error: fn(RpcError) -> CallError<String>,
 }
 
@@ -74,7 +68,7 @@ pub type JsonStream = ResponseStream<String, String>;
 impl<C: Channel> JsonClient<C> {
     /// Creates a client that makes its calls over `channel`, such as a [`Client`](crate::Client).
     pub fn new(channel: C) -> Self {
-        Self { channel, timeout: None, metadata: None, response_metadata: None, convert_error: json_error }
+        Self { caller: Caller::new(channel), convert_error: json_error }
     }
 
     /// Returns a client that reports the handler's errors as [`CallError::Rpc`], which keeps their
@@ -95,19 +89,19 @@ impl<C: Channel> JsonClient<C> {
     /// Timeouts that are set in the trait do not apply.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { timeout: Some(timeout), ..self.clone() }
+        Self { caller: self.caller.with_timeout(timeout), ..*self }
     }
 
     /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {
-        Self { metadata: Some(metadata), ..self.clone() }
+        Self { caller: self.caller.with_metadata(metadata), ..*self }
     }
 
     /// Returns a client that stores the metadata of each response in `metadata`.
     #[must_use]
     pub fn with_response_metadata(&self, metadata: &CapturedMetadata) -> Self {
-        Self { response_metadata: Some(metadata.clone()), ..self.clone() }
+        Self { caller: self.caller.with_response_metadata(metadata), ..*self }
     }
 
     /// Calls a unary method, such as `Greeting.greet`, and returns its value.
@@ -121,13 +115,11 @@ impl<C: Channel> JsonClient<C> {
     ///
     /// Dropping the future cancels the call.
     pub async fn unary(&self, method: &str, arguments: impl Into<String>) -> Result<String, CallError<String>> {
-        let timeout = self.timeout.unwrap_or_else(|| self.channel.default_timeout());
-        clear(&self.response_metadata);
-        let call = UnaryCall::json(method, timeout, self.metadata.clone());
-        let response = self.channel.unary(&call, Raw(arguments.into().into())).await.and_then(|response| {
-            if let Some(metadata) = &self.response_metadata {
-                metadata.set(response.metadata.as_deref());
-            }
+        let timeout = self.caller.timeout.unwrap_or_else(|| self.caller.channel.default_timeout());
+        CapturedMetadata::store(&self.caller.response_metadata, None);
+        let call = UnaryCall::new(Callee::named(method, Encoding::Json), timeout, self.caller.metadata.clone());
+        let response = self.caller.channel.unary(&call, Raw(arguments.into().into())).await.and_then(|response| {
+            CapturedMetadata::store(&self.caller.response_metadata, response.metadata.as_deref());
             response.into_result()
         });
         response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
@@ -149,9 +141,9 @@ impl<C: Channel> JsonClient<C> {
         arguments: impl Into<String>,
     ) -> Result<JsonStream, CallError<String>> {
         let arguments = arguments.into().into_bytes();
-        let start = |call| server_streaming(&self.channel, method.to_owned().into(), call, arguments);
-        let items = intercept_responses(&self.channel, self.streaming_call(method), start).await;
-        items.map(|items| items.decoded(json::response_text, self.convert_error)).map_err(self.convert_error)
+        let start = |call| server_streaming(&self.caller.channel, method.to_owned().into(), call, arguments);
+        let items = intercept_responses(&self.caller.channel, self.streaming_call(method), start).await;
+        ResponseStream::new(items, response_text, 0, self.convert_error)
     }
 
     /// Calls a method that takes a stream of requests, and returns its value.
@@ -170,8 +162,8 @@ impl<C: Channel> JsonClient<C> {
         requests: impl Requests<String>,
     ) -> Result<String, CallError<String>> {
         let arguments = Some(arguments.into().into_bytes());
-        let start = |call| client_streaming(&self.channel, call, arguments, requests, put_text);
-        let response = intercept_response(&self.channel, self.streaming_call(method), start).await;
+        let start = |call| client_streaming(&self.caller.channel, call, arguments, requests, put_bytes);
+        let response = intercept_response(&self.caller.channel, self.streaming_call(method), start).await;
         response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
     }
 
@@ -193,22 +185,14 @@ impl<C: Channel> JsonClient<C> {
         requests: impl Requests<String>,
     ) -> Result<JsonStream, CallError<String>> {
         let (name, arguments) = (method.to_owned().into(), Some(arguments.into().into_bytes()));
-        let start = |call| bidirectional(&self.channel, name, call, arguments, requests, put_text);
-        let items = intercept_responses(&self.channel, self.streaming_call(method), start).await;
-        items.map(|items| items.decoded(json::response_text, self.convert_error)).map_err(self.convert_error)
+        let start = |call| bidirectional(&self.caller.channel, name, call, arguments, requests, put_bytes);
+        let items = intercept_responses(&self.caller.channel, self.streaming_call(method), start).await;
+        ResponseStream::new(items, response_text, 0, self.convert_error)
     }
 
     fn streaming_call(&self, method: &str) -> StreamingCall {
-        clear(&self.response_metadata);
-        let mut call = StreamingCall::json(method, self.timeout, self.channel.default_timeout(), self.metadata.clone());
-        call.response_metadata.clone_from(&self.response_metadata);
-        call
+        self.caller.streaming_call(Callee::named(method, Encoding::Json))
     }
-}
-
-fn put_text(text: &String, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    out.extend_from_slice(text.as_bytes());
-    Ok(())
 }
 
 fn json_error(error: RpcError) -> CallError<String> {

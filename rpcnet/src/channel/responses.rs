@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
-    call::{CountedMessages, Response, StreamingCall, deadline_exceeded, signature::WireOutcome},
+    call::{CountedMessages, Response, StreamingCall, deadline_exceeded},
     codec::{Body, Cursor, ReceivedLists, copy_if_small},
     error::executed_by,
     interceptors::{Interception, Success},
@@ -131,11 +131,11 @@ impl RawResponseStream {
     ) -> Result<(Option<ResponseEvent>, RequestState), RpcError> {
         let first = match poll_fn(|cx| receiver.poll_event(cx)).await {
             Ok(ResponseEvent::Started(fields)) => {
-                store(metadata, Some(&fields.metadata));
+                CapturedMetadata::store(metadata, Some(&fields.metadata));
                 None
             }
             Ok(ResponseEvent::End(response)) if response.status != Status::Ok => {
-                store(metadata, response.metadata.as_deref());
+                CapturedMetadata::store(metadata, response.metadata.as_deref());
                 requests.finish();
                 let cause = request_error.get().map(|cause| cause.with_executed(executed_by(response.status)));
                 return Err(
@@ -313,6 +313,22 @@ pub struct ResponseStream<T, E> {
 type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, usize) -> Result<T, RpcError>;
 
 impl<T, E> ResponseStream<T, E> {
+    /// Converts the result of a raw call. The given functions decode its items and errors.
+    pub(super) fn new(
+        raw: Result<RawResponseStream, RpcError>,
+        decode: DecodeResponse<T>,
+        message_bytes_max: usize,
+        decode_error: fn(RpcError) -> CallError<E>,
+    ) -> Result<Self, CallError<E>> {
+        Ok(Self {
+            raw: raw.map_err(decode_error)?,
+            decode,
+            lists: ReceivedLists::default(),
+            message_bytes_max,
+            decode_error,
+        })
+    }
+
     /// Cancels the call because an item can't be decoded.
     fn fail(&mut self, error: RpcError) -> CallError<E> {
         self.raw.active = None;
@@ -352,40 +368,6 @@ impl<T, E> fmt::Debug for ResponseStream<T, E> {
     }
 }
 
-impl RawResponseStream {
-    /// Converts the stream to one with typed items.
-    pub(super) fn typed<R: WireOutcome>(
-        self,
-        decode_error: fn(RpcError) -> CallError<R::Error>,
-        message_bytes_max: usize,
-    ) -> ResponseStream<R::Ok, R::Error> {
-        ResponseStream { message_bytes_max, ..self.decoded(R::decode_value, decode_error) }
-    }
-
-    /// Converts the stream to one whose items and errors are decoded by the given functions.
-    pub(super) fn decoded<T, E>(
-        self,
-        decode: DecodeResponse<T>,
-        decode_error: fn(RpcError) -> CallError<E>,
-    ) -> ResponseStream<T, E> {
-        ResponseStream { raw: self, decode, lists: ReceivedLists::default(), message_bytes_max: 0, decode_error }
-    }
-}
-
-/// Converts the error of a raw call into the error of a typed call.
-pub(super) fn decode_error<R: WireOutcome>(error: RpcError) -> CallError<R::Error> {
-    if error.kind() != ErrorKind::Application {
-        return CallError::Rpc(error);
-    }
-    match R::decode_error(error.body()) {
-        Ok(application) => CallError::Application(application),
-        Err(undecodable) => CallError::Rpc(match error.method() {
-            Some(method) => undecodable.in_call(method.to_owned()),
-            None => undecodable,
-        }),
-    }
-}
-
 /// Waits for the response of a call that has a stream of requests and a single response.
 pub(super) async fn collect_response(
     receiver: &mut ResponseReceiver,
@@ -401,19 +383,13 @@ pub(super) async fn collect_response(
                 return Err(RpcError::new(ErrorKind::Protocol, Executed::Yes, message));
             }
             ResponseEvent::End(response) => {
-                store(metadata, response.metadata.as_deref());
+                CapturedMetadata::store(metadata, response.metadata.as_deref());
                 return match response.status {
                     Status::Ok => Ok(item.unwrap_or_else(|| response.message.into_bytes())),
                     status => Err(RpcError::from_status(status, response.message.into_bytes())),
                 };
             }
         }
-    }
-}
-
-fn store(target: &Option<CapturedMetadata>, metadata: Option<&Bytes>) {
-    if let Some(target) = target {
-        target.set(metadata);
     }
 }
 

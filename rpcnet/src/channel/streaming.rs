@@ -18,6 +18,12 @@ use crate::{
 /// Appends an encoded request to a buffer.
 pub(crate) type EncodeRequest<T> = fn(&T, &mut SentLists, &mut Vec<u8>) -> Result<(), RpcError>;
 
+/// Appends a request that is already encoded.
+pub(crate) fn put_bytes(message: &impl AsRef<[u8]>, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
+    out.extend_from_slice(message.as_ref());
+    Ok(())
+}
+
 /// Makes a call with one request and a stream of responses.
 pub(crate) async fn server_streaming<C: Channel>(
     channel: &C,
@@ -30,7 +36,7 @@ pub(crate) async fn server_streaming<C: Channel>(
     loop {
         // The channel has already retried the call if possible, so this error is final.
         let streams = channel.streaming(&mut call, Some(&request)).await;
-        let streams = streams.map_err(|error| call.final_error(error).in_call(method.clone()))?;
+        let streams = streams.map_err(|error| call.attempts.final_error(error).in_call(method.clone()))?;
         let error = match start_server_streaming(method.clone(), &call, streams).await {
             Ok(responses) => return Ok(responses),
             Err(error) => error,
@@ -40,7 +46,7 @@ pub(crate) async fn server_streaming<C: Channel>(
             // The call can be retried: its handler has not run, and the next connection is to another server.
             ErrorKind::Draining if retries < DRAINING_RETRIES_MAX => retries += 1,
             _ if channel.should_retry(&call, &error) => {}
-            _ => return Err(call.final_error(error).in_call(method)),
+            _ => return Err(call.attempts.final_error(error).in_call(method)),
         }
     }
 }

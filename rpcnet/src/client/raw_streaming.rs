@@ -8,9 +8,8 @@ use crate::{
     call::StreamingCall,
     channel::{
         Channel,
-        streaming::{bidirectional, client_streaming, server_streaming},
+        streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
     },
-    codec::SentLists,
 };
 
 impl Client {
@@ -50,7 +49,7 @@ impl Client {
     /// Dropping the future cancels the call on the server. The handler can distinguish this from the normal end of the
     /// requests.
     pub async fn call_client_streaming(&self, name: &str, requests: impl Requests<Bytes>) -> Result<Bytes, RpcError> {
-        let response = client_streaming(self, self.describe_streaming(name), None, requests, put_raw).await;
+        let response = client_streaming(self, self.describe_streaming(name), None, requests, put_bytes).await;
         response.map_err(|error| error.in_call(name.to_owned()))
     }
 
@@ -84,15 +83,10 @@ impl Client {
         requests: impl Requests<Bytes>,
     ) -> Result<RawResponseStream, RpcError> {
         let call = self.describe_streaming(name);
-        bidirectional(self, name.to_owned().into(), call, None, requests, put_raw).await
+        bidirectional(self, name.to_owned().into(), call, None, requests, put_bytes).await
     }
 
     fn describe_streaming(&self, name: &str) -> StreamingCall {
         StreamingCall::raw(name, self.default_timeout())
     }
-}
-
-fn put_raw(message: &Bytes, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
-    out.extend_from_slice(message);
-    Ok(())
 }
