@@ -203,7 +203,7 @@ impl Channel for InProcess {
             handler.requests.push(request);
         }
         let handler = Arc::new(handler);
-        let sink = RequestSink::in_process(Arc::clone(&handler), call.encoding, usize::MAX);
+        let sink = RequestSink::in_process(Arc::clone(&handler), call.encoding);
         let receiver = ResponseReceiver::new(ResponseSource::InProcess(handler), usize::MAX).with_attempt(attempt);
         Ok((sink, receiver))
     }

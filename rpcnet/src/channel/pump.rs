@@ -11,19 +11,7 @@ use super::{RequestSink, streaming::EncodeRequest};
 use crate::{Requests, RpcError, call::CountedMessages, codec::SentLists};
 
 /// The error of a caller's stream of requests. Shared with the receiver, which returns it to the caller.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RequestError(Arc<OnceLock<RpcError>>);
-
-impl RequestError {
-    pub(super) fn set(&self, error: RpcError) {
-        // Only the first error is kept, because it is the cause of any later ones.
-        let _ = self.0.set(error);
-    }
-
-    pub(super) fn get(&self) -> Option<RpcError> {
-        self.0.get().cloned()
-    }
-}
+pub(super) type RequestError = Arc<OnceLock<RpcError>>;
 
 /// Sends all requests. Requests that are ready at the same time are sent in one batch, which does not wait for later
 /// requests.

@@ -5,19 +5,20 @@ use std::{
     fmt,
     future::{Future, poll_fn},
     pin::Pin,
-    task::{self, Poll, Waker},
+    task::{self, Poll, Waker, ready},
 };
 
 use bytes::Bytes;
 use futures::Stream;
 use tokio::{
     task::JoinHandle,
-    time::{Instant, Sleep, sleep_until, timeout_at},
+    time::{Instant, Sleep, sleep_until},
 };
 
 use super::{
     RequestError, RequestSink, ResponseReceiver,
     receiver::{CalledServer, ResponseEvent},
+    streaming::within,
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
@@ -100,11 +101,22 @@ impl RawResponseStream {
         request_error: RequestError,
         call: &StreamingCall,
     ) -> Result<Self, RpcError> {
-        let opening = Self::first_event(&mut receiver, requests, &request_error, &call.response_metadata);
-        let opened = timeout_at(call.start_deadline, opening).await;
+        let event =
+            poll_fn(|cx| receiver.poll_event(cx).map_err(|error| request_error.get().cloned().unwrap_or(error)));
+        let event = within(call.start_deadline, event).await;
         let server = receiver.server(call);
-        let opened = opened.unwrap_or_else(|_| Err(deadline_exceeded(Executed::Maybe)));
-        let (first, requests) = opened.map_err(|error| server.explain(error))?;
+        let first = match event.map_err(|error| server.explain(error))? {
+            ResponseEvent::Started(fields) => {
+                CapturedMetadata::store(&call.response_metadata, Some(&fields.metadata));
+                None
+            }
+            ResponseEvent::End(response) if response.status != Status::Ok => {
+                CapturedMetadata::store(&call.response_metadata, response.metadata.as_deref());
+                requests.finish();
+                return Err(server.explain(response_error(response, &request_error)));
+            }
+            event => Some(event),
+        };
         let deadline = call.deadline;
         let active = Active { receiver, first, requests, request_error, deadline, timer: None, late_turns: 0 };
         let messages = call.messages.clone();
@@ -121,31 +133,6 @@ impl RawResponseStream {
     pub(super) fn with_interception(mut self, interception: Interception) -> Self {
         self.interception = Some(Box::new(interception));
         self
-    }
-
-    async fn first_event(
-        receiver: &mut ResponseReceiver,
-        requests: RequestState,
-        request_error: &RequestError,
-        metadata: &Option<CapturedMetadata>,
-    ) -> Result<(Option<ResponseEvent>, RequestState), RpcError> {
-        let first = match poll_fn(|cx| receiver.poll_event(cx)).await {
-            Ok(ResponseEvent::Started(fields)) => {
-                CapturedMetadata::store(metadata, Some(&fields.metadata));
-                None
-            }
-            Ok(ResponseEvent::End(response)) if response.status != Status::Ok => {
-                CapturedMetadata::store(metadata, response.metadata.as_deref());
-                requests.finish();
-                let cause = request_error.get().map(|cause| cause.with_executed(executed_by(response.status)));
-                return Err(
-                    cause.unwrap_or_else(|| RpcError::from_status(response.status, response.message.into_bytes()))
-                );
-            }
-            Ok(event) => Some(event),
-            Err(error) => return Err(request_error.get().unwrap_or(error)),
-        };
-        Ok((first, requests))
     }
 
     /// Adds the method and the server to an error.
@@ -168,7 +155,7 @@ impl RawResponseStream {
     }
 
     fn fail(&mut self, error: RpcError) -> Poll<Option<Result<Body, RpcError>>> {
-        let cause = self.active.take().and_then(|active| active.request_error.get());
+        let cause = self.active.take().and_then(|active| active.request_error.get().cloned());
         // The handler has run, because it has returned a stream.
         let error = cause.unwrap_or(error).with_executed(Executed::Yes);
         Poll::Ready(Some(Err(self.in_call(error))))
@@ -179,44 +166,33 @@ impl RawResponseStream {
             return Poll::Ready(None);
         };
         active.requests.finish();
-        let error = match (response.status, active.request_error.get()) {
-            (Status::Ok, _) if response.message.is_empty() => return Poll::Ready(None),
-            (Status::Ok, _) => {
+        let error = match response.status {
+            Status::Ok if response.message.is_empty() => return Poll::Ready(None),
+            Status::Ok => {
                 RpcError::new(ErrorKind::Protocol, Executed::Yes, "the method returns a single value, not a stream")
             }
-            (status, Some(cause)) => cause.with_executed(executed_by(status)),
-            (status, None) => RpcError::from_status(status, response.message.into_bytes()),
+            _ => response_error(response, &active.request_error),
         };
         Poll::Ready(Some(Err(self.in_call(error))))
     }
 
     /// Returns the next item without copying it.
     fn poll_body(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<Body, RpcError>>> {
-        let Some(mut interception) = self.interception.take() else {
-            return self.poll_item(cx);
+        let was_active = self.active.is_some();
+        let item = self.poll_item(cx);
+        let Some(interception) = &mut self.interception else {
+            return item;
         };
-        if self.active.is_some() {
-            match self.poll_item(cx) {
-                Poll::Ready(Some(Ok(item))) => {
-                    self.interception = Some(interception);
-                    return Poll::Ready(Some(Ok(item)));
-                }
-                Poll::Ready(Some(Err(error))) => interception.set_end(Err(error)),
-                Poll::Ready(None) => interception.set_end(Ok(Success::empty_stream())),
-                Poll::Pending => {}
-            }
+        match item {
+            Poll::Ready(Some(Ok(_))) => return item,
+            Poll::Ready(Some(Err(error))) => interception.set_end(Err(error)),
+            Poll::Ready(None) if was_active => interception.set_end(Ok(Success::empty_stream())),
+            Poll::Ready(None) | Poll::Pending => {}
         }
-        match interception.poll(cx) {
-            Poll::Ready(result) => {
-                // If the interceptors have finished before the call has ended, this cancels the call.
-                self.active = None;
-                Poll::Ready(result.err().map(|error| Err(self.in_call(error))))
-            }
-            Poll::Pending => {
-                self.interception = Some(interception);
-                Poll::Pending
-            }
-        }
+        let result = ready!(interception.poll(cx));
+        // If the interceptors have finished before the call has ended, this cancels the call.
+        (self.active, self.interception) = (None, None);
+        Poll::Ready(result.err().map(|error| Err(self.in_call(error))))
     }
 
     fn poll_item(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<Body, RpcError>>> {
@@ -249,6 +225,15 @@ impl RawResponseStream {
                 Poll::Pending => return Poll::Pending,
             }
         }
+    }
+}
+
+/// Returns the error of a call that has ended with an error response. If the caller's stream of requests has failed,
+/// its error is the cause.
+fn response_error(response: Response, request_error: &RequestError) -> RpcError {
+    match request_error.get() {
+        Some(cause) => cause.clone().with_executed(executed_by(response.status)),
+        None => RpcError::from_status(response.status, response.message.into_bytes()),
     }
 }
 

@@ -53,13 +53,9 @@ impl RequestSink {
         Self { target, encoding, message_bytes_max, has_sent: false }
     }
 
-    pub(crate) fn in_process(handler: Arc<StreamingHandler>, encoding: Encoding, message_bytes_max: usize) -> Self {
-        Self {
-            target: Target::InProcess(LocalHandler { handler, is_finished: false }),
-            encoding,
-            message_bytes_max,
-            has_sent: true,
-        }
+    pub(crate) fn in_process(handler: Arc<StreamingHandler>, encoding: Encoding) -> Self {
+        let target = Target::InProcess(LocalHandler { handler, is_finished: false });
+        Self { target, encoding, message_bytes_max: usize::MAX, has_sent: true }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.
@@ -95,7 +91,6 @@ impl RequestSink {
             Target::InProcess(LocalHandler { handler, .. }) => {
                 let mut message = Vec::new();
                 encode(&mut message)?;
-                check_size(message.len(), self.message_bytes_max)?;
                 handler.requests.push(message.into());
                 Ok(())
             }

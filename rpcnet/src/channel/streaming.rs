@@ -1,6 +1,6 @@
 //! Streaming calls over any channel.
 
-use std::{borrow::Cow, future::poll_fn, pin::pin};
+use std::{borrow::Cow, future::poll_fn, pin::pin, sync::Arc};
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
@@ -101,20 +101,15 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
     let started = async {
         let (mut sink, receiver) = channel.streaming(&mut call, first.as_deref()).await?;
         let request_error = RequestError::default();
-        let task = {
-            let (request_error, messages) = (request_error.clone(), call.messages.clone());
-            tokio::spawn(async move {
-                match pump(&mut sink, requests, encode, &messages).await {
-                    Ok(()) => Some(sink),
-                    Err(error) => {
-                        // The error must be set before the sink is dropped, because the receiver may notice the drop
-                        // immediately.
-                        request_error.set(error);
-                        None
-                    }
-                }
-            })
-        };
+        let (shared_error, messages) = (Arc::clone(&request_error), call.messages.clone());
+        let task = tokio::spawn(async move {
+            let Err(error) = pump(&mut sink, requests, encode, &messages).await else {
+                return Some(sink);
+            };
+            // The error must be set before the sink is dropped, because the receiver may notice the drop immediately.
+            shared_error.get_or_init(|| error);
+            None
+        });
         let requests = RequestState::Sending(PumpTask(task));
         RawResponseStream::open(method.clone(), receiver, requests, request_error, &call).await
     };
@@ -146,6 +141,9 @@ async fn exchange<T, R: Requests<T>>(
     within(call.response_deadline(), response).await
 }
 
-async fn within<T>(deadline: Instant, call: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
+pub(super) async fn within<T>(
+    deadline: Instant,
+    call: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
     timeout_at(deadline, call).await.unwrap_or_else(|_| Err(deadline_exceeded(Executed::Maybe)))
 }
