@@ -6,20 +6,14 @@ use super::{Channel, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     RpcError,
     call::{Encode, Response, StreamingCall, UnaryCall},
-    interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
+    interceptors::{AttemptInterceptors, Call, Interception, Next, Success},
 };
 
 /// A channel that runs an interceptor around each attempt of a call. Created by [`Channel::with_attempt_interceptor`].
 #[derive(Clone, Debug)]
 pub struct InterceptedAttempts<C> {
-    channel: C,
-    interceptors: Arc<AttemptInterceptors>,
-}
-
-impl<C> InterceptedAttempts<C> {
-    pub(super) fn new(channel: C, interceptor: impl Interceptor) -> Self {
-        Self { channel, interceptors: Arc::new(AttemptInterceptors::new(interceptor)) }
-    }
+    pub(super) channel: C,
+    pub(super) interceptors: Arc<AttemptInterceptors>,
 }
 
 impl<C> Sealed for InterceptedAttempts<C> {}

@@ -17,7 +17,7 @@ use tokio::time::{sleep_until, timeout_at};
 
 use super::{Channel, RawResponseStream, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
-    Executed, Metadata, RpcError,
+    Executed, RpcError,
     call::{Encode, Phase, Response, StreamingCall, UnaryCall, expired_in_interceptor},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
@@ -25,14 +25,8 @@ use crate::{
 
 /// A channel whose calls pass through an interceptor. Created by [`Channel::with_interceptor`].
 pub struct InterceptedChannel<C, I> {
-    channel: C,
-    interceptor: Arc<I>,
-}
-
-impl<C, I> InterceptedChannel<C, I> {
-    pub(super) fn new(channel: C, interceptor: I) -> Self {
-        Self { channel, interceptor: Arc::new(interceptor) }
-    }
+    pub(super) channel: C,
+    pub(super) interceptor: Arc<I>,
 }
 
 impl<C, I> Sealed for InterceptedChannel<C, I> {}
@@ -62,14 +56,7 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
             })
             .await
         };
-        let response = match result {
-            Ok(success) => success.into_response(call.encoding),
-            Err(error) => {
-                let (status, message) = error.try_into_response().map_err(|error| error.at_least(end.executed))?;
-                Response::of(status, message)
-            }
-        };
-        Ok(Response { metadata: end.metadata, ..response })
+        Response::from_intercepted(result, call.encoding, end.metadata).map_err(|error| error.at_least(end.executed))
     }
 
     async fn streaming(
@@ -104,8 +91,7 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
     fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception> {
         let (channel, deadline) = (self.clone(), call.deadline);
         let mut call = Call::streaming(call).with_server_address(self.server_address());
-        let interception = Interception::new(|next| async move { channel.intercept(&mut call, next).await });
-        Some(interception.with_deadline(deadline))
+        Some(Interception::new(deadline, |next| async move { channel.intercept(&mut call, next).await }))
     }
 }
 
@@ -194,19 +180,20 @@ impl<C: Channel, N: Next> Next for Inner<'_, C, N> {
     }
 }
 
-/// Runs the interceptors of a streaming call until the call can be made.
+/// Runs the interceptors of a streaming call until the call can be made, and applies their changes to its metadata.
 ///
 /// # Errors
 ///
 /// Returns an error if the deadline has passed while the interceptors were waiting.
 async fn start_in_time(
     interception: &mut Interception,
-    call: &StreamingCall,
-) -> Result<Result<Metadata, Result<Success, RpcError>>, RpcError> {
+    call: &mut StreamingCall,
+) -> Result<Result<(), Result<Success, RpcError>>, RpcError> {
     call.timeline.enter(Phase::Interceptors);
     let started = timeout_at(call.start_deadline, interception.start()).await;
     call.timeline.enter(Phase::Response);
-    started.map_err(|_| call.timeline.explain(expired_in_interceptor(Executed::No), None).in_call(call.method()))
+    let expired = |_| call.timeline.explain(expired_in_interceptor(Executed::No), None).in_call(call.method());
+    Ok(started.map_err(expired)?.map(|metadata| call.metadata = metadata))
 }
 
 /// Starts a call with a stream of responses, and passes it through the interceptors of `channel`.
@@ -222,11 +209,8 @@ where
         return start(call).await;
     };
     let method = call.method();
-    let started = match start_in_time(&mut interception, &call).await? {
-        Ok(metadata) => {
-            call.metadata = metadata;
-            interception.run(start(call)).await
-        }
+    let started = match start_in_time(&mut interception, &mut call).await? {
+        Ok(()) => interception.run(start(call)).await,
         Err(result) => Err(result),
     };
     let result = match started {
@@ -250,11 +234,8 @@ where
         return start(call).await;
     };
     let encoding = call.encoding;
-    let ended = match start_in_time(&mut interception, &call).await? {
-        Ok(metadata) => {
-            call.metadata = metadata;
-            interception.run(start(call)).await
-        }
+    let ended = match start_in_time(&mut interception, &mut call).await? {
+        Ok(()) => interception.run(start(call)).await,
         Err(result) => Err(result),
     };
     let result = match ended {

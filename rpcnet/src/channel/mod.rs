@@ -14,7 +14,7 @@ mod responses;
 mod sink;
 pub(crate) mod streaming;
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
@@ -30,7 +30,7 @@ pub use sink::RequestSink;
 use crate::{
     RpcError,
     call::{Encode, Response, StreamingCall, UnaryCall},
-    interceptors::{Call, Interception, Interceptor, Next, Success},
+    interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
 };
 
 /// The destination of a typed client's calls.
@@ -71,7 +71,7 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
 
     /// Returns the host name or address of the server, if the channel has only one.
     #[doc(hidden)]
-    fn server_address(&self) -> Option<&std::sync::Arc<str>> {
+    fn server_address(&self) -> Option<&Arc<str>> {
         None
     }
 
@@ -113,7 +113,7 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     /// # }
     /// ```
     fn with_interceptor<I: Interceptor>(self, interceptor: I) -> InterceptedChannel<Self, I> {
-        InterceptedChannel::new(self, interceptor)
+        InterceptedChannel { channel: self, interceptor: Arc::new(interceptor) }
     }
 
     /// Returns a channel that runs an interceptor for each attempt of a call, including retries and hedged attempts in
@@ -123,7 +123,7 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     /// decides whether to retry the call. Unlike an interceptor from [`with_interceptor`](Channel::with_interceptor),
     /// it can't respond to a streaming call, but only reject it. It costs several allocations for each attempt.
     fn with_attempt_interceptor<I: Interceptor>(self, interceptor: I) -> InterceptedAttempts<Self> {
-        InterceptedAttempts::new(self, interceptor)
+        InterceptedAttempts { channel: self, interceptors: Arc::new(AttemptInterceptors::new(interceptor)) }
     }
 }
 

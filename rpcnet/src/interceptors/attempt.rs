@@ -26,9 +26,8 @@ use crate::{
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct AttemptInterceptors {
-    interceptor: Arc<dyn StartInterception>,
-    /// The interceptors that run before this one.
-    outer: Option<Arc<Self>>,
+    /// The interceptors, starting with the outermost one.
+    interceptors: Vec<Arc<dyn StartInterception>>,
 }
 
 trait StartInterception: Send + Sync {
@@ -37,22 +36,20 @@ trait StartInterception: Send + Sync {
 
 impl<I: Interceptor> StartInterception for I {
     fn start(self: Arc<Self>, mut call: Call, deadline: Instant) -> Interception {
-        Interception::new(|next| async move { self.intercept(&mut call, next).await }).with_deadline(Some(deadline))
+        Interception::new(Some(deadline), |next| async move { self.intercept(&mut call, next).await })
     }
 }
 
 impl AttemptInterceptors {
     pub(crate) fn new(interceptor: impl Interceptor) -> Self {
-        Self { interceptor: Arc::new(interceptor), outer: None }
+        Self { interceptors: vec![Arc::new(interceptor)] }
     }
 
     /// Returns this interceptor together with the `outer` ones, which run before it.
     pub(crate) fn after(self: &Arc<Self>, outer: Option<&Arc<Self>>) -> Arc<Self> {
         match outer {
             None => Arc::clone(self),
-            Some(outer) => {
-                Arc::new(Self { interceptor: Arc::clone(&self.interceptor), outer: Some(Arc::clone(outer)) })
-            }
+            Some(outer) => Arc::new(Self { interceptors: [&*outer.interceptors, &*self.interceptors].concat() }),
         }
     }
 
@@ -78,12 +75,6 @@ impl AttemptInterceptors {
         server: Option<SocketAddr>,
         deadline: Instant,
     ) -> Result<Attempt, AttemptResult> {
-        let mut interceptors = vec![&self.interceptor];
-        let mut outer = self.outer.as_deref();
-        while let Some(Self { interceptor, outer: next }) = outer {
-            interceptors.push(interceptor);
-            outer = next.as_deref();
-        }
         let mut attempt = Attempt {
             running: Vec::new(),
             metadata: call.metadata().clone(),
@@ -91,7 +82,7 @@ impl AttemptInterceptors {
             response_metadata: None,
             has_ended: false,
         };
-        for interceptor in interceptors.into_iter().rev() {
+        for interceptor in &self.interceptors {
             let seen = call.for_attempt(attempt.metadata.clone(), server);
             let mut interception = Arc::clone(interceptor).start(seen, deadline);
             match interception.start().await {
@@ -206,14 +197,8 @@ impl Attempt {
     }
 
     fn response(&mut self, result: Result<Success, RpcError>) -> AttemptResult {
-        let response = match result {
-            Ok(success) => success.into_response(self.encoding),
-            Err(error) => {
-                let (status, message) = error.try_into_response().map_err(RpcError::after_interceptors)?;
-                Response::of(status, message)
-            }
-        };
-        Ok(Response { metadata: self.response_metadata.take(), ..response })
+        Response::from_intercepted(result, self.encoding, self.response_metadata.take())
+            .map_err(RpcError::after_interceptors)
     }
 }
 

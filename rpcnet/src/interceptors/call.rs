@@ -87,42 +87,31 @@ impl Call {
         let context = Context::current();
         let metadata = context.as_ref().map(|context| context.metadata().clone()).unwrap_or_default();
         let deadline = context.as_ref().and_then(Context::deadline_instant);
-        let encoding = Encoding::default();
-        Self {
-            method,
-            metadata,
-            has_new_metadata: false,
-            encoding,
-            deadline,
-            context,
-            server: None,
-            server_address: None,
-            messages,
-        }
+        Self { context, ..Self::new(Some(method), metadata, Encoding::default(), deadline, messages) }
     }
 
     /// Creates a `Call` that describes a client's unary call.
     pub(crate) fn unary(call: &UnaryCall) -> Self {
-        Self::outgoing(call.method, &call.metadata, call.encoding, Some(call.deadline), None)
+        Self::new(call.method, call.metadata.clone(), call.encoding, Some(call.deadline), None)
     }
 
     /// Creates a `Call` that describes a client's streaming call.
     pub(crate) fn streaming(call: &StreamingCall) -> Self {
         let messages = Some(call.messages.observe());
-        Self::outgoing(call.method, &call.metadata, call.encoding, call.deadline, messages)
+        Self::new(call.method, call.metadata.clone(), call.encoding, call.deadline, messages)
     }
 
-    fn outgoing(
+    #[inline]
+    fn new(
         method: Option<&'static Method>,
-        metadata: &Metadata,
+        metadata: Metadata,
         encoding: Encoding,
         deadline: Option<tokio::time::Instant>,
         messages: Option<Arc<MessageCounts>>,
     ) -> Self {
-        let method = method.unwrap_or(UNNAMED);
         Self {
-            method,
-            metadata: metadata.clone(),
+            method: method.unwrap_or(UNNAMED),
+            metadata,
             has_new_metadata: false,
             encoding,
             deadline,
@@ -145,33 +134,14 @@ impl Call {
 
     /// Creates a `Call` that describes an attempt of this call.
     pub(crate) fn for_attempt(&self, metadata: Metadata, server: Option<SocketAddr>) -> Self {
-        let Self { method, encoding, deadline, .. } = *self;
-        let messages = self.messages.clone();
-        Self {
-            method,
-            metadata,
-            has_new_metadata: false,
-            encoding,
-            deadline,
-            context: None,
-            server,
-            server_address: None,
-            messages,
-        }
+        Self { server, ..Self::new(Some(self.method), metadata, self.encoding, self.deadline, self.messages()) }
     }
 
     /// Copies the call for a `tower` layer, which needs to own it.
     #[cfg(feature = "tower")]
     pub(crate) fn copy(&self) -> Self {
-        let (metadata, context, messages) = (self.metadata.clone(), self.context.clone(), self.messages.clone());
-        Self {
-            metadata,
-            has_new_metadata: false,
-            context,
-            server_address: self.server_address.clone(),
-            messages,
-            ..*self
-        }
+        let (context, server_address) = (self.context.clone(), self.server_address.clone());
+        Self { context, server_address, ..self.for_attempt(self.metadata.clone(), self.server) }
     }
 
     pub(crate) fn encoding(&self) -> Encoding {

@@ -22,7 +22,7 @@ use crate::{ErrorKind, Executed, RpcError};
 ///     .with_delay(0.1, Duration::from_millis(200))
 ///     .with_error(0.05, ErrorKind::Connection, Executed::Maybe);
 /// ```
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct InjectFaults {
     method: Option<String>,
     delay: Option<(f64, Duration)>,
@@ -35,7 +35,7 @@ impl InjectFaults {
     /// Creates an interceptor that injects no faults until they are configured. The choice of affected calls is the
     /// same in every run.
     pub fn new() -> Self {
-        Self { method: None, delay: None, error: None, random: Mutex::new(0) }
+        Self::default()
     }
 
     /// Affects only the method with this name on the wire, such as `Greeting.greet`. The default is all methods.
@@ -75,12 +75,6 @@ impl InjectFaults {
         bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         let random = ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64;
         random < probability
-    }
-}
-
-impl Default for InjectFaults {
-    fn default() -> Self {
-        Self::new()
     }
 }
 

@@ -66,19 +66,15 @@ impl Next for HandOver {
 }
 
 impl Interception {
-    /// Prepares the interceptors of a call. `intercept` runs them.
-    pub(crate) fn new<F>(intercept: impl FnOnce(HandOver) -> F) -> Self
+    /// Prepares the interceptors of a call. `intercept` runs them. They are dropped at `deadline` if they still run
+    /// after the end of the call.
+    pub(crate) fn new<F>(deadline: Option<Instant>, intercept: impl FnOnce(HandOver) -> F) -> Self
     where
         F: Future<Output = CallResult> + Send + 'static,
     {
         let exchange = Arc::new(Mutex::new(Exchange::default()));
         let interceptors = Box::pin(intercept(HandOver(Arc::clone(&exchange))));
-        Self { interceptors, exchange, executed: Executed::No, has_ended: false, deadline: None, timer: None }
-    }
-
-    /// Drops the interceptors at the deadline if they still run after the end of the call.
-    pub(crate) fn with_deadline(self, deadline: Option<Instant>) -> Self {
-        Self { deadline, ..self }
+        Self { interceptors, exchange, executed: Executed::No, has_ended: false, deadline, timer: None }
     }
 
     /// Runs the interceptors until the call can be made, and returns its metadata.

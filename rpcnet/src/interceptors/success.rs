@@ -93,6 +93,20 @@ impl Reply {
 }
 
 impl Response {
+    /// Converts the result of a client's interceptors back into a response with the given metadata. Fails if the result
+    /// is an error that no response stands for.
+    pub(crate) fn from_intercepted(
+        result: Result<Success, RpcError>,
+        encoding: Encoding,
+        metadata: Option<Box<Bytes>>,
+    ) -> Result<Self, RpcError> {
+        let response = match result {
+            Ok(success) => success.into_response(encoding),
+            Err(error) => error.try_into_response().map(|(status, message)| Self::of(status, message))?,
+        };
+        Ok(Self { metadata, ..response })
+    }
+
     /// Converts the response into the result that interceptors see.
     pub(crate) fn into_success(self) -> Result<Success, RpcError> {
         match self.status {

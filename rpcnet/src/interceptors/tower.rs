@@ -87,7 +87,7 @@ where
 {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         let (mut service, seen) = (self.service.clone(), call.copy());
-        let mut interception = Interception::new(|next| async move {
+        let mut interception = Interception::new(None, |next| async move {
             let result = async {
                 poll_fn(|cx| service.poll_ready(cx)).await?;
                 service.call(TowerCall { call: seen, next }).await

@@ -28,20 +28,13 @@ use crate::{ErrorClass, RpcError};
 /// let channel = connection.with_interceptor(TraceCalls::default());
 /// # }
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct TraceCalls {
-    observe: Arc<ObserveCalls<fn(&CallEnd<'_>)>>,
     link: Option<Arc<Link>>,
 }
 
 /// Connects a span with an external tracing system.
 type Link = dyn Fn(&Span, Option<TraceContext>) -> Option<TraceContext> + Send + Sync;
-
-impl Default for TraceCalls {
-    fn default() -> Self {
-        Self { observe: Arc::new(ObserveCalls::new(record_end)), link: None }
-    }
-}
 
 impl TraceCalls {
     /// Lets another tracing system, such as `tracing-opentelemetry`, choose the ids of traces and spans.
@@ -53,7 +46,7 @@ impl TraceCalls {
         self,
         span_context: impl Fn(&Span, Option<TraceContext>) -> Option<TraceContext> + Send + Sync + 'static,
     ) -> Self {
-        Self { link: Some(Arc::new(span_context)), ..self }
+        Self { link: Some(Arc::new(span_context)) }
     }
 
     /// Determines the trace context of the call, and adds it to the span and the metadata.
@@ -81,7 +74,7 @@ impl Interceptor for TraceCalls {
         }
         self.link(&span, call);
         // This future is boxed, because it would otherwise enlarge the futures of calls without a span.
-        Box::pin(self.observe.intercept(call, next).instrument(span)).await
+        Box::pin(ObserveCalls::new(record_end).intercept(call, next).instrument(span)).await
     }
 }
 
