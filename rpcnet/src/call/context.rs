@@ -289,8 +289,6 @@ impl Context {
         origin: Origin,
         metadata: Metadata,
     ) -> Self {
-        let (response_metadata, has_response_metadata) = (Mutex::default(), AtomicBool::new(false));
-        let (cancelled, cancel_waker, started) = (AtomicBool::new(false), AtomicWaker::new(), AtomicBool::new(false));
         let inner = Inner {
             method,
             deadline,
@@ -301,11 +299,11 @@ impl Context {
             is_queued: AtomicBool::new(true),
             origin,
             metadata,
-            response_metadata,
-            has_response_metadata,
-            cancelled,
-            cancel_waker,
-            started,
+            response_metadata: Mutex::default(),
+            has_response_metadata: AtomicBool::new(false),
+            cancelled: AtomicBool::new(false),
+            cancel_waker: AtomicWaker::new(),
+            started: AtomicBool::new(false),
         };
         Self { inner: Arc::new(inner), changed_metadata: None }
     }

@@ -46,58 +46,49 @@ impl Method {
     #[doc(hidden)]
     #[must_use]
     pub const fn server_streaming(self) -> Self {
-        self.with_shape(MethodKind::ServerStreaming)
+        Self { kind: MethodKind::ServerStreaming, ..self }
     }
 
     /// Makes the method take a stream of requests.
     #[doc(hidden)]
     #[must_use]
     pub const fn client_streaming(self) -> Self {
-        self.with_shape(MethodKind::ClientStreaming)
+        Self { kind: MethodKind::ClientStreaming, ..self }
     }
 
     /// Makes the method take a stream of requests and return a stream.
     #[doc(hidden)]
     #[must_use]
     pub const fn bidirectional(self) -> Self {
-        self.with_shape(MethodKind::Bidirectional)
-    }
-
-    const fn with_shape(mut self, kind: MethodKind) -> Self {
-        self.kind = kind;
-        self
+        Self { kind: MethodKind::Bidirectional, ..self }
     }
 
     /// Marks the method as idempotent.
     #[doc(hidden)]
     #[must_use]
-    pub const fn idempotent(mut self) -> Self {
-        self.idempotent = true;
-        self
+    pub const fn idempotent(self) -> Self {
+        Self { idempotent: true, ..self }
     }
 
     /// Lets the handler complete even if the call is cancelled.
     #[doc(hidden)]
     #[must_use]
-    pub const fn no_cancel(mut self) -> Self {
-        self.cancellable = false;
-        self
+    pub const fn no_cancel(self) -> Self {
+        Self { cancellable: false, ..self }
     }
 
     /// Sets the default timeout of calls.
     #[doc(hidden)]
     #[must_use]
-    pub const fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
-        self
+    pub const fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
     }
 
     /// Restricts the method to callers whose certificate contains one of the names in `peers`.
     #[doc(hidden)]
     #[must_use]
-    pub const fn allow(mut self, peers: &'static [&'static str]) -> Self {
-        self.allowed_peers = peers;
-        self
+    pub const fn allow(self, peers: &'static [&'static str]) -> Self {
+        Self { allowed_peers: peers, ..self }
     }
 
     /// Returns the method's name on the wire, `Service.method`.

@@ -15,7 +15,7 @@ use std::{fmt, sync::Arc};
 /// assert!(peer.has_name("spiffe://prod/*"));
 /// assert!(!peer.has_name("spiffe://test/*"));
 /// ```
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PeerIdentity(Arc<[String]>);
 
 impl PeerIdentity {
@@ -59,12 +59,6 @@ pub(crate) fn is_pattern(pattern: &str) -> bool {
 /// Returns whether a name is a URI. DNS names contain no colon.
 pub(crate) fn is_uri(name: &str) -> bool {
     name.contains(':')
-}
-
-impl fmt::Debug for PeerIdentity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("PeerIdentity").field(&self.0).finish()
-    }
 }
 
 /// Formats the names as a list, with control characters escaped.

@@ -22,7 +22,7 @@ pub(crate) struct Queue {
     state: Mutex<State>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     /// The messages with their memory usage.
     messages: VecDeque<(Bytes, usize)>,
@@ -83,23 +83,7 @@ impl Queue {
     /// Creates a queue whose bytes also count against a shared limit until they are delivered (see
     /// [`Queue::set_in_transit`]).
     pub(crate) fn with_budget(bytes_max: usize, budget: Option<Box<dyn ByteBudget>>) -> Self {
-        let state = State {
-            messages: VecDeque::new(),
-            bytes: 0,
-            bytes_max,
-            message_bytes: 0,
-            in_transit: 0,
-            budget,
-            held: 0,
-            kept: None,
-            overflowed: false,
-            full: false,
-            end: None,
-            closed: false,
-            reader: None,
-            writer: None,
-        };
-        Self { state: Mutex::new(state) }
+        Self { state: Mutex::new(State { bytes_max, budget, ..State::default() }) }
     }
 
     /// Waits for room. Only one task may wait.
