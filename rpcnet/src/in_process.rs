@@ -1,13 +1,15 @@
 //! A channel to a service in the same process.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
     Context, Executed, Metadata, PeerIdentity, RpcError, Service,
-    call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
+    call::{
+        Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, debug_fields, expired_unsent,
+    },
     channel::{Channel, RequestSink, ResponseReceiver, ResponseSource, sealed::Sealed},
     codec::Body,
     config::DEFAULT_TIMEOUT,
@@ -217,8 +219,4 @@ impl Channel for InProcess {
     }
 }
 
-impl fmt::Debug for InProcess {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InProcess").field("timeout", &self.timeout).finish_non_exhaustive()
-    }
-}
+debug_fields!(InProcess { timeout });

@@ -20,7 +20,7 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{ClientMemory, Metadata, PeerIdentity};
+use super::{ClientMemory, Metadata, PeerIdentity, debug_fields};
 use crate::{RpcError, lifecycle::Lifecycle};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
@@ -516,11 +516,7 @@ impl<F: Future> Future for ScopedFuture<F> {
     }
 }
 
-impl<F> fmt::Debug for ScopedFuture<F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ScopedFuture").field("context", &self.context).finish_non_exhaustive()
-    }
-}
+debug_fields!(ScopedFuture<F> { context });
 
 impl fmt::Debug for Context {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -5,6 +5,7 @@
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
 mod context;
+mod debug;
 mod decoded;
 pub(crate) mod error_traits;
 mod failed_attempts;
@@ -25,6 +26,7 @@ mod timeline;
 
 pub(crate) use context::{CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};
+pub(crate) use debug::debug_fields;
 pub(crate) use decoded::{ClientMemory, ReservedMemory, decode_counted};
 pub use failed_attempts::FailedAttempts;
 pub(crate) use message_counts::{CountedMessages, MessageCounts};

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::Stream;
 
 use super::{
-    CallStreams, Context, CountedMessages, Queue,
+    CallStreams, Context, CountedMessages, Queue, debug_fields,
     decoded::{ClientMemory, ReservedMemory, decode_counted},
 };
 use crate::{
@@ -121,11 +121,7 @@ impl<T> Drop for Streaming<T> {
     }
 }
 
-impl<T> fmt::Debug for Streaming<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Streaming").field("ended", &self.ended).finish_non_exhaustive()
-    }
-}
+debug_fields!(Streaming<T> { ended });
 
 /// A stream of requests that a caller passes to a method: any `Stream<Item = T> + Send + 'static`, or a stream of
 /// `Result`s that was converted by [`fallible_requests`]. No other types implement this trait.

@@ -1,7 +1,6 @@
 //! Runs interceptors around the calls of typed clients.
 
 use std::{
-    fmt,
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::{
@@ -18,7 +17,7 @@ use tokio::time::{sleep_until, timeout_at};
 use super::{Channel, RawResponseStream, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     Executed, RpcError,
-    call::{Encode, Phase, Response, StreamingCall, UnaryCall, expired_in_interceptor},
+    call::{Encode, Phase, Response, StreamingCall, UnaryCall, debug_fields, expired_in_interceptor},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
 };
@@ -101,11 +100,7 @@ impl<C: Clone, I> Clone for InterceptedChannel<C, I> {
     }
 }
 
-impl<C: fmt::Debug, I> fmt::Debug for InterceptedChannel<C, I> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InterceptedChannel").field("channel", &self.channel).finish_non_exhaustive()
-    }
-}
+debug_fields!(InterceptedChannel<C: Debug, I> { channel });
 
 /// Makes a unary call after its interceptors have run. Dropping it cancels the call.
 struct Unary<'a, F> {

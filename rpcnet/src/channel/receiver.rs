@@ -1,7 +1,6 @@
 //! The receiving end of a streaming call.
 
 use std::{
-    fmt,
     net::SocketAddr,
     sync::Arc,
     task::{self, Poll, ready},
@@ -11,7 +10,7 @@ use bytes::Bytes;
 
 use crate::{
     RpcError,
-    call::{Queue, Response, StreamingCall, StreamingHandler, Timeline},
+    call::{Queue, Response, StreamingCall, StreamingHandler, Timeline, debug_fields},
     carrier::{
         ReceiveStream,
         frames::{FRAMES_PER_TURN, join, truncated},
@@ -300,11 +299,7 @@ impl ResponseSource {
     }
 }
 
-impl fmt::Debug for ResponseReceiver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ResponseReceiver").field("end", &self.end).finish_non_exhaustive()
-    }
-}
+debug_fields!(ResponseReceiver { end });
 
 /// The number of received bytes that count as one frame towards [`FRAMES_PER_TURN`]. The receiver therefore yields
 /// after at most 1 MiB.

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
-    call::{CountedMessages, Response, StreamingCall, deadline_exceeded},
+    call::{CountedMessages, Response, StreamingCall, deadline_exceeded, debug_fields},
     codec::{Body, Cursor, ReceivedLists, copy_if_small},
     error::executed_by,
     interceptors::{Interception, Success},
@@ -347,11 +347,7 @@ impl<T, E> Stream for ResponseStream<T, E> {
     }
 }
 
-impl<T, E> fmt::Debug for ResponseStream<T, E> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ResponseStream").field("raw", &self.raw).finish_non_exhaustive()
-    }
-}
+debug_fields! { ResponseStream<T, E> { raw } }
 
 /// Waits for the response of a call that has a stream of requests and a single response.
 pub(super) async fn collect_response(

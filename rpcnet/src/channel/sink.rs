@@ -1,7 +1,6 @@
 //! The sending end of a streaming call.
 
 use std::{
-    fmt,
     sync::Arc,
     task::{self, Poll, ready},
 };
@@ -11,7 +10,7 @@ use tokio::sync::Semaphore;
 
 use crate::{
     Executed, RpcError,
-    call::{Closed, StreamingHandler, call_cancelled},
+    call::{Closed, StreamingHandler, call_cancelled, debug_fields},
     carrier::SendStream,
     proto::{Encoding, begin_message, end_message, put_end},
 };
@@ -162,11 +161,7 @@ fn check_size(length: usize, bytes_max: usize) -> Result<(), RpcError> {
     if length <= bytes_max { Ok(()) } else { Err(RpcError::request_too_large(length, bytes_max)) }
 }
 
-impl fmt::Debug for RequestSink {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RequestSink").finish_non_exhaustive()
-    }
-}
+debug_fields!(RequestSink {});
 
 /// The size of a batch of requests in bytes: about ten packets, so that one system call sends many requests.
 const BATCH_BYTES: usize = 16 * 1024;

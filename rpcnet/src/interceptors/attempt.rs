@@ -1,7 +1,6 @@
 //! Interceptors that run for each attempt of a call.
 
 use std::{
-    fmt,
     future::{Future, poll_fn},
     net::SocketAddr,
     pin::{Pin, pin},
@@ -15,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{Call, Interception, Interceptor, Success};
 use crate::{
     ErrorKind, Executed, Metadata, RpcError,
-    call::{Response, expired_in_interceptor},
+    call::{Response, debug_fields, expired_in_interceptor},
     proto::Encoding,
 };
 
@@ -202,14 +201,6 @@ impl Attempt {
     }
 }
 
-impl fmt::Debug for AttemptInterceptors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AttemptInterceptors").finish_non_exhaustive()
-    }
-}
+debug_fields!(AttemptInterceptors {});
 
-impl fmt::Debug for Attempt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Attempt").field("has_ended", &self.has_ended).finish_non_exhaustive()
-    }
-}
+debug_fields!(Attempt { has_ended });

@@ -5,7 +5,7 @@ use std::fmt;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{Metadata, RpcError};
+use crate::{Metadata, RpcError, call::debug_fields};
 
 /// Sends a bearer token with each call of a client, as the metadata `authorization`.
 ///
@@ -42,11 +42,7 @@ impl Interceptor for SendBearerToken {
     }
 }
 
-impl fmt::Debug for SendBearerToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SendBearerToken").finish_non_exhaustive()
-    }
-}
+debug_fields!(SendBearerToken {});
 
 /// Refuses calls without a valid bearer token with [`ErrorKind::Unauthenticated`](crate::ErrorKind::Unauthenticated).
 ///
@@ -113,11 +109,7 @@ where
     }
 }
 
-impl<F> fmt::Debug for RequireBearerToken<F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RequireBearerToken").finish_non_exhaustive()
-    }
-}
+debug_fields!(RequireBearerToken<F> {});
 
 const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "Bearer ";

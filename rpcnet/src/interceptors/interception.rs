@@ -1,7 +1,6 @@
 //! Interceptors of a call that outlives the function which starts it, such as a stream of responses.
 
 use std::{
-    fmt,
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::Arc,
@@ -12,7 +11,10 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{Call, Next, Success};
-use crate::{Executed, Metadata, RpcError, call::expired_in_interceptor};
+use crate::{
+    Executed, Metadata, RpcError,
+    call::{debug_fields, expired_in_interceptor},
+};
 
 type CallResult = Result<Success, RpcError>;
 
@@ -146,8 +148,4 @@ impl Interception {
     }
 }
 
-impl fmt::Debug for Interception {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Interception").finish_non_exhaustive()
-    }
-}
+debug_fields!(Interception {});

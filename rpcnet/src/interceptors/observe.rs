@@ -1,11 +1,11 @@
 //! Reports the end of each call.
 
-use std::{fmt, net::SocketAddr, thread, time::Duration};
+use std::{net::SocketAddr, thread, time::Duration};
 
 use tokio::time::Instant;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{ErrorKind, Executed, Method, RpcError};
+use crate::{ErrorKind, Executed, Method, RpcError, call::debug_fields};
 
 /// Calls a function at the end of each call, including cancelled ones. This is useful for metrics and logs.
 ///
@@ -65,11 +65,7 @@ impl<F: Fn(&CallEnd<'_>) + Send + Sync + 'static> Interceptor for ObserveCalls<F
     }
 }
 
-impl<F> fmt::Debug for ObserveCalls<F> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ObserveCalls").finish_non_exhaustive()
-    }
-}
+debug_fields!(ObserveCalls<F> {});
 
 /// Measures a call in flight, and passes its duration and its error to a function. If the timer is dropped without
 /// [`CallTimer::stop`], it determines the error itself: a panic, a missed deadline, or else a cancellation.

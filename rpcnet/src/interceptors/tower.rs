@@ -11,7 +11,7 @@ use tower_layer::Layer;
 use tower_service::Service;
 
 use super::{Call, Interception, Interceptor, Next, Success, interception::HandOver};
-use crate::{ErrorKind, Executed, RpcError};
+use crate::{ErrorKind, Executed, RpcError, call::debug_fields};
 
 /// An interceptor that passes calls through a `tower` layer. Requires the feature `tower`.
 ///
@@ -116,8 +116,4 @@ fn rpc_error(error: Box<dyn Error + Send + Sync>) -> RpcError {
     }
 }
 
-impl std::fmt::Debug for TowerCall {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("TowerCall").field("call", &self.call).finish_non_exhaustive()
-    }
-}
+debug_fields!(TowerCall { call });

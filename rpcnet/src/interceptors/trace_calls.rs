@@ -1,6 +1,6 @@
 //! Creates a span for each call.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use tracing::{
     Instrument, Span,
@@ -8,7 +8,7 @@ use tracing::{
 };
 
 use super::{Call, CallEnd, Interceptor, Next, ObserveCalls, Success, TraceContext};
-use crate::{ErrorClass, RpcError};
+use crate::{ErrorClass, RpcError, call::debug_fields};
 
 /// Creates a [`tracing`] span for each call, and propagates the trace to called servers.
 ///
@@ -135,8 +135,4 @@ fn record_end(end: &CallEnd<'_>) {
     }
 }
 
-impl fmt::Debug for TraceCalls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TraceCalls").finish_non_exhaustive()
-    }
-}
+debug_fields!(TraceCalls {});

@@ -1,7 +1,6 @@
 //! Runs interceptors around handlers.
 
 use std::{
-    fmt,
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::Arc,
@@ -11,6 +10,7 @@ use std::{
 use super::{EncodedCall, Reply, Service};
 use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
+    call::debug_fields,
     interceptors::{Call, Interceptor, Next, Success},
     log_limit::LogLimit,
     proto::Status,
@@ -47,11 +47,7 @@ impl<S: Clone, I> Clone for InterceptedService<S, I> {
     }
 }
 
-impl<S: fmt::Debug, I> fmt::Debug for InterceptedService<S, I> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("InterceptedService").field("service", &self.service).finish_non_exhaustive()
-    }
-}
+debug_fields!(InterceptedService<S: Debug, I> { service });
 
 /// Passes an incoming call through the interceptor. The call's [`Context`] must be current. `serve` returns the
 /// handler's future, which runs when the interceptor calls [`Next::run`]. `method` is `None` if the method is unknown.
