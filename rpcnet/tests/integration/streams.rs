@@ -382,7 +382,7 @@ async fn cpu_bound_stream_sees_cancellation() {
 }
 
 /// This test depends on how s2n-quic handles reads into an empty buffer: see `poll_failure` in
-/// `transport/quic/stream.rs`.
+/// `carrier/quic/workarounds/stream.rs`.
 #[tokio::test]
 async fn cancellation_reaches_a_handler_that_does_not_read() {
     let window = |config: ServerConfigBuilder| config.with_stream_window_size(256 * 1024);
