@@ -2,6 +2,7 @@
 
 use std::{
     future::Future,
+    mem,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     sync::Arc,
@@ -105,10 +106,12 @@ impl ReplyFuture {
             // have failed at the same deadline.
             return Poll::Pending;
         }
-        self.started = true;
+        let is_first_poll = !mem::replace(&mut self.started, true);
         self.polled_at = Some(start);
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
-        self.route.offload.record(start.elapsed());
+        if is_first_poll {
+            self.route.offload.record(start.elapsed());
+        }
         polled.unwrap_or_else(|_| Poll::Ready(self.route.panicked(self.share.as_deref())))
     }
 
@@ -277,6 +280,20 @@ mod tests {
         drop((future, waker));
         assert_eq!(Arc::strong_count(&task), 1);
         drop(context);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn later_polls_of_a_call_do_not_excuse_a_slow_first_poll() {
+        let (route, context) = (route(), Context::new("", None, true, Origin::default(), Metadata::default()));
+        route.offload.record(Duration::from_millis(2));
+        let handler = Box::pin(async {
+            for _ in 0..1000 {
+                tokio::task::yield_now().await;
+            }
+            Reply::status(Status::Ok, "")
+        });
+        ReplyFuture::new(handler, context, Arc::clone(&route), None, Some(Instant::now())).await;
+        assert!(!route.offload.runs_inline());
     }
 
     #[tokio::test(start_paused = true)]

@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures::future::{join, lazy};
-use tokio::{runtime::Handle, time::Instant};
+use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
 
 pub(crate) use dispatcher::{Dispatch, FirstPoll};
 pub(crate) use handler_task::ReplyFuture;
@@ -49,13 +49,15 @@ pub(crate) struct Gate {
     identity: Option<PeerIdentity>,
     /// The resources of the caller's connection. `None` for a caller in the same process, which has no limits.
     share: Option<Arc<Share>>,
+    /// The permits for the caller's handlers that wait in the queue of `application` for their first poll.
+    starts: Option<Arc<Semaphore>>,
 }
 
 impl Gate {
     /// Creates the gate of a connection whose tasks run on the current runtime.
     pub(crate) fn of_connection(router: &Arc<Router>, application: &Handle, share: &Arc<Share>) -> Self {
         let gate = Self::in_process(router, share.identity.clone());
-        Self { application: application.clone(), share: Some(Arc::clone(share)), ..gate }
+        Self { application: application.clone(), share: Some(Arc::clone(share)), starts: Some(share.starts()), ..gate }
     }
 
     /// Creates a gate whose handlers run on the current runtime.
@@ -66,6 +68,7 @@ impl Gate {
             io: Handle::current(),
             identity,
             share: None,
+            starts: None,
         }
     }
 
@@ -102,8 +105,7 @@ impl Gate {
         Ok((route, metadata))
     }
 
-    /// Counts a refusal, and returns its reply. It also counts for `route`, unless the call has no method or clients
-    /// repeat it.
+    /// Counts a refusal, and returns its reply. It also counts for `route`, if one is given.
     #[cold]
     fn refuse(&self, route: Option<&Route>, status: Status) -> Reply {
         if let Some(route) = route {
@@ -160,16 +162,16 @@ impl Gate {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let Some(starts) = self.share.as_ref().filter(|_| !call.has_started()).map(|share| share.starts()) else {
+        let Some(starts) = self.starts.as_ref().filter(|_| !call.has_started()) else {
             return drop(self.application.spawn(run(call)));
         };
         let start = |permit, call| join(lazy(|_| drop(permit)), call);
-        if let Ok(permit) = Arc::clone(&starts).try_acquire_owned() {
+        if let Ok(permit) = Arc::clone(starts).try_acquire_owned() {
             return drop(self.application.spawn(start(Some(permit), run(call))));
         }
         let (application, context, cancellable) =
             (self.application.clone(), call.context().clone(), call.route().cancellable);
-        let call = run(call);
+        let (call, starts) = (run(call), Arc::clone(starts));
         self.io.spawn(async move {
             let permit = tokio::select! {
                 biased;

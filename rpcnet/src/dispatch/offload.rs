@@ -2,14 +2,14 @@
 //!
 //! Spawning a task costs more than a handler that completes within a microsecond. A CPU-bound handler also completes at
 //! its first poll, but would delay later calls and leave other cores idle. Therefore, a handler runs inline while its
-//! polls take at most [`FAST`] on average.
+//! first polls take at most [`FAST`] on average. Later polls do not count, because they never run inline.
 
 use std::{
     sync::atomic::{AtomicI64, Ordering},
     time::Duration,
 };
 
-/// The credit of a method in nanoseconds. Each poll of its handler adds [`FAST`] and subtracts its own duration.
+/// The credit of a method in nanoseconds. Each first poll of its handler adds [`FAST`] and subtracts its own duration.
 ///
 /// Interrupts and other threads make single polls slow, many times a second. The credit absorbs them.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ impl OffloadPolicy {
         self.0.load(Ordering::Relaxed) >= 0
     }
 
-    /// Records the duration of a poll, on any thread.
+    /// Records the duration of a first poll, on any thread.
     #[inline]
     pub(crate) fn record(&self, poll: Duration) {
         // A method with full credit is only read, so that threads do not compete for its cache line.

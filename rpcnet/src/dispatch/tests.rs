@@ -67,6 +67,16 @@ async fn cancelled_call_does_not_wait_for_the_handlers_of_its_peer() {
     assert_eq!(call.reply().await.status, Status::CancelledBeforeStart);
 }
 
+#[tokio::test(start_paused = true)]
+async fn blocked_io_thread_does_not_stall_the_calls_of_its_peer_on_other_threads() {
+    let (server, runtime) = (Counter::new(), Handle::current());
+    let share = server.gate(&runtime).share.expect("a connection");
+    let blocked = std::thread::scope(|scope| scope.spawn(|| share.starts()).join()).expect("no panic");
+    let _all = blocked.acquire_many(16).await.expect("open");
+    let call = start(&Gate::of_connection(&server.router, &runtime, &share));
+    assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(1), position(call)).await, Ok(0));
+}
+
 #[tokio::test]
 async fn shutdown_of_the_runtime_ends_all_waiting_calls_as_never_run() {
     let (server, application) = (Counter::new(), Builder::new_current_thread().build().expect("a runtime"));

@@ -18,7 +18,11 @@ use tokio::{sync::Semaphore, time::Instant};
 use super::{
     PeerKey, Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::Usage, refusals::Refusals,
 };
-use crate::{lifecycle::Lifecycle, log_limit::LogLimit, sys::SCHEDULING_DELAY_MAX};
+use crate::{
+    lifecycle::Lifecycle,
+    log_limit::LogLimit,
+    sys::{PerThread, SCHEDULING_DELAY_MAX},
+};
 
 /// A quantity that is counted for the server, for each peer and for each connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +75,7 @@ pub(crate) struct Accounts {
     pub(super) used: Counters,
     peers: Mutex<HashMap<PeerKey, Arc<Account>>>,
     /// The number of threads that run handlers.
-    threads: usize,
+    pub(super) threads: usize,
 }
 
 /// The resources that all connections of a peer use together, and the peer's recent misbehaviour.
@@ -79,8 +83,9 @@ pub(crate) struct Accounts {
 pub(super) struct Account {
     pub(super) key: PeerKey,
     pub(super) used: Counters,
-    /// Permits for handlers that wait in the runtime's queue for their first poll.
-    pub(super) starts: Arc<Semaphore>,
+    /// Permits for handlers that wait in the runtime's queue for their first poll. Each IO thread has its own, because
+    /// the waiting calls of a blocked thread would otherwise receive all of them.
+    pub(super) starts: PerThread<Semaphore>,
     /// Whether [`Conduct::panics`] has entries. If not, calls take no lock.
     has_panics: AtomicBool,
     conduct: Mutex<Conduct>,
@@ -127,7 +132,7 @@ impl Accounts {
         if peers.len() == peers.capacity() {
             peers.retain(|_, account| Arc::strong_count(account) > 1 || !account.is_forgiven());
         }
-        Arc::clone(peers.entry(key).or_insert_with(|| Arc::new(Account::new(key, self.threads))))
+        Arc::clone(peers.entry(key).or_insert_with(|| Arc::new(Account::new(key))))
     }
 
     /// Counts a connection, from the start of its handshake until its carrier forgets it. QUIC may do so long after the
@@ -182,11 +187,16 @@ impl Accounts {
 }
 
 impl Account {
-    fn new(key: PeerKey, threads: usize) -> Self {
+    fn new(key: PeerKey) -> Self {
         let incidents = RateLimiter::new(BLOCKED_FOR, FREE_INCIDENTS);
         let conduct = Mutex::new(Conduct { incidents, last_incident: None, panics: BTreeMap::new() });
-        let starts = Arc::new(Semaphore::new(STARTS_PER_THREAD * threads));
-        Self { key, used: Counters::default(), starts, has_panics: AtomicBool::new(false), conduct }
+        Self {
+            key,
+            used: Counters::default(),
+            starts: PerThread::default(),
+            has_panics: AtomicBool::new(false),
+            conduct,
+        }
     }
 
     /// Records that a connection has ended shortly after it had used up its memory.
@@ -242,10 +252,13 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before
 /// the IO thread passes them the next handlers.
-const STARTS_PER_THREAD: usize = 16;
+pub(super) const STARTS_PER_THREAD: usize = 16;
 
-/// How long a peer is blocked, and how long a shortage of memory counts against its connection.
-pub(super) const BLOCKED_FOR: Duration = Duration::from_secs(30);
+/// How long a peer is blocked.
+const BLOCKED_FOR: Duration = Duration::from_secs(30);
+
+/// A connection that ends within this time after a shortage of memory is an incident.
+pub(super) const SHORTAGE_COUNTS_FOR: Duration = Duration::from_secs(10);
 
 /// The number of incidents that a peer may have without being blocked. Honest clients may also reconnect when the server
 /// had no memory for a request.
@@ -306,7 +319,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn limits_only_the_peer_and_the_method_with_many_panics() {
-        let [one, other] = [1, 2].map(|peer| Account::new(Local(peer), 1));
+        let [one, other] = [1, 2].map(|peer| Account::new(Local(peer)));
         (0..PANIC_BURST).for_each(|_| one.record_panic(7));
         assert!(!one.has_too_many_panics(7));
         one.record_panic(7);

@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::atomic::{AtomicUsize, Ordering},
 };
 
 use parking_lot::Mutex;
@@ -18,8 +18,8 @@ use super::SMALL_MESSAGE_BYTES;
 /// would then wait for as much memory.
 #[derive(Debug, Default)]
 pub(crate) struct ResponseSizes {
-    /// Whether `sizes` has entries. If not, calls take no lock.
-    has_sizes: AtomicBool,
+    /// The largest of `sizes`, with which most calls need no lock.
+    largest: AtomicUsize,
     sizes: Mutex<BTreeMap<u64, usize>>,
 }
 
@@ -27,18 +27,28 @@ impl ResponseSizes {
     /// Returns the expected size of a method's next response in bytes, or 0 if it is small.
     #[inline]
     pub(crate) fn expected(&self, method_id: u64) -> usize {
-        if self.has_sizes.load(Ordering::Relaxed) { self.sizes.lock().get(&method_id).copied().unwrap_or(0) } else { 0 }
+        if self.largest() > 0 { self.sizes.lock().get(&method_id).copied().unwrap_or(0) } else { 0 }
+    }
+
+    /// Returns whether a method's next response is expected to have more than `bytes` bytes.
+    #[inline]
+    pub(crate) fn exceed(&self, method_id: u64, bytes: usize) -> bool {
+        self.largest() > bytes && self.expected(method_id) > bytes
+    }
+
+    fn largest(&self) -> usize {
+        self.largest.load(Ordering::Relaxed)
     }
 
     /// Records the size of a response.
     pub(crate) fn record(&self, method_id: u64, bytes: usize) {
-        if bytes > SMALL_MESSAGE_BYTES || self.has_sizes.load(Ordering::Relaxed) {
+        if bytes > SMALL_MESSAGE_BYTES || self.largest() > 0 {
             let mut sizes = self.sizes.lock();
             match next(sizes.get(&method_id).copied().unwrap_or(0), bytes) {
                 0 => sizes.remove(&method_id),
                 next => sizes.insert(method_id, next),
             };
-            self.has_sizes.store(!sizes.is_empty(), Ordering::Relaxed);
+            self.largest.store(sizes.values().copied().max().unwrap_or(0), Ordering::Relaxed);
         }
     }
 }

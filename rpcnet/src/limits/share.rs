@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     Accounts, PeerKey, Purpose, Refusal, Resource, SMALL_MESSAGE_BYTES, ServerLimits,
-    account::{Account, BLOCKED_FOR, Counters},
+    account::{Account, Counters, SHORTAGE_COUNTS_FOR, STARTS_PER_THREAD},
     fair_share::Usage,
     progress::Progress,
     unread::Unread,
@@ -146,9 +146,9 @@ impl Share {
         self.is_closing.load(Ordering::Relaxed) || life.is_draining() && life.is_stopped()
     }
 
-    /// Returns the permits for the peer's handlers that wait for their first poll.
+    /// Returns the permits for the peer's handlers that have arrived on this thread and wait for their first poll.
     pub(crate) fn starts(&self) -> Arc<Semaphore> {
-        Arc::clone(&self.account.starts)
+        self.account.starts.get_or(|| Semaphore::new(STARTS_PER_THREAD * self.accounts.threads))
     }
 
     pub(crate) fn record_panic(&self, method_id: u64) {
@@ -271,7 +271,7 @@ impl Share {
     /// Records that the connection has ended.
     pub(crate) fn on_end(&self) {
         self.limit_unread(0);
-        if self.out_of_memory_at.lock().is_some_and(|at| at.elapsed() < BLOCKED_FOR) {
+        if self.out_of_memory_at.lock().is_some_and(|at| at.elapsed() < SHORTAGE_COUNTS_FOR) {
             self.account.record_incident();
         }
     }

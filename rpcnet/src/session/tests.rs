@@ -134,6 +134,17 @@ async fn connect() -> (Caller, Served) {
     (Caller::open(calling).await, served)
 }
 
+/// Opens the control stream of a caller that is not this crate's, and sends its hello.
+async fn say_hello(carrier: &carrier::Connection) -> carrier::Stream {
+    let (receive, mut control) = carrier.open().await.expect("a stream");
+    let mut hello = BytesMut::new();
+    hello.put_u8(StreamKind::Control.byte());
+    Hello::new(0, 1000).put(&mut hello);
+    control.send(hello.freeze()).await.expect("room");
+    settle().await;
+    (receive, control)
+}
+
 /// Lets all tasks run until they wait.
 async fn settle() {
     sleep(Duration::from_millis(1)).await;
@@ -152,6 +163,17 @@ async fn either_end_of_a_connection_can_call() {
         let [calling, serving] = ends;
         let (_served, caller) = (Served::start(serving), Caller::open(calling).await);
         assert_eq!(caller.call("echo", "hello", TIMEOUT).await.expect("no panic").expect("a response"), "hello");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hello_timeout_closes_only_a_connection_without_hello() {
+    for has_hello in [false, true] {
+        let [(carrier, _acceptor), serving] = memory::pair();
+        let served = Served::start(serving);
+        let _control = if has_hello { Some(say_hello(&carrier).await) } else { None };
+        sleep(20 * SECOND).await;
+        assert_eq!(served.task.is_finished(), !has_hello);
     }
 }
 
@@ -222,12 +244,7 @@ async fn drain_finishes_calls_in_flight_and_moves_new_ones() {
 async fn drain_serves_a_caller_that_ignores_the_go_away_for_two_seconds() {
     let [(carrier, _acceptor), serving] = memory::pair();
     let served = Served::start(serving);
-    let (_control, mut control) = carrier.open().await.expect("a stream");
-    let mut hello = BytesMut::new();
-    hello.put_u8(StreamKind::Control.byte());
-    Hello::new(0, 1000).put(&mut hello);
-    control.send(hello.freeze()).await.expect("room");
-    settle().await;
+    let _control = say_hello(&carrier).await;
     let (receive, mut lane) = carrier.open().await.expect("a stream");
     let mut responses = FrameReceiver::opened(receive);
     lane.send(vec![StreamKind::Lane.byte()].into()).await.expect("room");

@@ -16,9 +16,15 @@ use parking_lot::Mutex;
 
 pub(crate) use uptime::uptime;
 
-/// A value for each thread, for counters. Threads that write to the same cache line would slow each other down.
-#[derive(Debug, Default)]
+/// A value for each thread, such as a counter. Threads that write to the same cache line would slow each other down.
+#[derive(Debug)]
 pub(crate) struct PerThread<T>(Mutex<HashMap<ThreadId, Arc<T>>>);
+
+impl<T> Default for PerThread<T> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
 
 impl<T> PerThread<T> {
     /// Returns the value of the current thread.

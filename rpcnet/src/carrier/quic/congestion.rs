@@ -71,7 +71,6 @@ pub(super) struct Controller {
 }
 
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "most paths use the large variant")]
 enum Algorithm {
     Cubic(CubicCongestionController),
     Bbr(Box<BbrCongestionController>),

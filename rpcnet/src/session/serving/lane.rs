@@ -278,8 +278,9 @@ impl<'a> Lane<'a> {
         let (session, start) = (self.session, self.clock);
         self.received_bytes += message.len();
         let request_bytes = message.len() + metadata.memory_bytes();
-        self.context.reset(start, route.name, session.begin_call(route, head, start), route.cancellable, metadata);
-        if !route.offload.runs_inline() || session.response_sizes.expected(route.id) > LANE_MESSAGE_BYTES_MAX {
+        session.count_call(route, head, start);
+        self.context.reset(start, route.name, session.deadline(route, head, start), route.cancellable, metadata);
+        if !route.offload.runs_inline() || session.response_sizes.exceed(route.id, LANE_MESSAGE_BYTES_MAX) {
             // The call may wait for a long time, so it must not keep a whole packet buffer alive.
             let call = EncodedCall::new(head.method_id, copy_if_small(message), head.fields.encoding);
             let handler = session.gate.prepare(route, call, self.context.share(), start);

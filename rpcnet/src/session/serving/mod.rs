@@ -140,13 +140,18 @@ impl Session {
         }
     }
 
-    /// Counts an admitted request that has arrived at `now`, and returns the deadline for its handler.
+    /// Counts a call whose whole request has arrived at `now`.
+    #[inline]
+    fn count_call(&self, route: &Route, head: &RequestHead, now: Instant) {
+        self.usage.count((route.service, route.position), &head.fields, now);
+    }
+
+    /// Returns the deadline for the handler of a request that has arrived at `now`.
     ///
     /// It is slightly earlier than the caller's deadline. If the handler misses it, the caller still receives the
     /// server's error, which tells how the time was spent.
     #[inline]
-    fn begin_call(&self, route: &Route, head: &RequestHead, now: Instant) -> Option<Instant> {
-        self.usage.count((route.service, route.position), &head.fields, now);
+    fn deadline(&self, route: &Route, head: &RequestHead, now: Instant) -> Option<Instant> {
         let left_ms = head.time_left_ms - (head.time_left_ms / 32).min(RESPONSE_MS_MAX);
         let left = (left_ms != 0).then(|| Duration::from_millis(left_ms.into()));
         let longest = self.share.limits().timeout_max;

@@ -62,7 +62,7 @@ pub(super) async fn serve(
         Ok(admitted) => admitted,
         Err(refusal) => return respond(session, send, head.call_id, refusal).await,
     };
-    let deadline = session.begin_call(route, &head, Instant::now());
+    let deadline = session.deadline(route, &head, Instant::now());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallPermit::new(&session.share, is_streaming);
     let read = match route.raw && is_streaming {
@@ -74,6 +74,7 @@ pub(super) async fn serve(
         Ok(read) => read,
         Err(refusal) => return respond(session, send, head.call_id, session.finish(refusal)).await,
     };
+    session.count_call(route, &head, Instant::now());
     let context = Context::new(route.name, deadline, route.cancellable, session.origin(), metadata);
     open.start(&context);
     // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.

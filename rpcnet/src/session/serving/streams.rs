@@ -53,8 +53,11 @@ pub(super) async fn accept(session: &Arc<Session>, mut acceptor: Acceptor) -> Cl
                 Err(panic) => return violation(session, &panic),
             },
             () = &mut hello_timeout, if session.hello.get().is_none() => {
-                share.log("client disconnected: no hello frame within the handshake timeout", "");
-                return CloseCode::HelloTimeout;
+                // The hello may have arrived since this wait began.
+                if session.hello.get().is_none() {
+                    share.log("client disconnected: no hello frame within the handshake timeout", "");
+                    return CloseCode::HelloTimeout;
+                }
             }
             next = next => {
                 let Ok(Some(stream)) = next else {
