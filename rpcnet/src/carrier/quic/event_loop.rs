@@ -9,7 +9,7 @@ mod watchdog;
 
 use std::{
     future::Future,
-    mem,
+    io, mem,
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     task::{Context, Poll, Waker},
@@ -18,7 +18,9 @@ use std::{
 
 use s2n_quic_core::{
     endpoint::Endpoint,
-    io::{rx::Rx, tx::Tx},
+    inet::datagram::Header,
+    io::{rx, tx},
+    path::Tuple,
 };
 
 use super::clock::{Timer, TokioClock};
@@ -28,7 +30,7 @@ pub(super) use watchdog::Watched;
 
 /// The future of an endpoint. On a client, it completes when the handle and all connections are dropped. On a server,
 /// it runs until the runtime ends.
-pub(super) struct EventLoop<E: Endpoint, R: Receive<E>, T: Transmit<E>> {
+pub(super) struct EventLoop<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> {
     endpoint: E,
     receiver: R,
     sender: T,
@@ -49,19 +51,18 @@ pub(super) struct EventLoop<E: Endpoint, R: Receive<E>, T: Transmit<E>> {
 }
 
 /// A receiver of packets for an endpoint.
-pub(super) trait Receive<E: Endpoint>: Rx<PathHandle = E::PathHandle> + Direct {}
+pub(super) trait Receive {
+    /// Waits for packets. Fails if the runtime is ending, which ends the endpoint.
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
 
-impl<E: Endpoint, R: Rx<PathHandle = E::PathHandle> + Direct> Receive<E> for R {}
+    /// Calls `on_packet` for each packet of a batch.
+    fn for_each(&mut self, on_packet: impl FnMut(Header<Tuple>, &mut [u8]));
 
-/// A sender of an endpoint's packets.
-pub(super) trait Transmit<E: Endpoint>: Tx<PathHandle = E::PathHandle> + Direct {}
-
-impl<E: Endpoint, T: Tx<PathHandle = E::PathHandle> + Direct> Transmit<E> for T {}
-
-/// Socket IO that needs no runtime, because it never waits until the socket is ready.
-pub(super) trait Direct {
-    /// Renews the budget for sending or receiving packets. Returns whether packets may be ready to send or receive.
-    fn renew(&mut self) -> bool;
+    /// Renews the budget, and makes the next batch independent of the runtime, because it does not check that the
+    /// socket is ready. Returns whether more packets may be waiting.
+    fn renew(&mut self) -> bool {
+        false
+    }
 
     /// Returns whether packets are waiting, or `None` if this cannot be determined cheaply.
     fn is_readable(&self) -> Option<bool> {
@@ -71,6 +72,40 @@ pub(super) trait Direct {
     /// Returns whether the last batch contained packets.
     fn has_received(&self) -> bool {
         true
+    }
+}
+
+/// Passes a receiver's packets to s2n-quic.
+struct ReceiveQueue<'a, R>(&'a mut R);
+
+impl<R: Receive> rx::Queue for ReceiveQueue<'_, R> {
+    type Handle = Tuple;
+
+    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, on_packet: F) {
+        self.0.for_each(on_packet);
+    }
+
+    fn is_empty(&self) -> bool {
+        // s2n-quic only calls this if several receivers are combined.
+        false
+    }
+}
+
+/// A sender of an endpoint's packets. The default methods suit a sender that never runs out of capacity.
+pub(super) trait Transmit: tx::Queue<Handle = Tuple> {
+    /// Returns `Ready` when the sender has capacity again after it had run out.
+    fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<()> {
+        Poll::Pending
+    }
+
+    /// Sends the packets that `write` pushes.
+    fn queue(&mut self, write: impl FnOnce(&mut Self)) {
+        write(self);
+    }
+
+    /// Renews the budget without using the runtime. Returns whether more packets may be ready to send.
+    fn renew(&mut self) -> bool {
+        false
     }
 }
 
@@ -88,7 +123,7 @@ enum Round {
     Ended,
 }
 
-impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T> {
     pub(super) fn new(endpoint: E, receiver: R, sender: T) -> Self {
         Self {
             endpoint,
@@ -136,15 +171,12 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
         }
         match readable {
             Poll::Ready(Ok(())) => {
-                self.receiver.queue(|packets| self.endpoint.receive(packets, &self.clock));
+                self.endpoint.receive(&mut ReceiveQueue(&mut self.receiver), &self.clock);
                 // Processing many packets takes time, which must not count as part of the next round-trip measurements.
                 self.clock.refresh();
             }
             Poll::Ready(Err(_)) => return Round::Ended,
             Poll::Pending => {}
-        }
-        if let Poll::Ready(Err(_)) = writable {
-            return Round::Ended;
         }
         self.sender.queue(|packets| self.endpoint.transmit(packets, &self.clock));
         if let Some(timeout) = self.endpoint.timeout() {
@@ -239,7 +271,7 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> EventLoop<E, R, T> {
     }
 }
 
-impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> watchdog::Rescue for EventLoop<E, R, T> {
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> watchdog::Rescue for EventLoop<E, R, T> {
     fn is_active(&self) -> bool {
         self.is_active
     }
@@ -257,7 +289,7 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> watchdog::Rescue for EventLoop<
         self.sender.renew();
         for _ in 0..ROUNDS_MAX {
             self.clock.refresh();
-            self.receiver.queue(|packets| self.endpoint.receive(packets, &self.clock));
+            self.endpoint.receive(&mut ReceiveQueue(&mut self.receiver), &self.clock);
             self.transmit_now(cx);
             // This uses `|` instead of `||`, because both methods must be called.
             if !(self.receiver.renew() | self.sender.renew()) {
@@ -269,9 +301,9 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> watchdog::Rescue for EventLoop<
 }
 
 /// The event loop is safe to move, because no field is polled as a pinned future.
-impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> Unpin for EventLoop<E, R, T> {}
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> Unpin for EventLoop<E, R, T> {}
 
-impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> Future for EventLoop<E, R, T> {
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> Future for EventLoop<E, R, T> {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -285,7 +317,7 @@ impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> Future for EventLoop<E, R, T> {
     }
 }
 
-impl<E: Endpoint, R: Receive<E>, T: Transmit<E>> Drop for EventLoop<E, R, T> {
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> Drop for EventLoop<E, R, T> {
     /// Closes the connections that are still open, and sends the close frames. The runtime drops its tasks in any
     /// order, so other tasks may still hold handles of these connections. If they have just dropped the handles, the
     /// close frames have not been sent yet.

@@ -15,12 +15,12 @@ mod socket;
 mod steering;
 #[cfg(test)]
 mod tests;
-mod yield_budget;
 
 use std::{
-    io,
+    io, mem,
     net::{SocketAddr, UdpSocket},
     sync::{Arc, OnceLock, Weak},
+    task::{Context, Poll},
     time::Duration,
 };
 
@@ -177,6 +177,18 @@ pub(super) fn enlarge_receive_buffer(socket: &UdpSocket) -> io::Result<usize> {
 pub(super) fn mtu_config(max_mtu: u16) -> io::Result<mtu::Config> {
     let config = mtu::Config::builder().with_max_mtu(max_mtu).and_then(mtu::Builder::build);
     config.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))
+}
+
+/// Yields to the runtime once if `must_yield` is set, and clears it.
+///
+/// The event loop continues as long as anything is ready. Without yielding between batches, handlers on the same thread
+/// would wait until the network is silent.
+fn poll_yield(must_yield: &mut bool, cx: &mut Context<'_>) -> Poll<()> {
+    if mem::take(must_yield) {
+        cx.waker().wake_by_ref();
+        return Poll::Pending;
+    }
+    Poll::Ready(())
 }
 
 /// The minimum MTU for QUIC (RFC 9000, section 14): 1,200 bytes, plus 28 bytes of IP and UDP headers. s2n-quic starts

@@ -1,12 +1,11 @@
 //! Tests with a scripted endpoint and a network without packets.
 
-use std::{cell::Cell, convert::Infallible, sync::Arc, time::Duration};
+use std::{cell::Cell, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use s2n_quic::provider::event::{ConnectionInfo, ConnectionMeta, Subscriber};
 use s2n_quic_core::{
     endpoint::{CloseError, Type},
-    event::EndpointPublisher,
     inet::datagram::Header,
     io::{rx, tx},
     path::{Tuple, mtu},
@@ -80,10 +79,12 @@ struct SilentNetwork {
     checks: Cell<usize>,
 }
 
-impl Direct for SilentNetwork {
-    fn renew(&mut self) -> bool {
-        false
+impl Receive for SilentNetwork {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Pending
     }
+
+    fn for_each(&mut self, _: impl FnMut(Header<Tuple>, &mut [u8])) {}
 
     fn is_readable(&self) -> Option<bool> {
         self.checks.update(|checks| checks + 1);
@@ -91,51 +92,7 @@ impl Direct for SilentNetwork {
     }
 }
 
-impl Rx for SilentNetwork {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = Infallible;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Pending
-    }
-
-    fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
-        read(self);
-    }
-
-    fn handle_error<P: EndpointPublisher>(self, never: Infallible, _: &mut P) {
-        match never {}
-    }
-}
-
-impl rx::Queue for SilentNetwork {
-    type Handle = Tuple;
-
-    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, _: F) {}
-
-    fn is_empty(&self) -> bool {
-        true
-    }
-}
-
-impl Tx for SilentNetwork {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = Infallible;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Pending
-    }
-
-    fn queue<F: FnOnce(&mut Self)>(&mut self, write: F) {
-        write(self);
-    }
-
-    fn handle_error<P: EndpointPublisher>(self, never: Infallible, _: &mut P) {
-        match never {}
-    }
-}
+impl Transmit for SilentNetwork {}
 
 impl tx::Queue for SilentNetwork {
     type Handle = Tuple;

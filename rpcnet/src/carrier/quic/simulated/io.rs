@@ -1,8 +1,8 @@
 //! Packet IO of a simulated endpoint.
 
 use std::{
-    convert::Infallible,
     future::Future,
+    io,
     net::SocketAddr,
     pin::pin,
     sync::Arc,
@@ -10,14 +10,13 @@ use std::{
 };
 
 use s2n_quic_core::{
-    event::EndpointPublisher,
     inet::{SocketAddress, datagram::Header},
-    io::{rx, tx},
+    io::tx,
     path::Tuple,
 };
 use turmoil::net::UdpSocket;
 
-use super::super::event_loop::Direct;
+use super::super::event_loop::{Receive, Transmit};
 
 /// Receives packets.
 pub(super) struct Receiver {
@@ -32,47 +31,20 @@ impl Receiver {
     }
 }
 
-impl Direct for Receiver {
-    fn renew(&mut self) -> bool {
-        false
-    }
-}
-
-impl rx::Rx for Receiver {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = Infallible;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+impl Receive for Receiver {
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // The future can be dropped after each poll, because turmoil's channel keeps the waker. A simulated socket
         // never fails.
         let _ = ready!(pin!(self.socket.readable()).poll(cx));
         Poll::Ready(Ok(()))
     }
 
-    fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
-        read(self);
-    }
-
-    fn handle_error<E: EndpointPublisher>(self, never: Infallible, _event: &mut E) {
-        match never {}
-    }
-}
-
-impl rx::Queue for Receiver {
-    type Handle = Tuple;
-
-    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, mut on_packet: F) {
+    fn for_each(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         while let Ok((length, remote)) = self.socket.try_recv_from(&mut self.packet) {
             let path =
                 Tuple { remote_address: SocketAddress::from(remote).into(), local_address: self.local_addr.into() };
             on_packet(Header { path, ecn: Default::default() }, &mut self.packet[..length]);
         }
-    }
-
-    fn is_empty(&self) -> bool {
-        // s2n-quic only calls this if several receivers are combined.
-        false
     }
 }
 
@@ -88,30 +60,7 @@ impl Sender {
     }
 }
 
-impl Direct for Sender {
-    fn renew(&mut self) -> bool {
-        false
-    }
-}
-
-impl tx::Tx for Sender {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = Infallible;
-
-    fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // This would be ready when a full buffer has room again, but the buffer is never full here.
-        Poll::Pending
-    }
-
-    fn queue<F: FnOnce(&mut Self)>(&mut self, write: F) {
-        write(self);
-    }
-
-    fn handle_error<E: EndpointPublisher>(self, never: Infallible, _event: &mut E) {
-        match never {}
-    }
-}
+impl Transmit for Sender {}
 
 impl tx::Queue for Sender {
     type Handle = Tuple;

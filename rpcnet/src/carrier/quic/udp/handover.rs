@@ -20,11 +20,11 @@ use std::{
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use s2n_quic_core::{event::EndpointPublisher, inet::datagram::Header, io::rx, path::Tuple};
+use s2n_quic_core::{inet::datagram::Header, path::Tuple};
 use tokio::sync::oneshot;
 
 use super::{
-    super::event_loop::Direct,
+    super::event_loop::Receive,
     receiver::Receiver,
     socket::{RawSocket, Socket},
     steering::Steering,
@@ -156,7 +156,7 @@ impl SharedReceiver {
     }
 }
 
-impl Direct for SharedReceiver {
+impl Receive for SharedReceiver {
     fn renew(&mut self) -> bool {
         match &mut self.source {
             Source::Port(receiver) => receiver.renew(),
@@ -172,12 +172,6 @@ impl Direct for SharedReceiver {
     fn has_received(&self) -> bool {
         if let Source::Port(receiver) = &self.source { receiver.has_received() } else { true }
     }
-}
-
-impl rx::Rx for SharedReceiver {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = io::Error;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // The waker is registered again only after a command, which consumes the registration. The task's waker itself
@@ -200,19 +194,7 @@ impl rx::Rx for SharedReceiver {
         }
     }
 
-    fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
-        read(self);
-    }
-
-    fn handle_error<E: EndpointPublisher>(self, _: io::Error, _event: &mut E) {
-        // The runtime is ending, and so is the endpoint.
-    }
-}
-
-impl rx::Queue for SharedReceiver {
-    type Handle = Tuple;
-
-    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, mut on_packet: F) {
+    fn for_each(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         match &mut self.source {
             Source::Port(receiver) if self.routes.is_empty() => receiver.for_each(on_packet),
             Source::Port(receiver) => {
@@ -233,11 +215,6 @@ impl rx::Queue for SharedReceiver {
             }
             Source::Waiting(_) | Source::Resuming => {}
         }
-    }
-
-    fn is_empty(&self) -> bool {
-        // s2n-quic only calls this if several receivers are combined.
-        false
     }
 }
 

@@ -11,17 +11,15 @@ use std::{
 
 use quinn_udp::RecvMeta;
 use s2n_quic_core::{
-    event::EndpointPublisher,
     inet::{SocketAddress, datagram::Header},
-    io::rx,
     path::Tuple,
 };
 
 use super::{
-    super::{event_loop::Direct, workarounds::system_ports},
+    super::{event_loop::Receive, workarounds::system_ports},
+    poll_yield,
     socket::{SLOT_BYTES, SLOTS, Socket, ecn},
     steering::Steering,
-    yield_budget::YieldBudget,
 };
 use crate::limits::{BURST_TIME_MAX, Scheduler};
 
@@ -30,7 +28,8 @@ pub(super) struct Receiver {
     /// The maximum number of packets to receive with the next system call. Each one needs a buffer slot that takes some
     /// time to prepare, even if fewer packets arrive.
     slots_max: usize,
-    yield_budget: YieldBudget,
+    /// Whether the next poll yields to the runtime.
+    must_yield: bool,
     /// Whether to read the next batch without checking that the socket is ready.
     is_direct: bool,
     /// Whether the last batch contained packets.
@@ -47,7 +46,7 @@ impl Receiver {
         Self {
             socket,
             slots_max: SLOTS_AT_REST,
-            yield_budget: YieldBudget::default(),
+            must_yield: false,
             is_direct: false,
             has_received: false,
             backlog: None,
@@ -74,6 +73,7 @@ impl Receiver {
         let mut buffers = BUFFERS.take().unwrap_or_default();
         let (end, is_direct) = ((self.socket.local_addr(), self.is_server), mem::take(&mut self.is_direct));
         let (received, mut may_have_more) = buffers.receive(&self.socket, self.slots_max, is_direct);
+        self.has_received = received > 0 || self.has_backlog();
         match &mut self.backlog {
             Some(backlog) if received == SLOTS || !backlog.is_empty() => {
                 buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
@@ -86,7 +86,6 @@ impl Receiver {
                     buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
                 }
                 backlog.process(on_packet);
-                self.has_received = true;
             }
             // A single packet needs no time limit, which saves reading the clock.
             Some(backlog) if buffers.has_several_packets(received) => {
@@ -95,18 +94,12 @@ impl Receiver {
                     true => defer(backlog, header, packet),
                     false => on_packet(header, packet),
                 });
-                self.has_received = true;
             }
-            _ => {
-                buffers.for_each(received, end, on_packet);
-                self.has_received = received > 0;
-            }
+            _ => buffers.for_each(received, end, on_packet),
         }
         BUFFERS.set(Some(buffers));
         self.slots_max = if received < SLOTS_AT_REST { SLOTS_AT_REST } else { SLOTS };
-        if may_have_more || self.has_backlog() {
-            self.yield_budget.end();
-        }
+        self.must_yield |= may_have_more || self.has_backlog();
     }
 
     fn has_backlog(&self) -> bool {
@@ -114,10 +107,10 @@ impl Receiver {
     }
 }
 
-impl Direct for Receiver {
+impl Receive for Receiver {
     fn renew(&mut self) -> bool {
         self.is_direct = true;
-        self.yield_budget.renew()
+        mem::take(&mut self.must_yield)
     }
 
     fn is_readable(&self) -> Option<bool> {
@@ -127,32 +120,14 @@ impl Direct for Receiver {
     fn has_received(&self) -> bool {
         self.has_received
     }
-}
-
-impl rx::Rx for Receiver {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = io::Error;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.yield_budget.poll(cx));
+        ready!(poll_yield(&mut self.must_yield, cx));
         let has_passed = self.steering.as_ref().is_some_and(|steering| steering.poll_packets(cx.waker()));
         if has_passed || self.has_backlog() { Poll::Ready(Ok(())) } else { self.socket.poll_readable(cx) }
     }
 
-    fn queue<F: FnOnce(&mut Self)>(&mut self, read: F) {
-        read(self);
-    }
-
-    fn handle_error<E: EndpointPublisher>(self, _: io::Error, _event: &mut E) {
-        // The runtime is ending, and the endpoint with it.
-    }
-}
-
-impl rx::Queue for Receiver {
-    type Handle = Tuple;
-
-    fn for_each<F: FnMut(Header<Tuple>, &mut [u8])>(&mut self, mut on_packet: F) {
+    fn for_each(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         let Some(steering) = self.steering.take() else { return self.receive(on_packet) };
         let passed = steering.take_packets();
         let has_passed = !passed.is_empty();
@@ -170,11 +145,6 @@ impl rx::Queue for Receiver {
         });
         self.has_received |= has_passed;
         self.steering = Some(steering);
-    }
-
-    fn is_empty(&self) -> bool {
-        // s2n-quic only calls this if several receivers are combined.
-        false
     }
 }
 

@@ -3,22 +3,20 @@
 use std::{
     cell::Cell,
     collections::VecDeque,
-    convert::Infallible,
-    io,
+    io, mem,
     task::{Context, Poll, ready},
 };
 
 use s2n_quic_core::{
-    event::EndpointPublisher,
-    io::tx,
+    io::tx::{self, Queue as _},
     path::{MINIMUM_MAX_DATAGRAM_SIZE, Tuple},
 };
 
 use super::{
-    super::event_loop::Direct,
+    super::event_loop::Transmit,
     batch::{BATCH_BYTES_MAX, Batch},
     packet_sink::PacketSink,
-    yield_budget::YieldBudget,
+    poll_yield,
 };
 
 pub(super) struct Sender<O> {
@@ -27,8 +25,8 @@ pub(super) struct Sender<O> {
     packet_bytes_max: usize,
     /// The maximum number of packets per system call. This is 1 after the system has rejected a batch.
     segments_max: usize,
-    /// The buffer of the open batch, while the endpoint is transmitting.
-    buffer: Option<Box<[u8]>>,
+    /// The buffer of the open batch, while the endpoint is transmitting. Otherwise, it is empty.
+    buffer: Box<[u8]>,
     /// The batch that the next packet may join.
     open: Option<Batch>,
     /// Batches that did not fit into the send buffer.
@@ -37,7 +35,8 @@ pub(super) struct Sender<O> {
     sends_left: usize,
     /// The number of replies to new clients that may still be sent once `sends_left` is zero.
     extra_replies_left: usize,
-    yield_budget: YieldBudget,
+    /// Whether the next poll yields to the runtime.
+    must_yield: bool,
 }
 
 impl<O: PacketSink> Sender<O> {
@@ -46,79 +45,20 @@ impl<O: PacketSink> Sender<O> {
             segments_max: sink.segments_max(),
             sink,
             packet_bytes_max: usize::from(max_mtu).min(BATCH_BYTES_MAX),
-            buffer: None,
+            buffer: Box::default(),
             open: None,
             unsent: VecDeque::new(),
             sends_left: SENDS_MAX,
             extra_replies_left: EXTRA_REPLIES_MAX,
-            yield_budget: YieldBudget::default(),
-        }
-    }
-
-    fn push_to<M: tx::Message<Handle = Tuple>>(
-        &mut self,
-        message: &mut M,
-        buffer: &mut [u8],
-    ) -> Result<usize, tx::Error> {
-        if self.open.as_ref().is_some_and(|batch| !batch.takes(message)) {
-            self.close(buffer);
-        }
-        let is_over_budget = self.open.is_none() && tx::Queue::capacity(self) == 0;
-        if is_over_budget && belongs_to_connection(message) {
-            return Err(tx::Error::AtCapacity);
-        }
-        let (len, is_open) = match &mut self.open {
-            Some(batch) => (batch.append(message, buffer)?, true),
-            None => {
-                let (batch, is_open) = Batch::start(message, buffer, self.packet_bytes_max)?;
-                // Over budget, packets that belong to no connection are dropped, because s2n-quic 1.91 would queue any
-                // number of them. For example, a flood of datagrams causes many stateless resets. Some replies to new
-                // clients are sent nevertheless, because a client that receives none waits for a second.
-                if is_over_budget {
-                    if !self.unsent.is_empty() || self.extra_replies_left == 0 || !has_long_header(buffer) {
-                        return Ok(0);
-                    }
-                    self.extra_replies_left -= 1;
-                }
-                self.open = Some(batch);
-                (batch.bytes, is_open)
-            }
-        };
-        if !is_open || self.open.is_some_and(|batch| !batch.has_room(self.segments_max)) {
-            self.close(buffer);
-        }
-        Ok(len)
-    }
-
-    /// Sends the open batch.
-    fn close(&mut self, buffer: &[u8]) {
-        let Some(batch) = self.open.take() else {
-            return;
-        };
-        self.sends_left = self.sends_left.saturating_sub(1);
-        if self.sends_left == 0 {
-            self.yield_budget.end();
-        }
-        let bytes = &buffer[..batch.bytes];
-        // Batches that are already waiting must be sent first.
-        if !self.unsent.is_empty() {
-            self.unsent.push_back((batch, bytes.into()));
-            return;
-        }
-        match self.sink.send(&batch, bytes) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.unsent.push_back((batch, bytes.into())),
-            Err(error) if batch.segments > 1 && may_be_its_size(&error) => self.send_singly(&batch, bytes),
-            // The batch is lost, as in any network. QUIC detects that and recovers.
-            Err(_) => {}
+            must_yield: false,
         }
     }
 
     /// Sends the packets of a rejected batch one by one, since some network devices do not support batches. The system
     /// may also have rejected the batch because the address is unreachable. In that case, the single packets fail as
     /// well, and later packets are still sent in batches.
-    fn send_singly(&mut self, batch: &Batch, bytes: &[u8]) {
-        for (single, bytes) in batch.singles(bytes) {
+    fn send_singly(&mut self, batch: &Batch) {
+        for (single, bytes) in batch.singles(&self.buffer[..batch.bytes]) {
             match self.sink.send(&single, bytes) {
                 Ok(()) => self.segments_max = 1,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -128,19 +68,9 @@ impl<O: PacketSink> Sender<O> {
             }
         }
     }
-
-    /// Sends the waiting batches as soon as there is room.
-    fn poll_unsent(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        while let Some((batch, bytes)) = self.unsent.front() {
-            ready!(self.sink.poll_send(cx, batch, bytes));
-            self.unsent.pop_front();
-        }
-        self.sink.stop_waiting();
-        Poll::Ready(())
-    }
 }
 
-impl<O: PacketSink> Direct for Sender<O> {
+impl<O: PacketSink> Transmit for Sender<O> {
     fn renew(&mut self) -> bool {
         let was_cut_short = self.sends_left == 0 || !self.unsent.is_empty();
         while let Some((batch, bytes)) = self.unsent.front() {
@@ -154,37 +84,31 @@ impl<O: PacketSink> Direct for Sender<O> {
         self.sends_left = SENDS_MAX;
         was_cut_short
     }
-}
 
-impl<O: PacketSink> tx::Tx for Sender<O> {
-    type PathHandle = Tuple;
-    type Queue = Self;
-    type Error = Infallible;
-
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if !self.unsent.is_empty() {
-            ready!(self.poll_unsent(cx));
+            while let Some((batch, bytes)) = self.unsent.front() {
+                ready!(self.sink.poll_send(cx, batch, bytes));
+                self.unsent.pop_front();
+            }
+            self.sink.stop_waiting();
         } else if self.sends_left == 0 {
-            ready!(self.yield_budget.poll(cx));
+            ready!(poll_yield(&mut self.must_yield, cx));
         } else {
             // `Ready` would mean that there is capacity again, but the sender had not run out of capacity.
             return Poll::Pending;
         }
         self.sends_left = SENDS_MAX;
-        Poll::Ready(Ok(()))
+        Poll::Ready(())
     }
 
-    fn queue<F: FnOnce(&mut Self)>(&mut self, write: F) {
+    fn queue(&mut self, write: impl FnOnce(&mut Self)) {
         self.extra_replies_left = EXTRA_REPLIES_MAX;
         write(self);
-        tx::Queue::flush(self);
-        if let Some(buffer) = self.buffer.take() {
-            BUFFER.set(Some(buffer));
+        self.flush();
+        if !self.buffer.is_empty() {
+            BUFFER.set(Some(mem::take(&mut self.buffer)));
         }
-    }
-
-    fn handle_error<E: EndpointPublisher>(self, never: Infallible, _event: &mut E) {
-        match never {}
     }
 }
 
@@ -194,19 +118,55 @@ impl<O: PacketSink> tx::Queue for Sender<O> {
     const SUPPORTS_ECN: bool = true;
 
     fn push<M: tx::Message<Handle = Tuple>>(&mut self, mut message: M) -> Result<tx::Outcome, tx::Error> {
-        let mut buffer = match self.buffer.take().or_else(|| BUFFER.take()) {
-            Some(buffer) => buffer,
-            None => vec![0; BATCH_BYTES_MAX].into(),
+        if self.buffer.is_empty() {
+            self.buffer = BUFFER.take().unwrap_or_else(|| vec![0; BATCH_BYTES_MAX].into());
+        }
+        if self.open.as_ref().is_some_and(|batch| !batch.takes(&mut message)) {
+            self.flush();
+        }
+        let is_over_budget = self.open.is_none() && !self.has_capacity();
+        if is_over_budget && belongs_to_connection(&message) {
+            return Err(tx::Error::AtCapacity);
+        }
+        let (len, is_open) = match &mut self.open {
+            Some(batch) => (batch.append(&mut message, &mut self.buffer)?, true),
+            None => {
+                let (batch, is_open) = Batch::start(&mut message, &mut self.buffer, self.packet_bytes_max)?;
+                // Over budget, packets that belong to no connection are dropped, because s2n-quic 1.91 would queue any
+                // number of them. For example, a flood of datagrams causes many stateless resets. Some replies to new
+                // clients are sent nevertheless, because a client that receives none waits for a second.
+                if is_over_budget {
+                    if !self.unsent.is_empty() || self.extra_replies_left == 0 || !has_long_header(&self.buffer) {
+                        return Ok(tx::Outcome { len: 0, index: 0 });
+                    }
+                    self.extra_replies_left -= 1;
+                }
+                self.open = Some(batch);
+                (batch.bytes, is_open)
+            }
         };
-        let pushed = self.push_to(&mut message, &mut buffer);
-        self.buffer = Some(buffer);
-        pushed.map(|len| tx::Outcome { len, index: 0 })
+        if !is_open || self.open.is_some_and(|batch| !batch.has_room(self.segments_max)) {
+            self.flush();
+        }
+        Ok(tx::Outcome { len, index: 0 })
     }
 
+    /// Sends the open batch.
     fn flush(&mut self) {
-        if let Some(buffer) = self.buffer.take() {
-            self.close(&buffer);
-            self.buffer = Some(buffer);
+        let Some(batch) = self.open.take() else {
+            return;
+        };
+        self.sends_left = self.sends_left.saturating_sub(1);
+        self.must_yield |= self.sends_left == 0;
+        let bytes = &self.buffer[..batch.bytes];
+        // Batches that are already waiting must be sent first.
+        let sent =
+            if self.unsent.is_empty() { self.sink.send(&batch, bytes) } else { Err(io::ErrorKind::WouldBlock.into()) };
+        match sent {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.unsent.push_back((batch, bytes.into())),
+            Err(error) if batch.segments > 1 && may_be_its_size(&error) => self.send_singly(&batch),
+            // After other errors, the batch is lost, as in any network. QUIC detects that and recovers.
+            Ok(()) | Err(_) => {}
         }
     }
 

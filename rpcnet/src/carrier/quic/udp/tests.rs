@@ -9,11 +9,11 @@ use std::{
 
 use s2n_quic_core::{
     inet::{ExplicitCongestionNotification as Ecn, SocketAddress},
-    io::rx::{Queue, Rx},
     path::Tuple,
 };
 
 use super::{
+    super::event_loop::Receive,
     batch::Batch,
     receiver::Receiver,
     refusals::Refusals,

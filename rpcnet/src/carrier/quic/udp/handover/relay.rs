@@ -26,9 +26,8 @@ use socket2::SockRef;
 use tokio::net::UnixDatagram;
 
 use super::super::{
-    super::event_loop::Direct,
+    poll_yield,
     socket::{SLOT_BYTES, SLOTS},
-    yield_budget::YieldBudget,
 };
 use crate::carrier::quic::{connection_id::Tag, settings::RECEIVE_BUFFER_BYTES};
 
@@ -80,7 +79,8 @@ pub(crate) fn open_relay() -> io::Result<(OwnedFd, OwnedFd)> {
 pub(super) struct RelayReceiver {
     socket: UnixDatagram,
     buffer: Box<[u8]>,
-    yield_budget: YieldBudget,
+    /// Whether the next poll yields to the runtime.
+    must_yield: bool,
     /// Whether to read the next batch without checking that the socket is ready.
     is_direct: bool,
 }
@@ -89,16 +89,11 @@ impl RelayReceiver {
     /// Registers the socket with the current runtime.
     pub(super) fn new(relay: OwnedFd) -> io::Result<Self> {
         let socket = UnixDatagram::from_std(StdUnixDatagram::from(relay))?;
-        Ok(Self {
-            socket,
-            buffer: vec![0; HEAD_BYTES + SLOT_BYTES].into(),
-            yield_budget: YieldBudget::default(),
-            is_direct: false,
-        })
+        Ok(Self { socket, buffer: vec![0; HEAD_BYTES + SLOT_BYTES].into(), must_yield: false, is_direct: false })
     }
 
     pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.yield_budget.poll(cx));
+        ready!(poll_yield(&mut self.must_yield, cx));
         self.socket.poll_recv_ready(cx)
     }
 
@@ -123,15 +118,14 @@ impl RelayReceiver {
                 Err(_) => return false,
             }
         }
-        self.yield_budget.end();
+        self.must_yield = true;
         true
     }
-}
 
-impl Direct for RelayReceiver {
-    fn renew(&mut self) -> bool {
+    /// See [`Receive::renew`](super::Receive::renew).
+    pub(super) fn renew(&mut self) -> bool {
         self.is_direct = true;
-        self.yield_budget.renew()
+        mem::take(&mut self.must_yield)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::{future::poll_fn, net::SocketAddr, net::UdpSocket};
 
 use futures::FutureExt;
-use s2n_quic_core::io::rx::{Queue as _, Rx as _};
 
 use super::*;
 

@@ -3,10 +3,7 @@
 use std::{cell::RefCell, net::SocketAddr};
 
 use futures::task::noop_waker_ref;
-use s2n_quic_core::{
-    inet::{ExplicitCongestionNotification as Ecn, SocketAddress},
-    io::tx::{Queue, Tx},
-};
+use s2n_quic_core::inet::{ExplicitCongestionNotification as Ecn, SocketAddress};
 
 use super::*;
 
@@ -71,7 +68,7 @@ fn push(sender: &mut Sender<RecordingSink>, packets: &[(u16, Ecn, usize)]) {
     });
 }
 
-fn poll(sender: &mut Sender<RecordingSink>) -> Poll<Result<(), Infallible>> {
+fn poll(sender: &mut Sender<RecordingSink>) -> Poll<()> {
     sender.poll_ready(&mut Context::from_waker(noop_waker_ref()))
 }
 
