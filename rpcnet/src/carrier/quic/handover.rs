@@ -124,11 +124,9 @@ impl SharedPort {
         let addr = sockets[0].local_addr().map_err(failed)?;
         let (mut endpoints, mut to_open) = (Vec::new(), Vec::new());
         for (steering, socket) in Steering::group(sockets.len()).zip(sockets) {
-            let (tag, control) = (steering.tag(), ReadControl::default());
-            endpoints.push(Endpoint { tag, socket: socket.try_clone().map_err(failed)?, control: control.clone() });
-            let (routes, is_waiting) = (routes.clone(), predecessor.is_some());
-            let role = ServerRole::Transferable(steering, HandoverSettings { routes, is_waiting, control });
-            to_open.push(Socket::System(socket, Some(role)));
+            let (settings, control) = HandoverSettings::new(routes.clone(), predecessor.is_some());
+            endpoints.push(Endpoint { tag: steering.tag(), socket: socket.try_clone().map_err(failed)?, control });
+            to_open.push(Socket::System(socket, Some(ServerRole::Transferable(steering, settings))));
         }
         Ok((addr, to_open, Some(Self { path: path.to_owned(), listener, endpoints, routes, predecessor })))
     }
@@ -196,7 +194,7 @@ impl SharedPort {
                 relays.push(to_read);
             }
             for route in self.routes.iter().filter(|route| route.is_open()) {
-                send(stream, Message::Route, Some(route.tag), Some(route.as_fd())).await?;
+                send(stream, Message::Route, Some(route.tag), Some(route.relay.as_fd())).await?;
             }
             send(stream, Message::Complete, None, None).await?;
             expect(stream, Message::Ready).await?;

@@ -11,17 +11,12 @@ mod tests;
 use std::{
     io,
     os::fd::OwnedFd,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     task::{Context, Poll},
 };
 
-use futures::task::AtomicWaker;
-use parking_lot::Mutex;
 use s2n_quic_core::{inet::datagram::Header, path::Tuple};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::{
     super::event_loop::Receive,
@@ -37,23 +32,21 @@ pub(crate) use relay::{Route, open_relay};
 /// The hand-over settings of an endpoint.
 pub(crate) struct HandoverSettings {
     /// The relays to the endpoints of other processes, which still have connections on the port.
-    pub(crate) routes: Vec<Route>,
+    routes: Vec<Route>,
     /// Whether another process still reads the port. If so, the endpoint waits for [`ReadControl::read_port`].
-    pub(crate) is_waiting: bool,
-    pub(crate) control: ReadControl,
+    is_waiting: bool,
+    commands: mpsc::UnboundedReceiver<Command>,
 }
 
-/// Controls where an endpoint reads packets from.
-#[derive(Clone, Default)]
-pub(crate) struct ReadControl(Arc<CommandSlot>);
-
-/// The latest command. While there is no command, the endpoint only checks the flag `is_given`.
-#[derive(Default)]
-struct CommandSlot {
-    is_given: AtomicBool,
-    command: Mutex<Option<Command>>,
-    endpoint: AtomicWaker,
+impl HandoverSettings {
+    pub(crate) fn new(routes: Vec<Route>, is_waiting: bool) -> (Self, ReadControl) {
+        let (control, commands) = mpsc::unbounded_channel();
+        (Self { routes, is_waiting, commands }, ReadControl(control))
+    }
 }
+
+/// Controls where an endpoint reads packets from. Commands to an endpoint that has ended are dropped.
+pub(crate) struct ReadControl(mpsc::UnboundedSender<Command>);
 
 enum Command {
     ReadPort,
@@ -69,7 +62,7 @@ enum Command {
 impl ReadControl {
     /// Makes a waiting endpoint start reading the port.
     pub(crate) fn read_port(&self) {
-        self.give(Command::ReadPort);
+        let _ = self.0.send(Command::ReadPort);
     }
 
     /// Makes the endpoint read `relay` instead of the port, until all copies of the relay's sending end are closed.
@@ -81,22 +74,15 @@ impl ReadControl {
     /// If the relay cannot be used, the endpoint continues to read the port.
     pub(crate) async fn read_relay(&self, relay: OwnedFd) -> io::Result<oneshot::Receiver<()>> {
         let ((done, is_done), (relieved, resumed)) = (oneshot::channel(), oneshot::channel());
-        self.give(Command::ReadRelay { relay, done, relieved });
+        let _ = self.0.send(Command::ReadRelay { relay, done, relieved });
         is_done.await.map_err(|_| io::Error::other("the endpoint cannot stop reading the port"))?;
         Ok(resumed)
-    }
-
-    fn give(&self, command: Command) {
-        *self.0.command.lock() = Some(command);
-        self.0.is_given.store(true, Ordering::Release);
-        self.0.endpoint.wake();
     }
 }
 
 /// Receives packets for an endpoint that supports hand-overs.
 pub(super) struct SharedReceiver {
-    commands: Arc<CommandSlot>,
-    has_waker: bool,
+    commands: mpsc::UnboundedReceiver<Command>,
     socket: Arc<RawSocket>,
     steering: Steering,
     source: Source,
@@ -120,18 +106,17 @@ enum Source {
 
 impl SharedReceiver {
     pub(super) fn new(socket: Arc<Socket>, participation: HandoverSettings, steering: Steering) -> Self {
-        let HandoverSettings { routes, is_waiting, control } = participation;
+        let HandoverSettings { routes, is_waiting, commands } = participation;
         let raw = Arc::clone(socket.raw());
         let receiver = Receiver::of_server(socket, steering.clone());
         let source = if is_waiting { Source::Waiting(receiver) } else { Source::Port(receiver) };
-        Self { commands: control.0, has_waker: false, socket: raw, steering, source, routes, batches: 0 }
+        Self { commands, socket: raw, steering, source, routes, batches: 0 }
     }
 
-    fn execute_command(&mut self) {
-        let command = self.commands.command.lock().take();
+    fn execute(&mut self, command: Command) {
         match (command, std::mem::replace(&mut self.source, Source::Resuming)) {
-            (Some(Command::ReadPort), Source::Waiting(receiver)) => self.source = Source::Port(receiver),
-            (Some(Command::ReadRelay { relay, done, relieved }), source) => match RelayReceiver::new(relay) {
+            (Command::ReadPort, Source::Waiting(receiver)) => self.source = Source::Port(receiver),
+            (Command::ReadRelay { relay, done, relieved }, source) => match RelayReceiver::new(relay) {
                 Ok(relay) => {
                     // Unread packets stay in the socket for the next process. If this endpoint is overloaded, packets
                     // in its backlog are lost, as in any network. The registration is dropped, so that packets for the
@@ -143,15 +128,6 @@ impl SharedReceiver {
                 Err(_) => self.source = source,
             },
             (_, source) => self.source = source,
-        }
-    }
-
-    /// Removes relays whose endpoints have ended.
-    fn check_routes(&mut self) {
-        self.batches += 1;
-        if self.batches >= BATCHES_BETWEEN_CHECKS {
-            self.batches = 0;
-            self.routes.retain(Route::is_open);
         }
     }
 }
@@ -174,14 +150,8 @@ impl Receive for SharedReceiver {
     }
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // The waker is registered again only after a command, which consumes the registration. The task's waker itself
-        // never changes.
-        if !self.has_waker || self.commands.is_given.load(Ordering::Acquire) {
-            self.commands.endpoint.register(cx.waker());
-            self.has_waker = true;
-            if self.commands.is_given.swap(false, Ordering::AcqRel) {
-                self.execute_command();
-            }
+        while let Poll::Ready(Some(command)) = self.commands.poll_recv(cx) {
+            self.execute(command);
         }
         if let Source::Resuming = self.source {
             let socket = Arc::new(Socket::register(Arc::clone(&self.socket))?);
@@ -206,7 +176,11 @@ impl Receive for SharedReceiver {
                         None => on_packet(header, packet),
                     }
                 });
-                self.check_routes();
+                self.batches = (self.batches + 1) % BATCHES_BETWEEN_CHECKS;
+                if self.batches == 0 {
+                    // Removes relays whose endpoints have ended.
+                    self.routes.retain(Route::is_open);
+                }
             }
             Source::Relay { relay, .. } => {
                 if !relay.for_each(on_packet) {

@@ -4,10 +4,7 @@ use std::{
     io::{self, IoSlice},
     mem,
     net::{IpAddr, Ipv6Addr, SocketAddr},
-    os::{
-        fd::{AsFd, BorrowedFd, OwnedFd},
-        unix::net::UnixDatagram as StdUnixDatagram,
-    },
+    os::{fd::OwnedFd, unix::net::UnixDatagram as StdUnixDatagram},
     sync::Arc,
     task::{Context, Poll, ready},
 };
@@ -35,7 +32,7 @@ use crate::carrier::quic::{connection_id::Tag, settings::RECEIVE_BUFFER_BYTES};
 #[derive(Clone)]
 pub(crate) struct Route {
     pub(crate) tag: Tag,
-    relay: Arc<OwnedFd>,
+    pub(crate) relay: Arc<OwnedFd>,
 }
 
 impl Route {
@@ -55,12 +52,6 @@ impl Route {
         let parts = [IoSlice::new(&head), IoSlice::new(packet)];
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
         let _ = sendmsg(&self.relay, &parts, &mut SendAncillaryBuffer::default(), flags);
-    }
-}
-
-impl AsFd for Route {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.relay.as_fd()
     }
 }
 

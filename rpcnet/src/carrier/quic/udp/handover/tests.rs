@@ -9,9 +9,8 @@ use super::*;
 const TAGS: [Tag; 2] = [Tag([1; 4]), Tag([2; 4])];
 
 fn open(socket: &UdpSocket, routes: Vec<Route>, is_waiting: bool) -> (SharedReceiver, ReadControl) {
-    let control = ReadControl::default();
     let socket = Arc::new(Socket::new(socket.try_clone().expect("a copy")).expect("a socket"));
-    let participation = HandoverSettings { routes, is_waiting, control: control.clone() };
+    let (participation, control) = HandoverSettings::new(routes, is_waiting);
     (SharedReceiver::new(socket, participation, Steering::group(1).next().expect("one endpoint")), control)
 }
 
