@@ -89,7 +89,7 @@ impl Provider {
     ) -> io::Result<(Self, SocketHandle)> {
         let socket = Arc::new(Socket::new(socket)?);
         // The MTU of a path can only be discovered with unfragmented packets (RFC 9000, section 14).
-        let max_mtu = if socket.may_fragment() { MTU_MIN } else { settings.max_mtu.unwrap_or(MTU_MAX_LOOPBACK) };
+        let max_mtu = if socket.state.may_fragment() { MTU_MIN } else { settings.max_mtu.unwrap_or(MTU_MAX_LOOPBACK) };
         let handle = SocketHandle { socket: Arc::downgrade(&socket), ..SocketHandle::default() };
         Ok((Self { socket, role, max_mtu, busy_polling: settings.busy_polling, handle: handle.clone() }, handle))
     }

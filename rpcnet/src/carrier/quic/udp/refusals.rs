@@ -5,14 +5,17 @@
 //! firewall blocks it, the system reports an error as well.
 
 use std::{
-    future::pending,
+    convert::Infallible,
     io,
     net::SocketAddr,
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, Weak},
 };
 
 use parking_lot::Mutex;
-use tokio::{io::Interest, sync::Notify};
+use tokio::{
+    io::Interest,
+    sync::{Notify, SetOnce},
+};
 
 use super::socket::Socket;
 use crate::sys::error_queue;
@@ -20,24 +23,21 @@ use crate::sys::error_queue;
 /// The peers of a client's socket. The socket has one error queue for all of them, so each error is passed on to the
 /// peer that it concerns.
 #[derive(Debug, Default)]
-pub(super) struct Peers(Mutex<Vec<Weak<Peer>>>);
+pub(super) struct Peers(Mutex<Vec<(SocketAddr, Weak<Peer>)>>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Peer {
-    addr: SocketAddr,
     refused: Notify,
     /// The first error that prevented a packet from leaving this machine, or from reaching the peer's host.
-    unreachable: OnceLock<io::Error>,
-    is_unreachable: Notify,
+    unreachable: SetOnce<io::Error>,
 }
 
 impl Peers {
     fn add(&self, addr: SocketAddr) -> Arc<Peer> {
-        let (refused, is_unreachable) = (Notify::new(), Notify::new());
-        let peer = Arc::new(Peer { addr, refused, unreachable: OnceLock::new(), is_unreachable });
+        let peer = Arc::default();
         let mut peers = self.0.lock();
-        peers.retain(|peer| peer.strong_count() > 0);
-        peers.push(Arc::downgrade(&peer));
+        peers.retain(|(_, peer)| peer.strong_count() > 0);
+        peers.push((addr, Arc::downgrade(&peer)));
         peer
     }
 
@@ -48,14 +48,14 @@ impl Peers {
         if !is_refusal && !is_permanent(error.kind()) {
             return;
         }
-        for peer in self.0.lock().iter().filter_map(Weak::upgrade).filter(|peer| is_same_host(peer.addr, addr)) {
+        let peers = self.0.lock();
+        for peer in peers.iter().filter(|(to, _)| is_same_host(*to, addr)).filter_map(|(_, peer)| peer.upgrade()) {
             if is_refusal {
                 peer.refused.notify_one();
             } else {
                 let error = error.raw_os_error().map_or_else(|| error.kind().into(), io::Error::from_raw_os_error);
                 // If an error was recorded earlier, that one is kept.
                 let _ = peer.unreachable.set(error);
-                peer.is_unreachable.notify_one();
             }
         }
     }
@@ -83,21 +83,18 @@ fn is_permanent(kind: io::ErrorKind) -> bool {
 /// Receives the errors that the system reports for packets to one peer of a client. The default value, which
 /// simulations use, never receives any.
 #[derive(Default)]
-pub(crate) struct Refusals(Option<Reports>);
-
-struct Reports {
+pub(crate) struct Refusals {
     peer: Arc<Peer>,
-    socket: Arc<Socket>,
-    /// Whether the socket has an error queue. Only Linux supports this.
-    has_queue: bool,
+    /// The socket, if it has an error queue. Only Linux supports this.
+    socket: Option<Arc<Socket>>,
 }
 
 impl Refusals {
     /// Tells the system to report errors for packets to `addr`. A task must then wait for these reports, because unread
     /// ones take up room in the socket's receive buffer.
     pub(super) fn about(addr: SocketAddr, socket: &Arc<Socket>) -> Self {
-        let has_queue = error_queue::open(socket.system()).is_ok();
-        Self(Some(Reports { peer: socket.peers().add(addr), socket: Arc::clone(socket), has_queue }))
+        let has_queue = error_queue::open(&socket.system).is_ok();
+        Self { peer: socket.peers.add(addr), socket: has_queue.then(|| Arc::clone(socket)) }
     }
 
     /// Waits until the peer's host reports that nothing listens on the port. Supports one waiting task.
@@ -108,46 +105,34 @@ impl Refusals {
     ///
     /// Cancel safe. Reports that arrive between two calls are kept.
     pub(crate) async fn refused(&self) {
-        match &self.0 {
-            Some(reports) => reports.wait(&reports.peer.refused).await,
-            None => pending().await,
-        }
+        self.wait(self.peer.refused.notified()).await;
     }
 
-    /// Waits for a persistent error that prevents packets from being sent, or from reaching the peer's host. Supports
-    /// one waiting task.
+    /// Waits for a persistent error that prevents packets from being sent, or from reaching the peer's host.
     ///
     /// # Cancel safety
     ///
     /// Cancel safe.
     pub(crate) async fn unreachable(&self) -> &io::Error {
-        let Some(reports) = &self.0 else { return pending().await };
-        loop {
-            if let Some(error) = reports.peer.unreachable.get() {
-                return error;
-            }
-            reports.wait(&reports.peer.is_unreachable).await;
-        }
+        self.wait(self.peer.unreachable.wait()).await
     }
-}
 
-impl Reports {
-    /// Waits until `told` is notified. Meanwhile, passes the reports in the socket's error queue to the peers that they
-    /// concern.
-    async fn wait(&self, told: &Notify) {
+    /// Waits for `report`. Meanwhile, passes the reports in the socket's error queue to the peers that they concern.
+    async fn wait<T>(&self, report: impl Future<Output = T>) -> T {
         tokio::select! {
             biased;
-            () = told.notified() => {}
-            // Reading the reports fails only if the runtime is ending.
-            Err(_) = self.hand_out(), if self.has_queue => pending().await,
+            report = report => report,
+            Some(never) = self.hand_out() => match never {},
         }
     }
 
-    async fn hand_out(&self) -> io::Result<std::convert::Infallible> {
+    /// Returns only if there is no error queue, or if the runtime is ending.
+    async fn hand_out(&self) -> Option<Infallible> {
+        let socket = self.socket.as_ref()?;
         loop {
-            let mut reported = self.socket.ready(Interest::ERROR).await?;
+            let mut reported = socket.ready(Interest::ERROR).await.ok()?;
             // Reads all reports. Unread reports take up room that packets need, and make the next sends fail.
-            error_queue::drain(self.socket.system(), |addr, error| self.socket.peers().report(addr, error));
+            error_queue::drain(&socket.system, |addr, error| socket.peers.report(addr, error));
             reported.clear_ready();
         }
     }

@@ -32,12 +32,12 @@ pub(super) struct Socket {
 
 /// A socket without its registration with tokio. It can send packets while another process receives the port's packets.
 pub(super) struct RawSocket {
-    socket: UdpSocket,
+    pub(super) system: UdpSocket,
     /// The socket features that the system supports.
-    state: UdpSocketState,
+    pub(super) state: UdpSocketState,
     local_addr: SocketAddr,
     /// The peers whose connections are notified of send errors. Empty on a server.
-    peers: Peers,
+    pub(super) peers: Peers,
     /// The index of the interface of the latest peer with a link-local address, or 0. s2n-quic's addresses have no
     /// zone, so a socket reaches such peers on one interface only.
     interface: AtomicU32,
@@ -47,13 +47,8 @@ impl Socket {
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
-        Self::register(Arc::new(RawSocket {
-            socket,
-            state,
-            local_addr,
-            peers: Peers::default(),
-            interface: AtomicU32::new(0),
-        }))
+        let (peers, interface) = (Peers::default(), AtomicU32::new(0));
+        Self::register(Arc::new(RawSocket { system: socket, state, local_addr, peers, interface }))
     }
 
     /// Registers the socket with tokio until the returned value is dropped.
@@ -96,7 +91,7 @@ impl Socket {
         let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
         let mut received = 0;
         let mut read = |socket: &Arc<RawSocket>| {
-            match socket.state.recv((&socket.socket).into(), &mut buffers[..slots_max], metas) {
+            match socket.state.recv((&socket.system).into(), &mut buffers[..slots_max], metas) {
                 Ok(packets) => received = packets,
                 // Another attempt would fail as well, so wait for the next event.
                 Err(_) if self.failures.fetch_add(1, Ordering::Relaxed) >= FAILURES_IN_A_ROW_MAX => {
@@ -123,18 +118,10 @@ impl Deref for Socket {
 }
 
 impl RawSocket {
-    pub(super) fn system(&self) -> &UdpSocket {
-        &self.socket
-    }
-
     /// Returns whether packets are waiting. The system call for this takes less time than receiving a packet.
     pub(super) fn has_packets(&self) -> bool {
         // The buffer has one byte, because on macOS, `peek` always succeeds with an empty buffer.
-        self.socket.peek(&mut [0]).is_ok()
-    }
-
-    pub(super) fn peers(&self) -> &Peers {
-        &self.peers
+        self.system.peek(&mut [0]).is_ok()
     }
 
     /// Makes packets to link-local addresses leave through the interface that `peer` names, if it names one.
@@ -149,11 +136,6 @@ impl RawSocket {
 
     pub(super) fn local_addr(&self) -> SocketAddr {
         self.local_addr
-    }
-
-    /// Returns whether the system may fragment large packets.
-    pub(super) fn may_fragment(&self) -> bool {
-        self.state.may_fragment()
     }
 
     /// Returns how many packets one system call can send.
@@ -186,7 +168,7 @@ impl RawSocket {
             // A server that listens on all addresses must reply from the address to which the client sent its packet.
             src_ip: (!local_ip.is_unspecified()).then_some(local_ip),
         };
-        let send = || self.state.try_send((&self.socket).into(), &transmit);
+        let send = || self.state.try_send((&self.system).into(), &transmit);
         let mut sent = send();
         for _ in 0..ERRORS_BEFORE_MAX {
             match &sent {
@@ -209,13 +191,13 @@ impl RawSocket {
 
     /// Returns a copy of the socket that is registered for writability.
     pub(super) fn writable(&self) -> io::Result<AsyncFd<UdpSocket>> {
-        register(self.socket.try_clone()?, Interest::WRITABLE)
+        register(self.system.try_clone()?, Interest::WRITABLE)
     }
 }
 
 impl AsRawFd for RawSocket {
     fn as_raw_fd(&self) -> RawFd {
-        self.socket.as_raw_fd()
+        self.system.as_raw_fd()
     }
 }
 
