@@ -62,7 +62,8 @@ pub(crate) fn not_bound(addr: SocketAddr, error: io::Error) -> RpcError {
     RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
 }
 
-fn open(addr: SocketAddr, joins_group: bool) -> io::Result<UdpSocket> {
+/// Binds one socket to `addr`. With `joins_group`, it can share the port with other sockets.
+pub(crate) fn open(addr: SocketAddr, joins_group: bool) -> io::Result<UdpSocket> {
     let socket = sockets::open(addr, Type::DGRAM)?;
     if joins_group {
         socket.set_reuse_port(true)?;

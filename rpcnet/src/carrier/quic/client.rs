@@ -4,8 +4,7 @@
 //! little. Connections from a fixed local port share one, because the port can be bound only once.
 
 use std::{
-    io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::{Arc, Weak},
 };
 
@@ -33,7 +32,7 @@ use crate::{
         tls::{self, VerificationLog},
     },
     config::ClientSettings,
-    sys::sockets,
+    sys::port,
 };
 
 /// Connects to a server. Fails at once if the system reports that nothing listens there, or that there is no route.
@@ -160,12 +159,7 @@ async fn bind(to: SocketAddr, settings: &ClientSettings) -> Result<Socket, RpcEr
     if settings.connection.simulated_network {
         return turmoil::net::UdpSocket::bind(from).await.map(Socket::Simulated).map_err(not_bound);
     }
-    let open = || -> io::Result<UdpSocket> {
-        let socket = sockets::open(from, socket2::Type::DGRAM)?;
-        socket.bind(&from.into())?;
-        Ok(socket.into())
-    };
-    open().map(|socket| Socket::System(socket, None)).map_err(not_bound)
+    port::open(from, false).map(|socket| Socket::System(socket, None)).map_err(not_bound)
 }
 
 /// An attempt to connect. If it is dropped before it has ended, it closes its socket, because QUIC would continue the

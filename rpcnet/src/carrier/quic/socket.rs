@@ -24,7 +24,11 @@ pub(crate) enum Socket {
 pub(super) enum Io {
     System(udp::Provider),
     #[cfg(feature = "simulation")]
-    Simulated(super::simulated::Provider),
+    Simulated {
+        socket: turmoil::net::UdpSocket,
+        max_mtu: u16,
+        handle: SocketHandle,
+    },
 }
 
 impl Socket {
@@ -44,9 +48,10 @@ impl Socket {
             }
             #[cfg(feature = "simulation")]
             Self::Simulated(socket) => {
-                let (provider, handle) = super::simulated::Provider::new(socket, settings);
+                let (max_mtu, handle) =
+                    (settings.max_mtu.unwrap_or(super::settings::MTU_MAX_NETWORK), SocketHandle::default());
                 // The receive buffer of a simulated socket never overflows.
-                Ok((Io::Simulated(provider), handle, controllers(usize::MAX)))
+                Ok((Io::Simulated { socket, max_mtu, handle: handle.clone() }, handle, controllers(usize::MAX)))
             }
         }
     }
@@ -60,7 +65,9 @@ impl Provider for Io {
         match self {
             Self::System(io) => io.start(endpoint),
             #[cfg(feature = "simulation")]
-            Self::Simulated(io) => io.start(endpoint),
+            Self::Simulated { socket, max_mtu, handle } => {
+                super::simulated::io::start(endpoint, socket, max_mtu, &handle)
+            }
         }
     }
 }

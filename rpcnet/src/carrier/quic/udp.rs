@@ -24,7 +24,7 @@ use std::{
     time::Duration,
 };
 
-use s2n_quic::provider::{io as quic_io, mtu};
+use s2n_quic::provider::mtu;
 use s2n_quic_core::{
     endpoint::{Endpoint, Type},
     inet::SocketAddress,
@@ -93,13 +93,9 @@ impl Provider {
         let handle = SocketHandle { socket: Arc::downgrade(&socket), ..SocketHandle::default() };
         Ok((Self { socket, role, max_mtu, busy_polling: settings.busy_polling, handle: handle.clone() }, handle))
     }
-}
 
-impl quic_io::Provider for Provider {
-    type PathHandle = Tuple;
-    type Error = io::Error;
-
-    fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
+    /// Starts the endpoint's task. Returns its address.
+    pub(super) fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
         let Self { socket, role, max_mtu, busy_polling, handle } = self;
         let (local_addr, connections) = (socket.local_addr(), handle.connections.clone());
         endpoint.set_mtu_config(mtu_config(max_mtu)?);

@@ -10,25 +10,38 @@ use std::{
 };
 
 use s2n_quic_core::{
+    endpoint::Endpoint,
     inet::{SocketAddress, datagram::Header},
     io::tx,
     path::Tuple,
 };
 use turmoil::net::UdpSocket;
 
-use super::super::event_loop::{Receive, Transmit};
+use super::super::{
+    event_loop::{EventLoop, Receive, Transmit},
+    udp::{SocketHandle, mtu_config},
+};
+
+/// Runs an endpoint as a task of the current runtime. Returns its address.
+pub(in super::super) fn start<E: Endpoint<PathHandle = Tuple>>(
+    mut endpoint: E,
+    socket: UdpSocket,
+    max_mtu: u16,
+    handle: &SocketHandle,
+) -> io::Result<SocketAddress> {
+    endpoint.set_mtu_config(mtu_config(max_mtu)?);
+    let (local_addr, socket) = (socket.local_addr()?.into(), Arc::new(socket));
+    let receiver = Receiver { socket: Arc::clone(&socket), local_addr, packet: vec![0; usize::from(u16::MAX)] };
+    // The event loop closes no connections when it is dropped, because its runtime ends only if the host crashes.
+    handle.spawn(EventLoop::new(endpoint, receiver, Sender { socket, packet: vec![0; usize::from(max_mtu)] }));
+    Ok(local_addr)
+}
 
 /// Receives packets.
-pub(super) struct Receiver {
+struct Receiver {
     socket: Arc<UdpSocket>,
     local_addr: SocketAddress,
     packet: Vec<u8>,
-}
-
-impl Receiver {
-    pub(super) fn new(socket: Arc<UdpSocket>, local_addr: SocketAddress) -> Self {
-        Self { socket, local_addr, packet: vec![0; usize::from(u16::MAX)] }
-    }
 }
 
 impl Receive for Receiver {
@@ -49,15 +62,9 @@ impl Receive for Receiver {
 }
 
 /// Sends packets immediately, without a limit on their number.
-pub(super) struct Sender {
+struct Sender {
     socket: Arc<UdpSocket>,
     packet: Vec<u8>,
-}
-
-impl Sender {
-    pub(super) fn new(socket: Arc<UdpSocket>, max_mtu: u16) -> Self {
-        Self { socket, packet: vec![0; usize::from(max_mtu)] }
-    }
 }
 
 impl Transmit for Sender {}
