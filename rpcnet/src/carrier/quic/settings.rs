@@ -8,7 +8,7 @@ use super::errors::refused;
 use crate::{RpcError, config::ConnectionSettings};
 
 /// The flow-control windows that an endpoint grants to its peers, in bytes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Windows {
     pub(super) connection: u64,
     pub(super) stream: u64,

@@ -215,7 +215,7 @@ impl ReadOffset {
 }
 
 /// Records how much data of each stream a connection has received.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Received {
     windows: Windows,
     /// All connections of the endpoint hold a clone, so the reference count shows their number.
@@ -273,22 +273,7 @@ struct Gap {
 
 impl Received {
     fn new(windows: Windows, connections: Arc<()>) -> Self {
-        Self {
-            windows,
-            connections,
-            streams: BTreeMap::new(),
-            next_ids: [0; 4],
-            streams_max: STREAMS_MAX,
-            progress: 0,
-            grown: Arc::default(),
-            out_of_order: 0,
-            rare_frames: 0,
-            unacknowledged: VecDeque::new(),
-            skipped: Vec::new(),
-            small_packets_sent: 0,
-            packets_received: 0,
-            is_refused: false,
-        }
+        Self { windows, connections, streams_max: STREAMS_MAX, ..Self::default() }
     }
 
     /// Returns the record of a stream. Creates it if there is none.
@@ -369,13 +354,9 @@ impl Received {
         self.progress += bytes;
         if self.progress >= self.uncounted_bytes() {
             self.progress = 0;
-            self.notify_unread();
-        }
-    }
-
-    fn notify_unread(&self) {
-        if self.unread() > 0 {
-            self.grown.notify_one();
+            if self.unread() > 0 {
+                self.grown.notify_one();
+            }
         }
     }
 
