@@ -17,7 +17,7 @@ use std::{
 };
 
 use s2n_quic_core::{
-    endpoint::Endpoint,
+    endpoint::{CloseError, Endpoint},
     inet::datagram::Header,
     io::{rx, tx},
     path::Tuple,
@@ -119,8 +119,6 @@ enum Round {
         /// Whether packets were received, which usually wakes other tasks.
         received: bool,
     },
-    /// The endpoint has ended.
-    Ended,
 }
 
 impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T> {
@@ -149,15 +147,13 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
     }
 
     /// Runs one iteration. Checks the timer only if `is_first`, so that idle iterations need not read the clock.
-    /// A timer that expires in the meantime causes another poll.
-    fn round(&mut self, is_first: bool, cx: &mut Context<'_>) -> Round {
-        let Ok(requested) = self.poll_wakeups(cx) else {
-            return Round::Ended;
-        };
+    /// A timer that expires in the meantime causes another poll. Fails if the endpoint has ended.
+    fn round(&mut self, is_first: bool, cx: &mut Context<'_>) -> Result<Round, CloseError> {
+        let requested = self.poll_wakeups(cx)?;
         let is_woken = requested | mem::take(&mut self.is_due);
         let readable = match mem::take(&mut self.is_readable) {
-            true => Poll::Ready(Ok(())),
-            false => self.receiver.poll_ready(cx),
+            true => Poll::Ready(()),
+            false => self.receiver.poll_ready(cx).map_err(|_| CloseError)?,
         };
         let writable = self.sender.poll_ready(cx);
         if E::ENDPOINT_TYPE.is_client() && readable.is_ready() && self.timer.is_late(&self.clock) {
@@ -167,83 +163,67 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
         }
         let has_expired = is_first && self.timer.has_expired(&self.clock);
         if !is_woken && !has_expired && readable.is_pending() && writable.is_pending() {
-            return Round::Idle;
+            return Ok(Round::Idle);
         }
-        match readable {
-            Poll::Ready(Ok(())) => {
-                self.endpoint.receive(&mut ReceiveQueue(&mut self.receiver), &self.clock);
-                // Processing many packets takes time, which must not count as part of the next round-trip measurements.
-                self.clock.refresh();
-            }
-            Poll::Ready(Err(_)) => return Round::Ended,
-            Poll::Pending => {}
+        if readable.is_ready() {
+            self.endpoint.receive(&mut ReceiveQueue(&mut self.receiver), &self.clock);
+            // Processing many packets takes time, which must not count as part of the next round-trip measurements.
+            self.clock.refresh();
         }
         self.sender.queue(|packets| self.endpoint.transmit(packets, &self.clock));
         if let Some(timeout) = self.endpoint.timeout() {
             self.timer.set(timeout, &self.clock, cx);
         }
-        Round::Done { requested, received: readable.is_ready() && self.receiver.has_received() }
+        Ok(Round::Done { requested, received: readable.is_ready() && self.receiver.has_received() })
     }
 
     /// Waits for packets without sleeping, if busy polling is enabled. Ends early if the application gives the endpoint
     /// more work: several calls are then in flight, so the latency of a single response matters less.
-    fn poll_busily(&mut self, cx: &mut Context<'_>) -> Round {
-        let Some(end) = self.busy_polling.start() else { return Round::Idle };
+    fn poll_busily(&mut self, cx: &mut Context<'_>) -> Result<Round, CloseError> {
+        let Some(end) = self.busy_polling.start() else { return Ok(Round::Idle) };
         while let Some(is_readable) = self.receiver.is_readable() {
             if is_readable {
                 self.busy_polling.succeed();
                 self.receiver.renew();
                 self.is_readable = true;
-                return Round::Done { requested: false, received: true };
+                return Ok(Round::Done { requested: false, received: true });
             }
             self.clock.refresh();
-            match self.poll_wakeups(cx) {
-                Ok(requested) if requested || Instant::now() >= end => {
-                    self.is_due = requested;
-                    self.busy_polling.fail();
-                    return if requested { Round::Done { requested, received: false } } else { Round::Idle };
-                }
-                Ok(_) => {}
-                Err(()) => return Round::Ended,
+            let requested = self.poll_wakeups(cx)?;
+            if requested || Instant::now() >= end {
+                self.is_due = requested;
+                self.busy_polling.fail();
+                return Ok(if requested { Round::Done { requested, received: false } } else { Round::Idle });
             }
         }
-        Round::Idle
+        Ok(Round::Idle)
     }
 
     /// Returns whether the application has requested something. Fails if the endpoint has ended.
-    fn poll_wakeups(&mut self, cx: &mut Context<'_>) -> Result<bool, ()> {
+    fn poll_wakeups(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseError> {
         let mut polled = self.endpoint.poll_wakeups(cx, &self.clock);
         // A client's endpoint without connections has no timeouts. It records in one poll that its handle was dropped,
         // and ends only in the next one, for which there might be no wakeup.
         if polled.is_pending() && E::ENDPOINT_TYPE.is_client() && self.endpoint.timeout().is_none() {
             polled = self.endpoint.poll_wakeups(cx, &self.clock);
         }
-        match polled {
-            Poll::Ready(Ok(_)) => Ok(true),
-            Poll::Ready(Err(_)) => Err(()),
-            Poll::Pending => Ok(false),
-        }
+        Ok(polled?.is_ready())
     }
 
-    fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseError>> {
         let (mut has_requested, mut may_poll_busily) = (false, true);
         for number in 0..ROUNDS_MAX {
             self.clock.refresh();
-            let mut round = self.round(number == 0, cx);
+            let mut round = self.round(number == 0, cx)?;
             // Polls busily at most once per call of this function, and not if packets have woken other tasks of this
             // thread.
             if matches!(round, Round::Idle) && has_requested && mem::take(&mut may_poll_busily) {
-                round = self.poll_busily(cx);
+                round = self.poll_busily(cx)?;
             }
-            match round {
-                Round::Idle => return Poll::Pending,
-                Round::Done { requested, received } => {
-                    self.is_active = true;
-                    has_requested |= requested;
-                    may_poll_busily &= !received;
-                }
-                Round::Ended => return Poll::Ready(()),
-            }
+            let Round::Done { requested, received } = round else { return Poll::Pending };
+            self.is_active = true;
+            has_requested |= requested;
+            may_poll_busily &= !received;
         }
         cx.waker().wake_by_ref();
         Poll::Pending
@@ -313,7 +293,7 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> Future for EventL
         }
         let polled = self.poll_rounds(cx);
         self.is_running = false;
-        polled
+        polled.map(drop)
     }
 }
 

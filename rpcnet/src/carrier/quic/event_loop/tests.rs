@@ -5,7 +5,7 @@ use std::{cell::Cell, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use s2n_quic::provider::event::{ConnectionInfo, ConnectionMeta, Subscriber};
 use s2n_quic_core::{
-    endpoint::{CloseError, Type},
+    endpoint::Type,
     inet::datagram::Header,
     io::{rx, tx},
     path::{Tuple, mtu},
