@@ -45,14 +45,6 @@ struct Slots {
     next: Option<Arc<()>>,
 }
 
-/// How to respond to a client that connects without a token.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Decision {
-    Accept,
-    Retry,
-    Refuse,
-}
-
 impl Admission {
     pub(super) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
         let slots = Slots { handshakes_max, ..Slots::default() };
@@ -75,15 +67,15 @@ impl Admission {
 
 impl Slots {
     /// Decides how to respond to a client without a token, given the current number of handshakes.
-    fn decide(&mut self, handshakes: usize) -> Decision {
+    fn decide(&mut self, handshakes: usize) -> Outcome {
         self.handshakes = handshakes;
         self.next = None;
         if self.are_full() {
-            Decision::Refuse
+            Outcome::close()
         } else if handshakes > self.handshakes_max / 2 {
-            Decision::Retry
+            Outcome::retry()
         } else {
-            Decision::Accept
+            Outcome::allow()
         }
     }
 
@@ -114,11 +106,7 @@ impl Limiter for Admission {
         if !self.accounts.admits_connection(client.into(), client) {
             return Outcome::close();
         }
-        match self.slots.lock().decide(attempt.inflight_handshakes) {
-            Decision::Accept => Outcome::allow(),
-            Decision::Retry => Outcome::retry(),
-            Decision::Refuse => Outcome::close(),
-        }
+        self.slots.lock().decide(attempt.inflight_handshakes)
     }
 }
 
@@ -193,21 +181,30 @@ mod tests {
     #[test]
     fn requires_retry_when_half_of_the_slots_are_in_use() {
         let decisions = (0..6).map(|handshakes| slots().decide(handshakes)).collect::<Vec<_>>();
-        use Decision::*;
-        assert_eq!(decisions, [Accept, Accept, Accept, Retry, Refuse, Refuse]);
+        assert_eq!(
+            decisions,
+            [
+                Outcome::allow(),
+                Outcome::allow(),
+                Outcome::allow(),
+                Outcome::retry(),
+                Outcome::close(),
+                Outcome::close()
+            ]
+        );
     }
 
     #[test]
     fn server_with_one_handshake_slot_sends_no_retry() {
         let mut slots = Slots { handshakes_max: 1, ..slots() };
-        assert_eq!(slots.decide(0), Decision::Accept);
-        assert_eq!(slots.decide(1), Decision::Refuse);
+        assert_eq!(slots.decide(0), Outcome::allow());
+        assert_eq!(slots.decide(1), Outcome::close());
     }
 
     #[test]
     fn validated_clients_get_the_remaining_slots() {
         let mut slots = slots();
-        assert_eq!(slots.decide(3), Decision::Retry);
+        assert_eq!(slots.decide(3), Outcome::retry());
         assert!(!slots.are_full());
         slots.add_validated(host(1));
         assert!(slots.are_full());
