@@ -27,7 +27,7 @@ use std::{
 use s2n_quic::provider::mtu;
 use s2n_quic_core::{
     endpoint::{Endpoint, Type},
-    inet::SocketAddress,
+    inet::{ExplicitCongestionNotification as Ecn, SocketAddress, datagram::Header},
     path::Tuple,
 };
 use socket2::SockRef;
@@ -99,7 +99,7 @@ impl Provider {
         let Self { socket, role, max_mtu, busy_polling, handle } = self;
         let (local_addr, connections) = (socket.local_addr(), handle.connections.clone());
         endpoint.set_mtu_config(mtu_config(max_mtu)?);
-        let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), max_mtu);
+        let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), socket.segments_max(), max_mtu);
         // The constant condition saves compiling the event loops of servers for clients.
         match role {
             Some(ServerRole::Fixed(steering)) if const { matches!(E::ENDPOINT_TYPE, Type::Server) } => {
@@ -173,6 +173,13 @@ pub(super) fn enlarge_receive_buffer(socket: &UdpSocket) -> io::Result<usize> {
 pub(super) fn mtu_config(max_mtu: u16) -> io::Result<mtu::Config> {
     let config = mtu::Config::builder().with_max_mtu(max_mtu).and_then(mtu::Builder::build);
     config.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string()))
+}
+
+/// Returns the metadata of a packet that `remote` has sent to `local`.
+#[inline]
+pub(super) fn header(remote: SocketAddr, local: SocketAddr, ecn: Ecn) -> Header<Tuple> {
+    let [remote, local] = [remote, local].map(SocketAddress::from);
+    Header { path: Tuple { remote_address: remote.into(), local_address: local.into() }, ecn }
 }
 
 /// Yields to the runtime once if `must_yield` is set, and clears it.

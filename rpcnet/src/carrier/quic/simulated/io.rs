@@ -19,7 +19,7 @@ use turmoil::net::UdpSocket;
 
 use super::super::{
     event_loop::{EventLoop, Receive, Transmit},
-    udp::{SocketHandle, mtu_config},
+    udp::{SocketHandle, header, mtu_config},
 };
 
 /// Runs an endpoint as a task of the current runtime. Returns its address.
@@ -30,17 +30,17 @@ pub(in super::super) fn start<E: Endpoint<PathHandle = Tuple>>(
     handle: &SocketHandle,
 ) -> io::Result<SocketAddress> {
     endpoint.set_mtu_config(mtu_config(max_mtu)?);
-    let (local_addr, socket) = (socket.local_addr()?.into(), Arc::new(socket));
+    let (local_addr, socket) = (socket.local_addr()?, Arc::new(socket));
     let receiver = Receiver { socket: Arc::clone(&socket), local_addr, packet: vec![0; usize::from(u16::MAX)] };
     // The event loop closes no connections when it is dropped, because its runtime ends only if the host crashes.
     handle.spawn(EventLoop::new(endpoint, receiver, Sender { socket, packet: vec![0; usize::from(max_mtu)] }));
-    Ok(local_addr)
+    Ok(local_addr.into())
 }
 
 /// Receives packets.
 struct Receiver {
     socket: Arc<UdpSocket>,
-    local_addr: SocketAddress,
+    local_addr: SocketAddr,
     packet: Vec<u8>,
 }
 
@@ -54,9 +54,7 @@ impl Receive for Receiver {
 
     fn for_each(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         while let Ok((length, remote)) = self.socket.try_recv_from(&mut self.packet) {
-            let path =
-                Tuple { remote_address: SocketAddress::from(remote).into(), local_address: self.local_addr.into() };
-            on_packet(Header { path, ecn: Default::default() }, &mut self.packet[..length]);
+            on_packet(header(remote, self.local_addr, Default::default()), &mut self.packet[..length]);
         }
     }
 }

@@ -19,9 +19,6 @@ use super::{batch::Batch, socket::RawSocket};
 
 /// Accepts batches of packets while there is room.
 pub(super) trait PacketSink {
-    /// Returns the maximum number of packets in a batch.
-    fn segments_max(&self) -> usize;
-
     /// Sends `batch`, whose packets are in `bytes`.
     ///
     /// # Errors
@@ -54,10 +51,6 @@ impl SocketSink {
 }
 
 impl PacketSink for SocketSink {
-    fn segments_max(&self) -> usize {
-        self.socket.segments_max()
-    }
-
     fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
         self.socket.send(batch, bytes)
     }

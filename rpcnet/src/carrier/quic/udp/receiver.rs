@@ -11,14 +11,14 @@ use std::{
 
 use quinn_udp::RecvMeta;
 use s2n_quic_core::{
-    inet::{SocketAddress, datagram::Header},
+    inet::{ExplicitCongestionNotification as Ecn, datagram::Header},
     path::Tuple,
 };
 
 use super::{
     super::{event_loop::Receive, workarounds::system_ports},
-    poll_yield,
-    socket::{SLOT_BYTES, SLOTS, Socket, ecn},
+    header, poll_yield,
+    socket::{SLOT_BYTES, SLOTS, Socket},
     steering::Steering,
 };
 use crate::limits::{BURST_TIME_MAX, Scheduler};
@@ -72,7 +72,7 @@ impl Receiver {
     fn receive(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         let mut buffers = BUFFERS.take().unwrap_or_default();
         let (end, is_direct) = ((self.socket.local_addr(), self.is_server), mem::take(&mut self.is_direct));
-        let (received, mut may_have_more) = buffers.receive(&self.socket, self.slots_max, is_direct);
+        let (received, mut may_have_more) = self.socket.receive(&mut buffers, self.slots_max, is_direct);
         self.has_received = received > 0 || self.has_backlog();
         match &mut self.backlog {
             Some(backlog) if received == SLOTS || !backlog.is_empty() => {
@@ -82,7 +82,7 @@ impl Receiver {
                         break;
                     }
                     let received;
-                    (received, may_have_more) = buffers.receive(&self.socket, SLOTS, is_direct);
+                    (received, may_have_more) = self.socket.receive(&mut buffers, SLOTS, is_direct);
                     buffers.for_each(received, end, |header, packet| defer(backlog, header, packet));
                 }
                 backlog.process(on_packet);
@@ -160,17 +160,12 @@ fn can_be_answered(meta: &RecvMeta) -> bool {
 }
 
 /// The buffers for a batch of packets and their metadata.
-struct Buffers {
-    slots: Box<[u8]>,
-    metas: [RecvMeta; SLOTS],
+pub(super) struct Buffers {
+    pub(super) slots: Box<[u8]>,
+    pub(super) metas: [RecvMeta; SLOTS],
 }
 
 impl Buffers {
-    /// Receives a batch. See [`Socket::receive`].
-    fn receive(&mut self, socket: &Socket, slots_max: usize, is_direct: bool) -> (usize, bool) {
-        socket.receive(&mut self.slots, &mut self.metas, slots_max, is_direct)
-    }
-
     /// Returns whether the first `received` slots contain more than one packet.
     fn has_several_packets(&self, received: usize) -> bool {
         match &self.metas[..received] {
@@ -198,15 +193,11 @@ impl Buffers {
             if let Some(ip) = meta.dst_ip {
                 local.set_ip(ip);
             }
-            let path = Tuple {
-                remote_address: SocketAddress::from(remote).into(),
-                local_address: SocketAddress::from(local).into(),
-            };
-            let ecn = ecn(meta);
+            let header = header(remote, local, Ecn::new(meta.ecn.map_or(0, |codepoint| codepoint as u8)));
             // All packets have the same size, except for the last one. The minimum of 1 is for empty packets, since
             // `chunks_mut` panics if the size is zero.
             for packet in slot[..meta.len].chunks_mut(meta.stride.max(1)) {
-                on_packet(Header { path, ecn }, packet);
+                on_packet(header, packet);
             }
         }
     }

@@ -40,9 +40,9 @@ pub(super) struct Sender<O> {
 }
 
 impl<O: PacketSink> Sender<O> {
-    pub(super) fn new(sink: O, max_mtu: u16) -> Self {
+    pub(super) fn new(sink: O, segments_max: usize, max_mtu: u16) -> Self {
         Self {
-            segments_max: sink.segments_max(),
+            segments_max,
             sink,
             packet_bytes_max: usize::from(max_mtu).min(BATCH_BYTES_MAX),
             buffer: Box::default(),

@@ -12,14 +12,13 @@ use std::{
     task::{Context, Poll},
 };
 
-use quinn_udp::{BATCH_SIZE, RecvMeta, Transmit, UdpSocketState};
-use s2n_quic_core::inet::ExplicitCongestionNotification as Ecn;
+use quinn_udp::{BATCH_SIZE, Transmit, UdpSocketState};
 use tokio::io::{
     Interest,
     unix::{AsyncFd, AsyncFdReadyGuard},
 };
 
-use super::{super::workarounds::system_ports, batch::Batch, refusals::Peers};
+use super::{super::workarounds::system_ports, batch::Batch, receiver::Buffers, refusals::Peers};
 
 /// A socket that is registered with tokio.
 pub(super) struct Socket {
@@ -70,7 +69,7 @@ impl Socket {
         self.socket.ready(interest).await
     }
 
-    /// Receives up to `slots_max` packets into `slots` and `metas`. Returns their number, and whether there may be
+    /// Receives up to `slots_max` packets into `buffers`. Returns their number, and whether there may be
     /// more.
     ///
     /// A call of `recvmmsg` that fills only some of its slots has emptied the socket, or was interrupted by a new error
@@ -80,14 +79,8 @@ impl Socket {
     ///
     /// With `is_direct`, the socket is read regardless of its readiness, which stays unchanged. The watchdog uses this
     /// while the runtime's thread is blocked.
-    pub(super) fn receive(
-        &self,
-        slots: &mut [u8],
-        metas: &mut [RecvMeta],
-        slots_max: usize,
-        is_direct: bool,
-    ) -> (usize, bool) {
-        let mut slots = slots.chunks_exact_mut(SLOT_BYTES);
+    pub(super) fn receive(&self, buffers: &mut Buffers, slots_max: usize, is_direct: bool) -> (usize, bool) {
+        let (mut slots, metas) = (buffers.slots.chunks_exact_mut(SLOT_BYTES), &mut buffers.metas);
         let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
         let mut received = 0;
         let mut read = |socket: &Arc<RawSocket>| {
@@ -207,10 +200,6 @@ impl AsRawFd for RawSocket {
 )]
 fn register<S: AsRawFd>(socket: S, interest: Interest) -> io::Result<AsyncFd<S>> {
     AsyncFd::with_interest(socket, interest)
-}
-
-pub(super) fn ecn(meta: &RecvMeta) -> Ecn {
-    Ecn::new(meta.ecn.map_or(0, |codepoint| codepoint as u8))
 }
 
 /// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.

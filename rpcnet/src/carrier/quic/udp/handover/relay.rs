@@ -16,14 +16,14 @@ use rustix::{
     },
 };
 use s2n_quic_core::{
-    inet::{ExplicitCongestionNotification as Ecn, SocketAddress, datagram::Header},
+    inet::{ExplicitCongestionNotification as Ecn, datagram::Header},
     path::Tuple,
 };
 use socket2::SockRef;
 use tokio::net::UnixDatagram;
 
 use super::super::{
-    poll_yield,
+    header, poll_yield,
     socket::{SLOT_BYTES, SLOTS},
 };
 use crate::carrier::quic::{connection_id::Tag, settings::RECEIVE_BUFFER_BYTES};
@@ -145,10 +145,9 @@ fn decode(head: &[u8; HEAD_BYTES]) -> Header<Tuple> {
             ip if is_ipv4 == 1 => ip.to_canonical(),
             ip => ip.into(),
         };
-        SocketAddress::from(SocketAddr::new(ip, u16::from_be_bytes([high, low])))
+        SocketAddr::new(ip, u16::from_be_bytes([high, low]))
     };
-    let path = Tuple { remote_address: addr(1).into(), local_address: addr(1 + ADDR_BYTES).into() };
-    Header { path, ecn: Ecn::new(head[0]) }
+    header(addr(1), addr(1 + ADDR_BYTES), Ecn::new(head[0]))
 }
 
 /// The size of an encoded address: an IPv4 flag, the IP address in IPv6 format, and the port.

@@ -21,10 +21,6 @@ struct RecordingSink {
 }
 
 impl PacketSink for RecordingSink {
-    fn segments_max(&self) -> usize {
-        SEGMENTS_MAX
-    }
-
     fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
         assert_eq!(batch.bytes, bytes.len());
         if self.taken.borrow().len() == self.room {
@@ -51,7 +47,7 @@ impl PacketSink for RecordingSink {
 }
 
 fn sender(room: usize) -> Sender<RecordingSink> {
-    Sender::new(RecordingSink { room, ..RecordingSink::default() }, 1500)
+    Sender::new(RecordingSink { room, ..RecordingSink::default() }, SEGMENTS_MAX, 1500)
 }
 
 fn to(port: u16) -> Tuple {
@@ -93,7 +89,8 @@ fn separates_batches_by_path_and_ecn() {
 
 #[test]
 fn limits_batches_to_the_largest_udp_packet() {
-    let mut sender = Sender::new(RecordingSink { room: usize::MAX, ..RecordingSink::default() }, u16::MAX);
+    let mut sender =
+        Sender::new(RecordingSink { room: usize::MAX, ..RecordingSink::default() }, SEGMENTS_MAX, u16::MAX);
     push(&mut sender, &[30_000; 3].map(|len| (1, Ecn::Ect0, len)));
     push(&mut sender, &[100; SEGMENTS_MAX + 1].map(|len| (1, Ecn::Ect0, len)));
     assert_eq!(taken(&sender), [vec![30_000, 30_000], vec![30_000], vec![100; SEGMENTS_MAX], vec![100]]);
