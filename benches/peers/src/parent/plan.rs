@@ -442,18 +442,19 @@ fn growth(options: &Options) -> Vec<Comparison> {
     connections.into_iter().chain(payloads).collect()
 }
 
-/// Compares rpcnet in this program with rpcnet in another build. Each arrangement is a separate comparison, because a
-/// change may help in one and harm in another.
+/// Compares rpcnet in this program with rpcnet in another build, with echo calls and with 100 orders. Each arrangement
+/// is a separate comparison, because a change may help in one and harm in another.
 fn baseline(options: &Options, program: &Path) -> Vec<Comparison> {
+    let echoes = options.payloads.iter().flat_map(|&payload| {
+        options.in_flight.iter().map(move |&in_flight| Cell::echo(SystemName::Rpcnet, payload, in_flight))
+    });
+    let orders = Cell { work: Work::Orders, records: 100, ..Cell::echo(SystemName::Rpcnet, 0, 64) };
     let mut comparisons = Vec::new();
-    for &payload in &options.payloads {
-        for &in_flight in &options.in_flight {
-            let cell = Cell::echo(SystemName::Rpcnet, payload, in_flight);
-            for arrangement in cell.arrangements() {
-                let own = Cell { arrangement: Some(arrangement), ..cell.clone() };
-                let other = Cell { baseline: Some(program.to_owned()), ..own.clone() };
-                comparisons.push(Comparison { section: Section::Baseline, contenders: vec![own, other] });
-            }
+    for cell in echoes.chain([orders]) {
+        for arrangement in cell.arrangements() {
+            let own = Cell { arrangement: Some(arrangement), ..cell.clone() };
+            let other = Cell { baseline: Some(program.to_owned()), ..own.clone() };
+            comparisons.push(Comparison { section: Section::Baseline, contenders: vec![own, other] });
         }
     }
     comparisons
@@ -539,7 +540,7 @@ mod tests {
     #[test]
     fn a_baseline_is_measured_with_the_same_settings() {
         let plan = plan(&["--baseline", "before", "--payloads", "64", "--in-flight", "1,64"]);
-        assert_eq!((plan.comparisons.len(), plan.trials()), (6, 0));
+        assert_eq!((plan.comparisons.len(), plan.trials()), (9, 0));
         for Comparison { contenders, .. } in plan.comparisons {
             assert_eq!(contenders[0].baseline, None);
             assert_eq!(contenders[1], Cell { baseline: Some("before".into()), ..contenders[0].clone() });

@@ -188,6 +188,7 @@ fn setting(section: Section, cell: &Cell) -> String {
         Section::Connections => format!("{} connections", cell.connections),
         Section::Compute => format!("{} in flight", cell.in_flight),
         Section::Records => records(cell),
+        Section::Baseline if cell.work == Work::Orders => records(cell),
         Section::Stream => format!("{} items", size(cell.payload_bytes)),
         Section::Large => format!("{} of {}, {} in flight", large(cell.work), size(cell.payload_bytes), cell.in_flight),
         Section::Grid
@@ -236,7 +237,7 @@ fn title(section: Section) -> &'static str {
         Section::Layers => "Echo with and without an interceptor, metrics and spans on the server",
         Section::Connections => "Scaling: 64 B, 1,000 calls in flight on an increasing number of connections",
         Section::Payloads => "Scaling: increasing payload sizes, one connection",
-        Section::Baseline => "Echo on one connection: this version of rpcnet and the baseline",
+        Section::Baseline => "One connection: this version of rpcnet and the baseline",
     }
 }
 
