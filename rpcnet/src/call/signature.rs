@@ -1,9 +1,9 @@
 //! The types of a service's methods.
 //!
-//! The [`Signature`] of each method refers to `<Name as Wire>::FITS` for each type, with the user's own token. For a type
-//! that can't be serialized, this constant is one error, which shows the type's definition and says what to derive.
-//! Types that depend on it then contain an error, so rustc reports nothing about the client, the server or the user's
-//! calls. `Wire` is public because rustc always names it. The alternatives give worse errors in rustc 1.95:
+//! The [`Signature`] of each method refers to `<Name as Wire>::FITS` for each type, with the user's own token. For a
+//! type that can't be serialized, this constant is one error, which shows the type's definition and says what to
+//! derive. Types that depend on it then contain an error, so rustc reports nothing about the client, the server or the
+//! user's calls. `Wire` is public because rustc always names it. The alternatives give worse errors in rustc 1.95:
 //!
 //! - Bounds on the associated types, and projections, repeat the error for the client and for each call.
 //! - `Serialize` and `DeserializeOwned` as bounds or supertraits cause two errors.

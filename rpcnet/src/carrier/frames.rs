@@ -114,8 +114,8 @@ impl FrameReceiver {
         received.inspect_err(|error| self.reset = error.kind() == ErrorKind::Truncated)
     }
 
-    /// Reads a message of up to `bytes_max` bytes, which may consist of several fragments. Calls `count` with the number
-    /// of bytes before buffering them. If `count` returns an error, reading fails.
+    /// Reads a message of up to `bytes_max` bytes, which may consist of several fragments. Calls `count` with the
+    /// number of bytes before buffering them. If `count` returns an error, reading fails.
     ///
     /// # Errors
     ///
@@ -133,8 +133,8 @@ impl FrameReceiver {
     /// Reads the next message of up to `bytes_max` bytes. Returns `None` after the last message.
     ///
     /// Calls `count` like [`FrameReceiver::message`], but a message that lies within a single received chunk is
-    /// not counted, since it takes no more memory than the carrier's buffer. For other messages, all bytes that arrive until
-    /// the message is complete are counted, because its fragments keep whole receive buffers allocated.
+    /// not counted, since it takes no more memory than the carrier's buffer. For other messages, all bytes that arrive
+    /// until the message is complete are counted, because its fragments keep whole receive buffers allocated.
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
 //! The halves of a stream.
 //!
-//! Their errors have the kind [`ErrorKind::Truncated`](crate::ErrorKind::Truncated) if the peer has reset or stopped the
-//! stream. If the connection was lost, they tell why.
+//! Their errors have the kind [`ErrorKind::Truncated`](crate::ErrorKind::Truncated) if the peer has reset or stopped
+//! the stream. If the connection was lost, they tell why.
 
 use std::{
     future::{Future, poll_fn},
@@ -80,8 +80,8 @@ impl SendStream {
         by_carrier!(self, stream => stream.unacknowledged())
     }
 
-    /// Returns `Ready` when the peer has acknowledged everything, or the stream has failed. Must not be called after the
-    /// stream was finished.
+    /// Returns `Ready` when the peer has acknowledged everything, or the stream has failed. Must not be called after
+    /// the stream was finished.
     pub(crate) fn poll_acknowledged(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         by_carrier!(self, stream => stream.poll_acknowledged(cx))
     }
@@ -103,8 +103,8 @@ impl SendStream {
     /// finished if it `is_complete`. Otherwise, it is reset once the peer has received all data or has stopped reading,
     /// but after [`DELIVERY_TIMEOUT`] at the latest, and at once if none of the `permits` is free.
     ///
-    /// A finished stream would keep the unacknowledged data until the connection ends, so a server that responds without
-    /// reading could use up the client's memory. For the delay of the reset, see `quic::workarounds`.
+    /// A finished stream would keep the unacknowledged data until the connection ends, so a server that responds
+    /// without reading could use up the client's memory. For the delay of the reset, see `quic::workarounds`.
     pub(crate) fn end_request(mut self, is_complete: bool, permits: &Arc<Semaphore>) {
         if self.unacknowledged() == 0 {
             if is_complete {

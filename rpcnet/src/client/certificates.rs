@@ -12,8 +12,8 @@ use crate::{
 /// Returns a future that runs as long as a connection. `chain` contains the certificates of its server.
 ///
 /// Close to the connection's maximum age, the future prevents new calls on it, so that the client opens another one.
-/// Calls in flight may exceed this age while the client still trusts the server's certificate. If it does not, the future
-/// returns the error with which to close the connection.
+/// Calls in flight may exceed this age while the client still trusts the server's certificate. If it does not, the
+/// future returns the error with which to close the connection.
 ///
 /// The future also loads changed certificate files, and warns before the client's own certificate expires. The next
 /// connection would otherwise fail without a warning.

@@ -55,7 +55,8 @@ pin_project_lite::pin_project! {
 }
 
 impl ReplyFuture {
-    /// Wraps a handler that is queued for its first poll at `queued_at`, or that was pending after it if this is `None`.
+    /// Wraps a handler that is queued for its first poll at `queued_at`, or that was pending after it if this is
+    /// `None`.
     pub(crate) fn new(
         handler: HandlerFuture,
         context: Context,

@@ -155,9 +155,9 @@ impl Gate {
 
     /// Spawns the future that `run` makes of a call on the application runtime.
     ///
-    /// That runtime polls tasks in the order of their arrival, so a peer with thousands of calls would delay the handlers
-    /// of all others. Therefore, only a few of its handlers may wait there for their first poll. The others wait on the
-    /// IO thread.
+    /// That runtime polls tasks in the order of their arrival, so a peer with thousands of calls would delay the
+    /// handlers of all others. Therefore, only a few of its handlers may wait there for their first poll. The others
+    /// wait on the IO thread.
     pub(crate) fn spawn<F>(&self, call: ReplyFuture, run: impl FnOnce(ReplyFuture) -> F)
     where
         F: Future<Output = ()> + Send + 'static,

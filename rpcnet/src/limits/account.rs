@@ -260,8 +260,8 @@ const BLOCKED_FOR: Duration = Duration::from_secs(30);
 /// A connection that ends within this time after a shortage of memory is an incident.
 pub(super) const SHORTAGE_COUNTS_FOR: Duration = Duration::from_secs(10);
 
-/// The number of incidents that a peer may have without being blocked. Honest clients may also reconnect when the server
-/// had no memory for a request.
+/// The number of incidents that a peer may have without being blocked. Honest clients may also reconnect when the
+/// server had no memory for a request.
 const FREE_INCIDENTS: u32 = 3;
 
 /// The number of panics that a peer may cause at once in a method. Afterwards, it may cause one per [`PANIC_INTERVAL`].

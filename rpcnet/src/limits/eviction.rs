@@ -108,7 +108,8 @@ impl Share {
         };
         let closing = search.closing;
         drop(state);
-        // No client needs to be disconnected if the previous ones release enough, or if another thread has just done so.
+        // No client needs to be disconnected if the previous ones release enough, or if another thread has just done
+        // so.
         let remaining = Usage { server: usage.server.saturating_sub(closing), ..usage };
         if closing > 0 && is_fair(remaining) || largest.evicted_at.get().is_some() {
             return true;
@@ -131,8 +132,8 @@ impl Share {
 
     /// Disconnects the client if the server uses more than twice its memory limit, and the peer uses too much of it.
     ///
-    /// Responses on lanes are sent before their memory is reserved. Clients with thousands of lanes could use any amount
-    /// in this way.
+    /// Responses on lanes are sent before their memory is reserved. Clients with thousands of lanes could use any
+    /// amount in this way.
     pub(super) fn limit_excess(&self, usage: Usage) {
         if is_excessive(usage, self.limits().buffer_bytes_max(), self.limits().message_bytes_max) {
             self.note_out_of_memory();

@@ -1,8 +1,9 @@
 //! Divides a server's memory, calls and connections among its peers. This module does no IO.
 //!
 //! Every byte, call and connection is counted three times: for the server ([`Accounts`]), for the peer that has caused
-//! it (its account, found by a [`PeerKey`]), and for the connection ([`Share`]). [`fair_share`] decides whether the three
-//! numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an IO thread.
+//! it (its account, found by a [`PeerKey`]), and for the connection ([`Share`]). [`fair_share`] decides whether the
+//! three numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an IO
+//! thread.
 
 mod account;
 mod eviction;

@@ -20,8 +20,8 @@ pub(crate) struct Progress {
     pub(super) waiting: AtomicUsize,
     /// The number of bytes that the client has sent or acknowledged so far. Wraps around.
     progress: AtomicUsize,
-    /// The number of streams whose handlers do not read. Their data may fill the flow-control window, so that the client
-    /// cannot send on other streams.
+    /// The number of streams whose handlers do not read. Their data may fill the flow-control window, so that the
+    /// client cannot send on other streams.
     blocked_on_handler: AtomicUsize,
     /// Notified when memory is released.
     pub(super) released: Notify,

@@ -144,9 +144,9 @@ const PROCESSING_TIME_MAX: Duration = Duration::from_micros(100);
 /// hundreds of streams takes milliseconds.
 const TURN: Duration = Duration::from_micros(20);
 
-/// The time for which a sender's packets may occupy an endpoint at once. After this time, the rest of a received batch is
-/// passed to the scheduler. It is also the maximum debt, because longer times usually mean that the system has paused the
-/// thread. Even a full batch of large packets usually takes less.
+/// The time for which a sender's packets may occupy an endpoint at once. After this time, the rest of a received batch
+/// is passed to the scheduler. It is also the maximum debt, because longer times usually mean that the system has
+/// paused the thread. Even a full batch of large packets usually takes less.
 pub(crate) const BURST_TIME_MAX: Duration = Duration::from_millis(2);
 
 #[cfg(test)]

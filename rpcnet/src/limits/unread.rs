@@ -50,8 +50,8 @@ impl Share {
         self.limit_unread(0);
     }
 
-    /// Releases the memory of data that has been read since the last [`Share::reserve_unread`]. It would otherwise count
-    /// twice, since it also counts for its request. Returns the number of released bytes.
+    /// Releases the memory of data that has been read since the last [`Share::reserve_unread`]. It would otherwise
+    /// count twice, since it also counts for its request. Returns the number of released bytes.
     pub(super) fn release_read(&self) -> usize {
         if self.unread.reserved() == 0 { 0 } else { self.limit_unread(self.link.unread_bytes()) }
     }

@@ -2,9 +2,9 @@
 //! server has the reflection service.
 //!
 //! The first calls of a client contain the fingerprint of its schema. The connection remembers the counter for this
-//! fingerprint, so that all other calls only increment the counter. If the fingerprints differ, a method may still be the
-//! same. So another version gets its own counter only when a client sends its description. Before that, its calls are
-//! counted as unknown, because counters never decrease.
+//! fingerprint, so that all other calls only increment the counter. If the fingerprints differ, a method may still be
+//! the same. So another version gets its own counter only when a client sends its description. Before that, its calls
+//! are counted as unknown, because counters never decrease.
 
 use std::sync::{
     Arc,

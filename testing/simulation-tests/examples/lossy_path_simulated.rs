@@ -2,7 +2,8 @@
 //! matter.
 //!
 //! ```text
-//! cargo run --release -p simulation-tests --example lossy_path_simulated [loss%] [one-way ms] [in flight] [seconds] [seeds]
+//! cargo run --release -p simulation-tests --example lossy_path_simulated [loss%] [one-way ms] [in flight] [seconds]
+//! [seeds]
 //! ```
 //!
 //! Several callers make 64-byte calls in a loop over a path with latency and packet loss. The example compares

@@ -1,7 +1,7 @@
 //! The QUIC carrier, based on s2n-quic.
 //!
-//! [`connect`] opens a connection, and a [`Listener`] accepts them. Each has an endpoint, which is a socket ([`udp`]) and
-//! one task ([`event_loop`]). [`workarounds`] lists everything that depends on the version of s2n-quic.
+//! [`connect`] opens a connection, and a [`Listener`] accepts them. Each has an endpoint, which is a socket ([`udp`])
+//! and one task ([`event_loop`]). [`workarounds`] lists everything that depends on the version of s2n-quic.
 
 mod admission;
 mod client;

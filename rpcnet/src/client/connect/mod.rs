@@ -94,8 +94,8 @@ async fn connect_to(
     let watch = |permits| watch_certificates(settings, &server_name, carrier.take_certificates(), permits);
     tokio::select! {
         opened = Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch) => opened.map_err(|error| {
-            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before it
-            // closes the connection.
+            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before
+            // it closes the connection.
             if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
         }),
         error = carrier.peer_gone() => Err(error),

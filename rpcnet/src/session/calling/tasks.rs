@@ -24,8 +24,8 @@ use crate::{
 impl Connection {
     /// Exchanges hello frames, opens the first lane, and starts the connection's tasks on the current runtime.
     ///
-    /// The future that `watch` returns runs as long as the connection. If it completes, the connection is closed with its
-    /// error.
+    /// The future that `watch` returns runs as long as the connection. If it completes, the connection is closed with
+    /// its error.
     pub(crate) async fn open<W>(
         (carrier, mut acceptor): Connected,
         settings: &ClientSettings,
@@ -175,8 +175,8 @@ impl Shared {
         // it.
         self.lanes.iter().for_each(|lane| lane.refuse(error));
         self.carrier.close(if error.kind() == ErrorKind::Protocol { CloseCode::Protocol } else { CloseCode::Done });
-        // The lanes are closed after the connection. No more packets are sent then, so the lanes can tell which requests
-        // were never sent.
+        // The lanes are closed after the connection. No more packets are sent then, so the lanes can tell which
+        // requests were never sent.
         self.lanes.iter().for_each(|lane| lane.close(error));
     }
 }

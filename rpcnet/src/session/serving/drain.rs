@@ -187,8 +187,8 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The number of waits that make up [`GRACE`], so that a suspension of this process cuts only one of them short.
 const GRACE_STEPS: u32 = 20;
 
-/// How long the server waits for a client without calls in flight: to answer a ping, or to read its last large response.
-/// This keeps a shutdown below a second if all unreachable clients are idle.
+/// How long the server waits for a client without calls in flight: to answer a ping, or to read its last large
+/// response. This keeps a shutdown below a second if all unreachable clients are idle.
 const SHORT_GRACE: Duration = Duration::from_millis(500);
 
 /// The time for cancelled handlers to end, and for the client to acknowledge its responses. The connection is then

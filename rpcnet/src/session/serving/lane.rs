@@ -485,10 +485,10 @@ const KEPT_CALLS: usize = 64;
 
 /// The longest time for which a lane serves requests before other tasks of its thread can run.
 ///
-/// A turn ends a batch unless [`BatchSize`] continues it, so the client can process the first responses while the server
-/// serves the other requests. With 100 us, 64 small calls are never split, and their throughput is a quarter lower. Shorter turns need
-/// more system calls, which costs servers with many busy connections up to 10% (`benches/peers`, `--parts grid` and
-/// `--growth`).
+/// A turn ends a batch unless [`BatchSize`] continues it, so the client can process the first responses while the
+/// server serves the other requests. With 100 us, 64 small calls are never split, and their throughput is a quarter
+/// lower. Shorter turns need more system calls, which costs servers with many busy connections up to 10%
+/// (`benches/peers`, `--parts grid` and `--growth`).
 const TURN_TIME: Duration = Duration::from_micros(35);
 
 /// A lane reads the clock after each request, and also after this number of frames, so that a turn without requests

@@ -114,7 +114,8 @@ impl Session {
         })
     }
 
-    /// Serves calls until the connection ends, the server has shut down, or `end` completes. Then closes the connection.
+    /// Serves calls until the connection ends, the server has shut down, or `end` completes. Then closes the
+    /// connection.
     pub(crate) async fn serve(self: &Arc<Self>, acceptor: Acceptor, end: impl Future<Output = CloseCode>) {
         let code = tokio::select! {
             code = streams::accept(self, acceptor) => code,

@@ -1,5 +1,5 @@
-//! Serves a call that has a stream of its own: a [streaming](super::streaming) call, or a unary call whose request is too
-//! large for a [lane](super::lane).
+//! Serves a call that has a stream of its own: a [streaming](super::streaming) call, or a unary call whose request is
+//! too large for a [lane](super::lane).
 //!
 //! The client keeps its half of the stream open until it has the response, so a reset means that it cancelled the call.
 
@@ -38,8 +38,8 @@ pub(super) async fn serve(
 ) -> Result<(), RpcError> {
     let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
     let Ok(mut stream) = MemoryReservation::of_stream(&session.share) else {
-        // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that is
-        // not counted, for as long as the client wants.
+        // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that
+        // is not counted, for as long as the client wants.
         let mut response = BytesMut::new();
         Reply::status(session.share.refuse_for_memory(), "").head(head.call_id).put(&mut response, &[]);
         put_frame(&mut response, FrameKind::Message, &[]);
@@ -94,8 +94,8 @@ pub(super) async fn serve(
     respond(session, send, head.call_id, session.finish(reply)).await
 }
 
-/// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply that
-/// refuses the call, and the outer one a failure of the stream.
+/// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
+/// that refuses the call, and the outer one a failure of the stream.
 async fn read_request(
     session: &Session,
     frames: &mut FrameReceiver,

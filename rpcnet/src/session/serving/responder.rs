@@ -57,7 +57,8 @@ impl Responder {
         }
     }
 
-    /// Runs the handler and sends its response. If the handler has not started, first waits for memory for the response.
+    /// Runs the handler and sends its response. If the handler has not started, first waits for memory for the
+    /// response.
     pub(super) async fn run(mut self, mut handler: ReplyFuture) {
         let method_id = handler.route().id;
         if let Some(permit) = self.permit.as_mut().filter(|_| !self.started) {

@@ -53,8 +53,8 @@ pub(super) async fn serve(
         error.clone().with_executed(Executed::Yes)
     });
     drop(open);
-    // The client may still read, for example if only its stream of requests has failed. So the stream is reset only when
-    // the sent responses have arrived, if there is memory for them: see `quic::workarounds`.
+    // The client may still read, for example if only its stream of requests has failed. So the stream is reset only
+    // when the sent responses have arrived, if there is memory for them: see `quic::workarounds`.
     let mut budget = StreamBudget::new(&session.share);
     if was_reset && budget.resize(in_transit) {
         send.acknowledged().await;

@@ -126,8 +126,8 @@ fn serve_lane(
             pending::<()>().await;
         }
         if closed.is_err() {
-            // The carrier would keep the responses, although their memory is no longer reserved. Resetting the stream is
-            // no alternative, because QUIC then fails the connection if the responses exceed the client's window.
+            // The carrier would keep the responses, although their memory is no longer reserved. Resetting the stream
+            // is no alternative, because QUIC then fails the connection if the responses exceed the client's window.
             let reason = "client disconnected: it has ended a stream, but does not read the responses on it";
             share.disconnect(CloseCode::Stalled, reason);
         }
@@ -164,7 +164,8 @@ impl Session {
 }
 
 /// The number of streams that a connection accepts before the other tasks of its thread run. One packet can open
-/// hundreds of streams, and the tasks of other clients would wait behind theirs (`benches/attacks`, `reopened-streams`).
+/// hundreds of streams, and the tasks of other clients would wait behind theirs (`benches/attacks`,
+/// `reopened-streams`).
 const STREAMS_AT_ONCE: u32 = 8;
 
 /// The number of calls with their own streams that a client may abandon at once. Afterwards, it may abandon one

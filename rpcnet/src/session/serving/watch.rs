@@ -39,8 +39,8 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
     }
 }
 
-/// Keeps the reservation for unread data up to date. If the data exceeds the client's share twice in a row, discards the
-/// requests of streams whose handlers do not read. Returns if this did not help.
+/// Keeps the reservation for unread data up to date. If the data exceeds the client's share twice in a row, discards
+/// the requests of streams whose handlers do not read. Returns if this did not help.
 async fn too_much_unread(Session { share, carrier, .. }: &Session) -> &'static str {
     let mut refusals = 0;
     while refusals <= 2 {

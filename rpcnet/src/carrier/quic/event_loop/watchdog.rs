@@ -175,8 +175,8 @@ impl<L: Rescue> Shared<L> {
 }
 
 /// The interval at which the watchdog checks an endpoint, and drives a blocked one. It is short compared with the 25 ms
-/// after which peers expect an acknowledgement. If a busy machine takes longer to poll a woken task, the watchdog drives
-/// the endpoint unnecessarily, which is harmless.
+/// after which peers expect an acknowledgement. If a busy machine takes longer to poll a woken task, the watchdog
+/// drives the endpoint unnecessarily, which is harmless.
 const INTERVAL: Duration = Duration::from_millis(10);
 
 /// The default value of `blocked_max`, which is also the default idle timeout of connections.

@@ -1,8 +1,8 @@
 //! The workarounds for s2n-quic 1.91.
 //!
-//! The tables list all of them, including those in other modules. Paths start at `carrier/quic/`, unless they begin with
-//! `carrier/` or `session/`. Tests in `tests/behaviour.rs` show the quirk itself. Tests in `tests/pinned.rs` compare a
-//! hash of the code that causes it.
+//! The tables list all of them, including those in other modules. Paths start at `carrier/quic/`, unless they begin
+//! with `carrier/` or `session/`. Tests in `tests/behaviour.rs` show the quirk itself. Tests in `tests/pinned.rs`
+//! compare a hash of the code that causes it.
 //!
 //! # Upgrading s2n-quic
 //!
@@ -11,7 +11,7 @@
 //! 2. Run `cargo test -p rpcnet --all-features --lib workarounds::tests`.
 //! 3. If a `behaviour` test fails, the quirk has changed. Adapt the workaround, or remove it with its test and its row.
 //! 4. If a `pinned` test fails, compare the old and the new version of the item that it names. Cargo keeps both in
-//!    `~/.cargo/registry/src`. If the quirk remains, copy the new hash from the message. Otherwise, proceed as in step 3.
+//!    `~/.cargo/registry/src`. If the quirk remains, copy the new hash from the message. Otherwise, follow step 3.
 //! 5. Read the release notes, because a fix outside the pinned items fails no test. Before removing a workaround for
 //!    data that a peer sends, consider that peers with older versions still have the quirk.
 //! 6. Run all tests and `benches/attacks`. Update the version in comments and documents: `git grep -E '[01]\.91'`.

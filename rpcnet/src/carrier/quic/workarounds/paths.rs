@@ -48,8 +48,8 @@ impl Paths {
     }
 }
 
-/// The number of address changes after which a client should reconnect. The remaining changes are a reserve for the time
-/// until a new connection takes over.
+/// The number of address changes after which a client should reconnect. The remaining changes are a reserve for the
+/// time until a new connection takes over.
 const ADDRESS_CHANGES_MAX: u32 = 2;
 
 /// The longest pause between two attempts to send that counts in full. Iterations of a busy event loop take less time.

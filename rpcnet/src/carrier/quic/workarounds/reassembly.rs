@@ -360,8 +360,8 @@ impl Received {
         }
     }
 
-    /// Returns the number of bytes that QUIC buffers until they are read, or 0 if it is small. Gaps count as well, because
-    /// QUIC may allocate memory for them.
+    /// Returns the number of bytes that QUIC buffers until they are read, or 0 if it is small. Gaps count as well,
+    /// because QUIC may allocate memory for them.
     pub(crate) fn unread(&self) -> usize {
         // The numbers of bytes are limited to the window sizes. If a frame exceeds a window, QUIC ignores its data and
         // closes the connection.

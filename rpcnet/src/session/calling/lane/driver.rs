@@ -58,8 +58,8 @@ impl Driver {
     fn poll_drive(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
         let mut read = self.read(cx);
         if !self.unsent.is_empty() {
-            // The carrier may have been blocked for a long time. With the current time, the lane withdraws expired requests
-            // instead of sending them.
+            // The carrier may have been blocked for a long time. With the current time, the lane withdraws expired
+            // requests instead of sending them.
             self.exchange.now = Some(Instant::now());
         }
         // If the server has dropped the idle connection, the requests stay in the lane. They then fail as "not sent",

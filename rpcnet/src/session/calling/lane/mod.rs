@@ -345,8 +345,8 @@ pub(crate) struct Exchange {
     pub(crate) responses: Vec<(u32, ResponseResult)>,
     /// Input: the current time, if calls may have expired.
     pub(crate) now: Option<Instant>,
-    /// Input: whether the carrier has not accepted the last batch yet. Further requests then stay in the lane, where they can
-    /// be withdrawn.
+    /// Input: whether the carrier has not accepted the last batch yet. Further requests then stay in the lane, where
+    /// they can be withdrawn.
     pub(crate) is_blocked: bool,
     /// Output: the frames to send.
     pub(crate) batch: BytesMut,

@@ -1,8 +1,8 @@
 //! The table of calls in flight on a lane, indexed by call id. The table does no I/O and reads no clock.
 //!
-//! Once a request was passed to the carrier, its id is in use until the response has arrived *and* the caller has finished
-//! with it. A cancelled call keeps its id until the server has responded, so that a response never reaches the wrong
-//! call.
+//! Once a request was passed to the carrier, its id is in use until the response has arrived *and* the caller has
+//! finished with it. A cancelled call keeps its id until the server has responded, so that a response never reaches the
+//! wrong call.
 
 use std::{
     mem,
@@ -150,8 +150,8 @@ impl Pending {
         }
     }
 
-    /// Returns whether the request with this id was sent. Frames before the position `taken` were passed to the carrier, at
-    /// least in part.
+    /// Returns whether the request with this id was sent. Frames before the position `taken` were passed to the
+    /// carrier, at least in part.
     pub(crate) fn was_sent(&self, id: u32, taken: u64) -> bool {
         self.slots.get(id as usize).is_some_and(|slot| slot.position < taken)
     }
