@@ -51,6 +51,7 @@ mod channel;
 mod client;
 mod codec;
 mod config;
+mod conversions;
 mod deprecated;
 mod dispatch;
 mod error;

@@ -5,7 +5,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
-use crate::{ErrorKind, Executed, RpcError, config::conversions};
+use crate::{ErrorKind, Executed, RpcError, conversions::conversions};
 
 /// The address of a server: an IP address or a host name, and a port.
 ///

@@ -1,4 +1,4 @@
-//! Macros for methods that only store or convert their argument.
+//! A macro for methods that only store their argument.
 
 /// Defines builder methods that assign to one field, written as `pub fn name(argument: Type) => field = value;`.
 macro_rules! setters {
@@ -14,16 +14,3 @@ macro_rules! setters {
     )*};
 }
 pub(super) use setters;
-
-/// Implements `From` for `$target`. Each conversion is written like a closure.
-macro_rules! conversions {
-    ($target:ty: $($(#[$attribute:meta])* |$argument:ident: $source:ty| $value:expr;)*) => {$(
-        $(#[$attribute])*
-        impl From<$source> for $target {
-            fn from($argument: $source) -> Self {
-                $value
-            }
-        }
-    )*};
-}
-pub(crate) use conversions;

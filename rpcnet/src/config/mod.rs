@@ -37,7 +37,6 @@ pub(crate) use certificates::{CurrentCertificates, Trust};
 pub(crate) use client::ClientSettings;
 pub(crate) use connection::ConnectionSettings;
 pub(crate) use limits::CALL_TIMEOUT;
-pub(crate) use macros::conversions;
 
 /// The timeout of calls whose channel and method set none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

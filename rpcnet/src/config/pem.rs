@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::ConfigError;
-use super::macros::conversions;
 use super::pem_layout::{self, BEGIN};
+use crate::conversions::conversions;
 use crate::input_file::{self, harmless_path};
 
 /// A PEM file or PEM text with certificates or a private key.
