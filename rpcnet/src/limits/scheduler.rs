@@ -135,10 +135,12 @@ const SHARES_PER_QUEUE: usize = 16;
 /// The overhead in bytes that is added to the size of each packet, as in the socket's receive buffer.
 const OVERHEAD_BYTES: usize = 768;
 
-/// The maximum time for processing packets before other tasks run. Packets that open streams wake tasks, and these
-/// tasks take several times as long as processing the packets. With a maximum of 500 us, other clients waited for 25 ms
-/// (`benches/attacks`, `many-lanes`).
-const PROCESSING_TIME_MAX: Duration = Duration::from_micros(100);
+/// The maximum time for processing packets before other tasks run.
+///
+/// In `benches/attacks`, 250 to 500 us keep the p99 of other clients near 20 ms. With 100 us, the endpoint gets too
+/// little time next to busy lanes, and their packets pile up (`pending-calls-4`, 600 ms). With 1 ms, packets that open
+/// streams wake too many tasks at once (`many-lanes`, 150 ms).
+const PROCESSING_TIME_MAX: Duration = Duration::from_micros(350);
 
 /// How much each turn reduces a queue's [debt](Queue::debt). Most packets take less time than this, but one that opens
 /// hundreds of streams takes milliseconds.
