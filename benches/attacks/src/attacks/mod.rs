@@ -101,6 +101,12 @@ impl Attack {
     pub(crate) fn find(name: &str) -> Result<&'static Self> {
         ATTACKS.iter().find(|attack| attack.name == name).with_context(|| format!("no attack `{name}`; see --list"))
     }
+
+    /// Returns how long the attack runs if the user has asked for `seconds`.
+    pub(crate) fn length(&self, seconds: u64) -> Duration {
+        // Two cores complete about 200 handshakes per second, so the limit for an address is reached after 47 s.
+        Duration::from_secs(if self.name == "many-connections" { seconds * 3 / 2 } else { seconds })
+    }
 }
 
 /// Runs an attack and prints the attacker's observations.

@@ -8,6 +8,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
@@ -110,11 +111,11 @@ impl Bystander {
 pub(super) struct Attacker(Process);
 
 impl Attacker {
-    pub(super) fn start(attack: &str, server: SocketAddr, options: &Options) -> Result<Self> {
+    pub(super) fn start(attack: &str, server: SocketAddr, length: Duration, options: &Options) -> Result<Self> {
         // Uses a lower priority, because the attacker would otherwise slow down the other processes.
         let mut command = Command::new("nice");
         command.arg("-n").arg(options.nice.to_string()).arg(std::env::current_exe()?);
-        command.args(["attack", attack]).arg(server.to_string()).arg(options.seconds.to_string());
+        command.args(["attack", attack]).arg(server.to_string()).arg(length.as_secs().to_string());
         Ok(Self(Process::start(command)?))
     }
 

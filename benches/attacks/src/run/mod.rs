@@ -52,9 +52,9 @@ fn measure(attack: &'static Attack, options: &Options) -> Result<Outcome> {
     sleep(Duration::from_secs(options.quiet_seconds));
     let quiet = bystander.report()?;
 
-    let length = Duration::from_secs(options.seconds);
+    let length = attack.length(options.seconds);
     let before = Usage::of(server.id())?;
-    let attacker = Attacker::start(attack.name, server.address, options)?;
+    let attacker = Attacker::start(attack.name, server.address, length, options)?;
     let exhausted = probe::watch(server.id(), length);
     let after = Usage::of(server.id()).ok();
     let during = bystander.report()?;
