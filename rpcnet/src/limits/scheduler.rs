@@ -137,9 +137,9 @@ const OVERHEAD_BYTES: usize = 768;
 
 /// The maximum time for processing packets before other tasks run.
 ///
-/// In `benches/attacks`, 250 to 500 us keep the p99 of other clients near 20 ms. With 100 us, the endpoint gets too
-/// little time next to busy lanes, and their packets pile up (`pending-calls-4`, 600 ms). With 1 ms, packets that open
-/// streams wake too many tasks at once (`many-lanes`, 150 ms).
+/// With 100 us, the endpoint gets too little time next to busy lanes, so packets pile up: other clients wait for 600 ms
+/// (`benches/attacks`, `pending-calls-4`). A longer time wakes more tasks at once, which delays other clients as well
+/// (`busy-lanes`; 150 ms in `many-lanes` with 1 ms).
 const PROCESSING_TIME_MAX: Duration = Duration::from_micros(350);
 
 /// How much each turn reduces a queue's [debt](Queue::debt). Most packets take less time than this, but one that opens
