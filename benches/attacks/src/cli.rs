@@ -19,7 +19,7 @@ pub(crate) struct Cli {
 pub(crate) struct Options {
     /// Attacks to run; all of them by default.
     pub(crate) attacks: Vec<String>,
-    /// Length of each attack in seconds.
+    /// Length of each attack in seconds. `many-connections` runs 1.5 times as long.
     #[arg(long, default_value_t = 10)]
     pub(crate) seconds: u64,
     /// Length in seconds of the baseline measurement before each attack.

@@ -137,9 +137,9 @@ const OVERHEAD_BYTES: usize = 768;
 
 /// The maximum time for processing packets before other tasks run.
 ///
-/// With 100 us, the endpoint gets too little time next to busy lanes, so packets pile up: other clients wait for 600 ms
-/// (`benches/attacks`, `pending-calls-4`). A longer time wakes more tasks at once, which delays other clients as well
-/// (`busy-lanes`; 150 ms in `many-lanes` with 1 ms).
+/// With 100 us, packets pile up next to busy lanes, and other clients wait for up to 600 ms (`benches/attacks`,
+/// `pending-calls-4`). With 1 ms, the packets wake too many tasks at once, and other clients wait for 150 ms
+/// (`many-lanes`). `busy-lanes` is also sensitive to this value.
 const PROCESSING_TIME_MAX: Duration = Duration::from_micros(350);
 
 /// How much each turn reduces a queue's [debt](Queue::debt). Most packets take less time than this, but one that opens

@@ -104,7 +104,7 @@ impl Attack {
 
     /// Returns how long the attack runs if the user has asked for `seconds`.
     pub(crate) fn length(&self, seconds: u64) -> Duration {
-        // Two cores complete about 200 handshakes per second, so the limit for an address is reached after 47 s.
+        // Handshakes are slow, so this attack needs more time to reach the server's limit for an address.
         Duration::from_secs(if self.name == "many-connections" { seconds * 3 / 2 } else { seconds })
     }
 }
