@@ -13,6 +13,7 @@ use std::{
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
+use rpcnet::__channel::{limit_unacknowledged, limit_unsent};
 use rpcnet::Channel;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -64,15 +65,11 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
             tracing::debug!("the HTTP gateway has closed a connection: all others are busy");
             continue;
         }
-        #[cfg(target_os = "linux")]
-        {
-            let socket = socket2::SockRef::from(&stream);
-            // Ends the connection if the client's machine is gone. Otherwise, Linux tries to reach it for 15 minutes.
-            let _ = socket.set_tcp_user_timeout(Some(state.settings.idle_timeout));
-            // Lets writes continue as soon as the client has read a little. Otherwise, a client that reads slowly would
-            // look as if it did not read at all, because Linux reports free space only in steps of about 1 MB.
-            let _ = socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-        }
+        // Ends the connection if the client's machine is gone. Otherwise, Linux tries to reach it for 15 minutes.
+        limit_unacknowledged(&stream, state.settings.idle_timeout);
+        // Lets writes continue as soon as the client has read a little. Otherwise, a client that reads slowly would
+        // look as if it did not read at all, because Linux reports free space only in steps of about 1 MB.
+        limit_unsent(&stream, UNSENT_BYTES_MAX);
         let busy = Busy::default();
         oldest_first.push((connections.spawn(serve(stream, Arc::clone(&state), busy.clone())), busy));
     }
@@ -153,7 +150,6 @@ impl Drop for BusyGuard {
 /// The maximum size in bytes of the buffer for a request's head.
 const HEADER_BYTES_MAX: usize = 32 * 1024;
 /// The maximum size in bytes of the data that waits in the kernel to be sent to a client.
-#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

@@ -16,7 +16,7 @@ pub use crate::{
     limits::RateLimiter,
     log_limit::LogLimit,
     session::calling::{CallPermit, Connection, LoadListener, ResponseFuture, StreamPermit},
-    sys::sockets::listen_tcp,
+    sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     target::split_host_and_port,
 };
 

@@ -5,7 +5,7 @@ use std::{
     net::{SocketAddr, UdpSocket},
 };
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 use {
     nix::{
         libc,
@@ -15,7 +15,7 @@ use {
 };
 
 /// Tells the system to queue error reports about sent packets.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 pub(crate) fn open(socket: &UdpSocket) -> io::Result<()> {
     // An IPv6 socket may also have IPv4 peers.
     let ipv4 = setsockopt(socket, sockopt::Ipv4RecvErr, &true);
@@ -23,7 +23,7 @@ pub(crate) fn open(socket: &UdpSocket) -> io::Result<()> {
 }
 
 /// Empties the queue. Calls `report` with the destination and the error of each packet that ICMP has reported.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 pub(crate) fn drain(socket: &UdpSocket, report: impl Fn(SocketAddr, &io::Error)) {
     // The buffer has room for the packet's address and ECN bits, which come before the error.
     let mut room = nix::cmsg_space!(libc::in6_pktinfo, libc::c_int, libc::sock_extended_err, libc::sockaddr_in6);
@@ -44,10 +44,10 @@ pub(crate) fn drain(socket: &UdpSocket, report: impl Fn(SocketAddr, &io::Error))
     }
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(linux))]
 pub(crate) fn open(_: &UdpSocket) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(linux))]
 pub(crate) fn drain(_: &UdpSocket, _: impl Fn(SocketAddr, &io::Error)) {}

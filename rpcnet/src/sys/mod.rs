@@ -1,7 +1,11 @@
 //! Sockets, clocks and threads: the code that depends on the operating system.
+//!
+//! `build.rs` defines `cfg(linux)`. Outside of this module, it only switches off the hand-over.
 
 pub(crate) mod error_queue;
 pub(crate) mod port;
+#[cfg_attr(not(linux), path = "portable_readiness.rs")]
+mod readiness;
 pub(crate) mod sockets;
 mod uptime;
 
@@ -14,6 +18,7 @@ use std::{
 
 use parking_lot::Mutex;
 
+pub(crate) use readiness::Readiness;
 pub(crate) use uptime::uptime;
 
 /// A value for each thread, such as a counter. Threads that write to the same cache line would slow each other down.
@@ -43,3 +48,6 @@ pub(crate) const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// How often a task checks a condition whose change may send no notification.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
+pub(crate) const RECEIVES_BATCHES: bool = cfg!(linux);

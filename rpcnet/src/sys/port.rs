@@ -5,12 +5,14 @@ use std::{
     net::{SocketAddr, UdpSocket},
 };
 
-use socket2::{SockRef, Type};
+use socket2::{Socket, Type};
 
 use super::sockets;
 use crate::{ErrorKind, Executed, RpcError};
 
 /// Binds `sockets` sockets to `addr`. If the port is 0, they share a port that the system assigns.
+///
+/// Only Linux spreads packets over the sockets of a port, so there is a single one on other systems.
 ///
 /// # Errors
 ///
@@ -18,13 +20,7 @@ use crate::{ErrorKind, Executed, RpcError};
 pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket>> {
     // If the first socket had `SO_REUSEPORT` from the start, a second server could bind the port as well and receive
     // half of the clients.
-    let mut first = open(addr, false)?;
-    if sockets > 1 && !JOINS_BOUND_SOCKETS {
-        let addr = first.local_addr()?;
-        drop(first);
-        first = open(addr, true)?;
-    }
-    let mut group = vec![first];
+    let mut group = vec![open(addr, |_| Ok(()))?];
     if sockets > 1 {
         join(&mut group, sockets)?;
         // The kernel chooses the socket for a client by a hash over all sockets of the port. A client that sent a
@@ -38,14 +34,21 @@ pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket
 }
 
 /// Adds sockets to `group`, bound to the same port, until it contains `sockets` sockets.
+#[cfg(linux)]
 pub(crate) fn join(group: &mut Vec<UdpSocket>, sockets: usize) -> io::Result<()> {
     let addr = group[0].local_addr()?;
     if group.len() < sockets {
-        SockRef::from(&group[0]).set_reuse_port(true)?;
+        socket2::SockRef::from(&group[0]).set_reuse_port(true)?;
     }
     while group.len() < sockets {
-        group.push(open(addr, true)?);
+        group.push(open(addr, |socket| socket.set_reuse_port(true))?);
     }
+    Ok(())
+}
+
+#[cfg(not(linux))]
+fn join(_: &mut Vec<UdpSocket>, _: usize) -> io::Result<()> {
+    tracing::warn!("only one IO thread serves QUIC: this system does not spread packets over several sockets");
     Ok(())
 }
 
@@ -62,12 +65,10 @@ pub(crate) fn not_bound(addr: SocketAddr, error: io::Error) -> RpcError {
     RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
 }
 
-/// Binds one socket to `addr`. With `joins_group`, it can share the port with other sockets.
-pub(crate) fn open(addr: SocketAddr, joins_group: bool) -> io::Result<UdpSocket> {
+/// Binds one socket to `addr`, after `prepare` has set its options.
+pub(crate) fn open(addr: SocketAddr, prepare: fn(&Socket) -> io::Result<()>) -> io::Result<UdpSocket> {
     let socket = sockets::open(addr, Type::DGRAM)?;
-    if joins_group {
-        socket.set_reuse_port(true)?;
-    }
+    prepare(&socket)?;
     socket.bind(&addr.into())?;
     Ok(socket.into())
 }
@@ -75,11 +76,6 @@ pub(crate) fn open(addr: SocketAddr, joins_group: bool) -> io::Result<UdpSocket>
 /// The maximum number of packets to discard from each socket because they may have arrived before all sockets were
 /// bound. Binding them takes microseconds, so fewer packets than this arrive in that time.
 const EARLY_PACKETS_MAX: usize = 10_000;
-
-/// Whether `SO_REUSEPORT` also works if it is set after the first socket was bound, as on Linux. On other systems, a
-/// server checks that the port is free by binding it exclusively for a moment. Two servers that start at the same time
-/// may then both use the port.
-const JOINS_BOUND_SOCKETS: bool = cfg!(any(target_os = "linux", target_os = "android"));
 
 #[cfg(test)]
 mod tests {
@@ -101,7 +97,7 @@ mod tests {
         }
     }
 
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(linux)]
     #[test]
     fn each_client_stays_on_one_of_several_sockets() {
         let group = bind(ANY_PORT, 4).expect("a free port");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Returns the time since the machine was started, including suspensions.
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 pub(crate) fn uptime() -> Duration {
     use nix::time::{ClockId, clock_gettime};
     // This cannot fail, because every kernel since 2.6.39 has this clock.
@@ -11,7 +11,7 @@ pub(crate) fn uptime() -> Duration {
 }
 
 /// Returns the time since this function was first called.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
+#[cfg(not(linux))]
 pub(crate) fn uptime() -> Duration {
     use std::{sync::LazyLock, time::Instant};
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);

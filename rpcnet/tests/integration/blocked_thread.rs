@@ -133,7 +133,7 @@ async fn request_that_arrives_while_the_thread_is_blocked_counts_only_once() {
     late.await.expect("no panic").expect("there is enough memory");
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn waiting_calls_do_not_wake_the_io_thread() {
     use std::{fs, future::pending};

@@ -26,7 +26,7 @@ mod decoded_size;
 mod documented_calls;
 mod failures;
 mod fair_shares;
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 mod handover;
 mod handshakes;
 mod hooks;
@@ -43,7 +43,7 @@ mod load;
 mod many_streams;
 mod message_bytes;
 mod metadata;
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 mod port_unreachable;
 mod raw;
 mod raw_streams;

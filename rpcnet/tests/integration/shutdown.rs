@@ -258,7 +258,7 @@ async fn unreachable_clients_do_not_delay_shutdown() {
     drop((client, idle));
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn killed_client_with_calls_does_not_delay_shutdown() {
     let (server, mut observer, _) = serve(development()).await;

@@ -68,7 +68,7 @@ async fn server_replies_from_the_address_that_the_client_used() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn refused_connection_attempt_closes_its_socket_at_once() {
     let (addr, nobody) = (free_addr(), own_addr());

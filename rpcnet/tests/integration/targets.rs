@@ -63,7 +63,7 @@ async fn dual_stack_client_connects_to_ipv4_servers() {
 }
 
 /// The client is bound to a loopback address, from which Linux refuses to send packets to another machine.
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn local_send_error_fails_the_connection_at_once() {
     let identity = Identity::self_signed(["localhost"]).expect("an identity");

@@ -159,7 +159,7 @@ async fn bind(to: SocketAddr, settings: &ClientSettings) -> Result<Socket, RpcEr
     if settings.connection.simulated_network {
         return turmoil::net::UdpSocket::bind(from).await.map(Socket::Simulated).map_err(not_bound);
     }
-    port::open(from, false).map(|socket| Socket::System(socket, None)).map_err(not_bound)
+    port::open(from, |_| Ok(())).map(|socket| Socket::System(socket, None)).map_err(not_bound)
 }
 
 /// An attempt to connect. If it is dropped before it has ended, it closes its socket, because QUIC would continue the

@@ -39,7 +39,8 @@ pub(super) fn bind_exclusively(addr: SocketAddr, io_threads: usize) -> Result<Bo
     let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
     let addr = sockets[0].local_addr().map_err(|error| not_bound(addr, error))?;
     let of_thread = |(socket, steering)| Socket::System(socket, Some(ServerRole::Fixed(steering)));
-    Ok((addr, sockets.into_iter().zip(Steering::group(io_threads)).map(of_thread).collect(), None))
+    let steering = Steering::group(sockets.len());
+    Ok((addr, sockets.into_iter().zip(steering).map(of_thread).collect(), None))
 }
 
 /// The endpoint of an IO thread.

@@ -11,7 +11,7 @@ mod connection_id;
 mod errors;
 mod event_loop;
 mod events;
-#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "handover/unsupported.rs")]
+#[cfg_attr(not(linux), path = "handover/unsupported.rs")]
 mod handover;
 mod listener;
 mod port_unreachable;

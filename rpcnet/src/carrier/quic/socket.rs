@@ -8,9 +8,10 @@ use s2n_quic_core::{endpoint::Endpoint, inet::SocketAddress, path::Tuple};
 use super::{
     congestion::Controllers,
     connection_id::Tag,
+    settings::RECEIVE_BUFFER_BYTES,
     udp::{self, ServerRole, SocketHandle},
 };
-use crate::config::ConnectionSettings;
+use crate::{config::ConnectionSettings, sys::sockets};
 
 /// The socket of an endpoint.
 pub(crate) enum Socket {
@@ -42,7 +43,7 @@ impl Socket {
         let controllers = |buffer_bytes| Controllers::new(settings.congestion_controller, buffer_bytes);
         match self {
             Self::System(socket, role) => {
-                let buffer_bytes = udp::enlarge_receive_buffer(&socket)?;
+                let buffer_bytes = sockets::enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES)?;
                 let (provider, handle) = udp::Provider::new(socket, role, settings)?;
                 Ok((Io::System(provider), handle, controllers(buffer_bytes)))
             }

@@ -5,7 +5,7 @@
 //! on each side instead of five, and no wakeups between tasks. An idle connection needs no buffers.
 
 mod batch;
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 mod handover;
 mod packet_sink;
 mod receiver;
@@ -30,13 +30,12 @@ use s2n_quic_core::{
     inet::{ExplicitCongestionNotification as Ecn, SocketAddress, datagram::Header},
     path::Tuple,
 };
-use socket2::SockRef;
 use tokio::task::{AbortHandle, unconstrained};
 
 use super::{
     connection_id::Tag,
     event_loop::{EventLoop, OpenConnections, Watched},
-    settings::{MTU_MAX_LOOPBACK, RECEIVE_BUFFER_BYTES},
+    settings::MTU_MAX_LOOPBACK,
 };
 use crate::config::ConnectionSettings;
 use packet_sink::SocketSink;
@@ -44,7 +43,7 @@ use receiver::Receiver;
 use sender::Sender;
 use socket::Socket;
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
+#[cfg(linux)]
 pub(super) use handover::{HandoverSettings, ReadControl, Route, open_relay};
 pub(super) use refusals::Refusals;
 pub(super) use steering::Steering;
@@ -54,7 +53,7 @@ pub(crate) enum ServerRole {
     /// One of the sockets of this process.
     Fixed(Steering),
     /// A socket that can be handed over to another process.
-    #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[cfg(linux)]
     Transferable(Steering, HandoverSettings),
 }
 
@@ -63,7 +62,7 @@ impl ServerRole {
     pub(super) fn tag(&self) -> Option<Tag> {
         match self {
             Self::Fixed(steering) => (!steering.is_alone()).then(|| steering.tag()),
-            #[cfg(any(target_os = "linux", target_os = "android"))]
+            #[cfg(linux)]
             Self::Transferable(steering, _) => Some(steering.tag()),
         }
     }
@@ -106,7 +105,7 @@ impl Provider {
                 let event_loop = EventLoop::new(endpoint, Receiver::of_server(socket, steering), sender);
                 handle.spawn(Watched::new(event_loop.on_system(connections, busy_polling)));
             }
-            #[cfg(any(target_os = "linux", target_os = "android"))]
+            #[cfg(linux)]
             Some(ServerRole::Transferable(steering, settings)) if const { matches!(E::ENDPOINT_TYPE, Type::Server) } => {
                 let event_loop =
                     EventLoop::new(endpoint, handover::SharedReceiver::new(socket, settings, steering), sender);
@@ -158,16 +157,6 @@ impl SocketHandle {
             socket.use_interface_of(peer);
         }
     }
-}
-
-/// Requests a receive buffer that holds a large message. Returns the size that the system reports.
-pub(super) fn enlarge_receive_buffer(socket: &UdpSocket) -> io::Result<usize> {
-    let socket = SockRef::from(socket);
-    if socket.recv_buffer_size()? < RECEIVE_BUFFER_BYTES {
-        // The system may grant a smaller buffer: Linux limits it to `net.core.rmem_max`.
-        let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES);
-    }
-    socket.recv_buffer_size()
 }
 
 pub(super) fn mtu_config(max_mtu: u16) -> io::Result<mtu::Config> {

@@ -3,19 +3,16 @@
 use std::{
     future::Future,
     io,
-    net::UdpSocket,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
-use tokio::{
-    io::unix::AsyncFd,
-    time::{Sleep, sleep},
-};
+use tokio::time::{Sleep, sleep};
 
 use super::{batch::Batch, socket::RawSocket};
+use crate::sys::Readiness;
 
 /// Accepts batches of packets while there is room.
 pub(super) trait PacketSink {
@@ -38,7 +35,7 @@ pub(super) struct SocketSink {
     socket: Arc<RawSocket>,
     /// A registration that reports when the socket is writable. It exists only while packets wait for room in the send
     /// buffer, because otherwise every sent packet would wake the runtime.
-    writable: Option<AsyncFd<UdpSocket>>,
+    writable: Option<Readiness>,
     /// A timer that replaces `writable` while the socket has an error to report, because `writable` would then be ready
     /// at once.
     pause: Option<Pin<Box<Sleep>>>,
@@ -62,25 +59,17 @@ impl PacketSink for SocketSink {
                 self.pause = None;
             }
             if self.writable.is_none() {
-                self.writable = self.socket.writable().ok();
+                self.writable = Readiness::for_writing(&self.socket.system).ok();
             }
             // Waiting requires a free file descriptor and a running runtime. Otherwise, the batch is lost.
             let Some(writable) = &self.writable else {
                 return Poll::Ready(());
             };
-            let Ok(mut room) = ready!(writable.poll_write_ready(cx)) else {
-                return Poll::Ready(());
-            };
-            match self.socket.send(batch, bytes) {
-                // tokio treats an error as the permanent end of writing. Polling this registration again would never
-                // wait, and a new registration would behave in the same way until the error has been read.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock && room.ready().is_write_closed() => {
+            match ready!(writable.poll_write(cx, || self.socket.send(batch, bytes))) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                     self.writable = None;
                     self.pause = Some(Box::pin(sleep(PAUSE)));
                 }
-                // This clears only the event that occurred before the attempt to send. If room was freed since then,
-                // there is another event.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => room.clear_ready(),
                 _ => return Poll::Ready(()),
             }
         }

@@ -129,12 +129,9 @@ impl Refusals {
     /// Returns only if there is no error queue, or if the runtime is ending.
     async fn hand_out(&self) -> Option<Infallible> {
         let socket = self.socket.as_ref()?;
-        loop {
-            let mut reported = socket.ready(Interest::ERROR).await.ok()?;
-            // Reads all reports. Unread reports take up room that packets need, and make the next sends fail.
-            error_queue::drain(&socket.system, |addr, error| socket.peers.report(addr, error));
-            reported.clear_ready();
-        }
+        // Reads all reports. Unread reports take up room that packets need, and make the next sends fail.
+        let read = || error_queue::drain(&socket.system, |addr, error| socket.peers.report(addr, error));
+        socket.readiness.on_errors(read).await
     }
 }
 

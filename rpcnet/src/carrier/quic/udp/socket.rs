@@ -4,7 +4,6 @@ use std::{
     io::{self, IoSliceMut},
     net::{SocketAddr, UdpSocket},
     ops::Deref,
-    os::fd::{AsRawFd, RawFd},
     sync::{
         Arc,
         atomic::{AtomicU32, Ordering},
@@ -13,25 +12,21 @@ use std::{
 };
 
 use quinn_udp::{BATCH_SIZE, Transmit, UdpSocketState};
-use tokio::io::{
-    Interest,
-    unix::{AsyncFd, AsyncFdReadyGuard},
-};
 
 use super::{super::workarounds::system_ports, batch::Batch, receiver::Buffers, refusals::Peers};
+use crate::sys::{RECEIVES_BATCHES, Readiness};
 
 /// A socket that is registered with tokio.
 pub(super) struct Socket {
-    /// The socket, registered for reading and for errors. It is not registered for writing, because every sent packet
-    /// would then cause an event.
-    socket: AsyncFd<Arc<RawSocket>>,
+    pub(super) readiness: Readiness,
+    socket: Arc<RawSocket>,
     /// The number of consecutive failures to receive.
     failures: AtomicU32,
 }
 
 /// A socket without its registration with tokio. It can send packets while another process receives the port's packets.
 pub(super) struct RawSocket {
-    pub(super) system: UdpSocket,
+    pub(super) system: Arc<UdpSocket>,
     /// The socket features that the system supports.
     pub(super) state: UdpSocketState,
     local_addr: SocketAddr,
@@ -47,26 +42,21 @@ impl Socket {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
         let (peers, interface) = (Peers::default(), AtomicU32::new(0));
-        Self::register(Arc::new(RawSocket { system: socket, state, local_addr, peers, interface }))
+        Self::register(Arc::new(RawSocket { system: Arc::new(socket), state, local_addr, peers, interface }))
     }
 
     /// Registers the socket with tokio until the returned value is dropped.
     pub(super) fn register(socket: Arc<RawSocket>) -> io::Result<Self> {
-        let socket = register(socket, Interest::READABLE | Interest::ERROR)?;
-        Ok(Self { socket, failures: AtomicU32::new(0) })
+        Ok(Self { readiness: Readiness::for_reading(&socket.system)?, socket, failures: AtomicU32::new(0) })
     }
 
     pub(super) fn raw(&self) -> &Arc<RawSocket> {
-        self.socket.get_ref()
+        &self.socket
     }
 
     pub(super) fn poll_readable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // `receive` clears the readiness.
-        self.socket.poll_read_ready(cx).map_ok(drop)
-    }
-
-    pub(super) async fn ready(&self, interest: Interest) -> io::Result<AsyncFdReadyGuard<'_, Arc<RawSocket>>> {
-        self.socket.ready(interest).await
+        self.readiness.poll_readable(cx)
     }
 
     /// Receives up to `slots_max` packets into `buffers`. Returns their number, and whether there may be
@@ -74,7 +64,7 @@ impl Socket {
     ///
     /// A call of `recvmmsg` that fills only some of its slots has emptied the socket, or was interrupted by a new error
     /// (it returns early for no other reason). So the readiness can be cleared without another call. No packet is
-    /// missed, because `try_io` clears only the readiness from events before the `recvmmsg` call. Later packets and
+    /// missed, because `try_read` clears only the readiness from events before the `recvmmsg` call. Later packets and
     /// errors cause a new event, since epoll is edge-triggered.
     ///
     /// With `is_direct`, the socket is read regardless of its readiness, which stays unchanged. The watchdog uses this
@@ -83,8 +73,8 @@ impl Socket {
         let (mut slots, metas) = (buffers.slots.chunks_exact_mut(SLOT_BYTES), &mut buffers.metas);
         let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
         let mut received = 0;
-        let mut read = |socket: &Arc<RawSocket>| {
-            match socket.state.recv((&socket.system).into(), &mut buffers[..slots_max], metas) {
+        let mut read = || {
+            match self.state.recv((&*self.system).into(), &mut buffers[..slots_max], metas) {
                 Ok(packets) => received = packets,
                 // Another attempt would fail as well, so wait for the next event.
                 Err(_) if self.failures.fetch_add(1, Ordering::Relaxed) >= FAILURES_IN_A_ROW_MAX => {
@@ -95,7 +85,7 @@ impl Socket {
             self.failures.store(0, Ordering::Relaxed);
             if RECEIVES_BATCHES && received < slots_max { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
         };
-        let result = if is_direct { read(self.raw()) } else { self.socket.try_io(Interest::READABLE, read) };
+        let result = if is_direct { read() } else { self.readiness.try_read(read) };
         metas[..received].iter().for_each(|meta| self.use_interface_of(meta.addr));
         // Errors other than `WouldBlock` usually concern a single packet, so there may be more packets to receive.
         (received, !matches!(result, Err(error) if error.kind() == io::ErrorKind::WouldBlock))
@@ -106,7 +96,7 @@ impl Deref for Socket {
     type Target = RawSocket;
 
     fn deref(&self) -> &RawSocket {
-        self.socket.get_ref()
+        &self.socket
     }
 }
 
@@ -161,7 +151,7 @@ impl RawSocket {
             // A server that listens on all addresses must reply from the address to which the client sent its packet.
             src_ip: (!local_ip.is_unspecified()).then_some(local_ip),
         };
-        let send = || self.state.try_send((&self.system).into(), &transmit);
+        let send = || self.state.try_send((&*self.system).into(), &transmit);
         let mut sent = send();
         for _ in 0..ERRORS_BEFORE_MAX {
             match &sent {
@@ -181,29 +171,7 @@ impl RawSocket {
         }
         sent
     }
-
-    /// Returns a copy of the socket that is registered for writability.
-    pub(super) fn writable(&self) -> io::Result<AsyncFd<UdpSocket>> {
-        register(self.system.try_clone()?, Interest::WRITABLE)
-    }
 }
-
-impl AsRawFd for RawSocket {
-    fn as_raw_fd(&self) -> RawFd {
-        self.system.as_raw_fd()
-    }
-}
-
-#[expect(
-    deprecated,
-    reason = "`with_interest` is unsound only for types that don't own their file descriptor, but sockets do"
-)]
-fn register<S: AsRawFd>(socket: S, interest: Interest) -> io::Result<AsyncFd<S>> {
-    AsyncFd::with_interest(socket, interest)
-}
-
-/// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
-const RECEIVES_BATCHES: bool = cfg!(any(target_os = "linux", target_os = "android", target_os = "freebsd"));
 
 /// The number of consecutive failures after which the receiver waits for the next event instead of trying again. An
 /// error of a single packet is reported only once, but an error of the socket persists.

@@ -179,14 +179,14 @@ async fn replies_from_the_address_that_the_client_used() {
 
 /// Returns an address where nothing listens. The returned socket uses the same port on another address, so that no test
 /// that listens on all addresses can get this port.
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 fn nobody() -> (UdpSocket, SocketAddr) {
     let socket = UdpSocket::bind("127.0.0.3:0").expect("a free port");
     let port = socket.local_addr().expect("bound").port();
     (socket, SocketAddr::from(([127, 0, 0, 4], port)))
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn reports_refusals_only_to_connections_to_the_refusing_peer() {
     let mapped = |addr: SocketAddr| match addr.ip() {
@@ -210,7 +210,7 @@ async fn reports_refusals_only_to_connections_to_the_refusing_peer() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn error_reports_do_not_affect_other_packets() {
     let (socket, alive) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
@@ -233,7 +233,7 @@ async fn error_reports_do_not_affect_other_packets() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn each_connection_of_a_shared_socket_receives_its_refusals() {
     let socket = open("127.0.0.1:0");
@@ -252,7 +252,7 @@ async fn each_connection_of_a_shared_socket_receives_its_refusals() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn unsendable_packet_is_reported_as_unreachable() {
     let socket = open("127.0.0.1:0");
