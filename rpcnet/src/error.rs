@@ -337,6 +337,12 @@ impl RpcError {
         self
     }
 
+    /// Appends `text` to the message.
+    pub(crate) fn followed_by(mut self, text: impl fmt::Display) -> Self {
+        self.inner.message = format!("{}{text}", self.inner.message).into();
+        self
+    }
+
     /// Prepends a description of how the call spent its time to the message of a missed deadline, unless it already
     /// contains one.
     pub(crate) fn explained(mut self, time_spent: impl fmt::Display) -> Self {

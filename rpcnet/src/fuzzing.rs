@@ -20,6 +20,12 @@ use crate::{
     proto::{Encoding, Status},
 };
 
+/// Passes bytes to a QMux connection.
+#[cfg(feature = "tcp")]
+pub fn records(data: &[u8]) {
+    crate::carrier::qmux::fuzzing::records(data);
+}
+
 /// Splits a stream into frames. The result must not depend on how the bytes are divided into chunks.
 pub fn frames(data: &[u8]) {
     let Some((&chunk_bytes, stream)) = data.split_first() else {

@@ -1,7 +1,7 @@
 //! RPC over QUIC, defined by Rust traits.
 //!
-//! Annotate a trait with [`#[rpcnet::service]`](macro@service) to generate a typed client and a server for it. All
-//! connections are encrypted with TLS 1.3.
+//! Annotate a trait with [`#[rpcnet::service]`](macro@service) to generate a typed client and a server for it. Calls
+//! travel over QUIC with TLS 1.3, and optionally over TCP, WebSocket and Unix sockets: see [`Target`].
 //!
 //! ```
 //! use rpcnet::{ClientConfig, Server, ServerConfig};
@@ -205,9 +205,11 @@ pub use proto::ErrorClass;
 /// # }
 /// ```
 pub use rpcnet_macros::service;
+#[cfg(feature = "websocket")]
+pub use server::WebSocketService;
 pub use server::{ConnectionLoad, NotReady, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome};
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
-pub use target::Target;
+pub use target::{Carrier, Target};
 
 /// Functions that create and combine streams, such as `stream::iter` and `stream::unfold`. Re-exported from `futures`.
 pub use futures::stream;

@@ -1,13 +1,28 @@
 //! The address that a client connects to.
 
+mod carrier;
+mod route;
+#[cfg(feature = "tcp")]
+mod streams;
+
 use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
 };
 
+pub use carrier::Carrier;
+pub(crate) use route::Route;
+
 use crate::{ErrorKind, Executed, RpcError, conversions::conversions};
 
-/// The address of a server: an IP address or a host name, and a port.
+/// The address of a server: an IP address or a host name, and a port. A scheme chooses the [`Carrier`].
+///
+/// | text | carrier | feature |
+/// |---|---|---|
+/// | `host:7443` | QUIC, with TCP as the fallback if the feature `tcp` is enabled | |
+/// | `tcp://host:7443` | TCP with TLS | `tcp` |
+/// | `unix:/run/shop.sock` | a Unix socket | `tcp` |
+/// | `wss://host/path`, `ws://host/path` | WebSocket with and without TLS, by default on port 443 and 80 | `websocket` |
 ///
 /// The wildcard addresses `0.0.0.0` and `[::]` mean this machine, so that a client can connect to the address that
 /// [`Server::local_addr`](crate::Server::local_addr) returns. Their default server name is `localhost`.
@@ -23,7 +38,10 @@ use crate::{ErrorKind, Executed, RpcError, conversions::conversions};
 /// assert_eq!(by_address, Target::from("127.0.0.1:7443"));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Target(Inner);
+pub struct Target {
+    inner: Inner,
+    route: Route,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Inner {
@@ -31,6 +49,9 @@ enum Inner {
     /// A resolved address, and the host name in the server's certificate.
     Named(SocketAddr, String),
     Host(String, u16),
+    /// The name of a target without an address.
+    #[cfg_attr(not(feature = "tcp"), expect(dead_code))]
+    Local(String),
     /// Invalid text and the reason, which are reported when the client connects.
     Invalid(String, &'static str),
 }
@@ -43,16 +64,41 @@ impl Target {
     /// assert_eq!(target.to_string(), "10.0.0.7:7443 (greeter.example)");
     /// ```
     pub fn named(addr: SocketAddr, server_name: impl Into<String>) -> Self {
-        Self(Inner::Named(addr, server_name.into()))
+        Self::new(Inner::Named(addr, server_name.into()))
+    }
+
+    fn new(inner: Inner) -> Self {
+        Self { inner, route: Route::Any }
+    }
+
+    /// Leaves out the parts of a URL that may contain a secret: the credentials, the query and the fragment.
+    fn invalid(text: &str, reason: &'static str) -> Self {
+        let public = text.split(['?', '#']).next().unwrap_or_default();
+        let shown = match text.contains('@') {
+            true => format!("…@{}", public.rsplit_once('@').map_or("…", |(_, host)| host)),
+            false => public.to_owned(),
+        };
+        Self::new(Inner::Invalid(shown, reason))
+    }
+
+    pub(crate) fn route(&self) -> &Route {
+        &self.route
+    }
+
+    /// Returns whether the target has no network address.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self.inner, Inner::Local(_))
     }
 
     /// Returns the addresses to connect to, in the order in which the resolver returned them.
     pub(crate) async fn resolve(&self) -> Result<Vec<SocketAddr>, RpcError> {
-        let (host, port) = match &self.0 {
+        let (host, port) = match &self.inner {
             Inner::Address(addr) | Inner::Named(addr, _) => return Ok(connectable(*addr)),
             Inner::Host(host, port) => (host.as_str(), *port),
+            Inner::Local(_) => return Ok(vec![NO_ADDR]),
             Inner::Invalid(text, reason) => {
-                let message = format!("invalid address `{text}`: it {reason}; write `host:port`, or `[::1]:port`");
+                let advice = if reason.starts_with("needs") { "" } else { "; write `host:port`, or `[::1]:port`" };
+                let message = format!("invalid address `{text}`: it {reason}{advice}");
                 return Err(RpcError::new(ErrorKind::Configuration, Executed::No, message));
             }
         };
@@ -75,20 +121,20 @@ impl Target {
     /// Returns the addresses to connect to in a simulated network.
     #[cfg(feature = "simulation")]
     pub(crate) async fn resolve_simulated(&self) -> Result<Vec<SocketAddr>, RpcError> {
-        match &self.0 {
+        match &self.inner {
             Inner::Host(host, port) => Ok(vec![(turmoil::lookup(host.as_str()), *port).into()]),
-            Inner::Address(_) | Inner::Named(..) | Inner::Invalid(..) => self.resolve().await,
+            Inner::Address(_) | Inner::Named(..) | Inner::Local(_) | Inner::Invalid(..) => self.resolve().await,
         }
     }
 
     /// Returns the name that the server's certificate must contain.
     pub(crate) fn server_name(&self) -> String {
-        match &self.0 {
+        match &self.inner {
             Inner::Address(addr) if addr.ip().to_canonical().is_unspecified() => "localhost".to_owned(),
             Inner::Address(addr) => addr.ip().to_canonical().to_string(),
             // The interface of a link-local address, as in `fe80::1%eth0`, is not part of the name.
             Inner::Host(host, _) => host.split('%').next().unwrap_or_default().to_owned(),
-            Inner::Named(_, host) | Inner::Invalid(host, _) => host.clone(),
+            Inner::Named(_, host) | Inner::Local(host) | Inner::Invalid(host, _) => host.clone(),
         }
     }
 }
@@ -127,6 +173,9 @@ fn without_brackets(host: &str) -> Option<&str> {
     host.strip_prefix('[')?.strip_suffix(']')
 }
 
+/// The address of a peer that has none, such as the other end of a Unix socket.
+pub(crate) const NO_ADDR: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
 /// The addresses of host names in unit tests. If a name occurs several times, its last address is used.
 #[cfg(test)]
 pub(crate) static TEST_HOSTS: parking_lot::Mutex<Vec<(&str, SocketAddr)>> = parking_lot::Mutex::new(Vec::new());
@@ -145,8 +194,8 @@ fn connectable(mut addr: SocketAddr) -> Vec<SocketAddr> {
 }
 
 conversions! { Target:
-    |addr: SocketAddr| Self(Inner::Address(addr));
-    |addr: (IpAddr, u16)| Self(Inner::Address(addr.into()));
+    |addr: SocketAddr| Self::new(Inner::Address(addr));
+    |addr: (IpAddr, u16)| Self::new(Inner::Address(addr.into()));
     |text: &String| text.as_str().into();
     |text: String| text.as_str().into();
 }
@@ -154,27 +203,36 @@ conversions! { Target:
 impl From<(&str, u16)> for Target {
     fn from((host, port): (&str, u16)) -> Self {
         let host = without_brackets(host).unwrap_or(host);
-        socket_addr(host, port).map_or_else(|| Self(Inner::Host(host.to_owned(), port)), Self::from)
+        socket_addr(host, port).map_or_else(|| Self::new(Inner::Host(host.to_owned(), port)), Self::from)
     }
 }
 
 impl From<&str> for Target {
     fn from(text: &str) -> Self {
-        match split_host_and_port(text) {
+        route::parse(text).unwrap_or_else(|| match split_host_and_port(text) {
             Ok(parts) => parts.into(),
-            Err(reason) => Self(Inner::Invalid(text.to_owned(), reason)),
-        }
+            Err(reason) => Self::invalid(text, reason),
+        })
     }
 }
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0 {
+        match &self.route {
+            #[cfg(feature = "tcp")]
+            Route::Tcp => f.write_str("tcp://")?,
+            #[cfg(feature = "websocket")]
+            Route::WebSocket { is_secure, host, path } => {
+                return write!(f, "{}://{host}{path:?}", if *is_secure { "wss" } else { "ws" });
+            }
+            _ => {}
+        }
+        match &self.inner {
             Inner::Address(addr) => addr.fmt(f),
             Inner::Named(addr, host) => write!(f, "{addr} ({host})"),
             Inner::Host(host, port) if host.contains(':') => write!(f, "[{host}]:{port}"),
             Inner::Host(host, port) => write!(f, "{host}:{port}"),
-            Inner::Invalid(text, _) => f.write_str(text),
+            Inner::Local(text) | Inner::Invalid(text, _) => f.write_str(text),
         }
     }
 }

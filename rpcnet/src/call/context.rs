@@ -207,7 +207,8 @@ impl Context {
         }
     }
 
-    /// Returns the caller's address, or `None` for an in-process call.
+    /// Returns the caller's address, or `None` for an in-process call. It is `0.0.0.0:0` for a caller without an
+    /// address, as on a Unix socket.
     pub fn peer_addr(&self) -> Option<SocketAddr> {
         self.inner.origin.peer
     }

@@ -8,6 +8,9 @@ use std::{fmt, sync::Arc};
 /// certificates](crate::ServerConfigBuilder::with_client_ca_cert). The subject and IP addresses of a certificate are
 /// not part of the identity. Cloning is cheap.
 ///
+/// A caller on a Unix socket has one name, which contains its user id, such as `uid:1000`. Such names
+/// in certificates are ignored.
+///
 /// ```
 /// # use rpcnet::PeerIdentity;
 /// let peer = PeerIdentity::new(["billing.example.com", "spiffe://prod/billing"]);

@@ -110,7 +110,7 @@ impl Timeline {
         let now = Instant::now();
         let total = Seconds(self.spent(now).iter().sum());
         let phases = self.delays(now).map(|phases| format!(" ({phases})")).unwrap_or_default();
-        let server = server.map(|server| format!("{server} ")).unwrap_or_default();
+        let server = server.filter(|server| server.port() != 0).map(|server| format!("{server} ")).unwrap_or_default();
         error.explained(format_args!("{server}after {total}{phases}"))
     }
 

@@ -17,8 +17,11 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Connected, Path, Stream};
-use crate::{ErrorKind, Executed, RpcError, limits::PeerKey, proto::CloseCode};
+use super::{
+    Connected, Path, Stream,
+    errors::{closed_by_peer, stream_reset as reset},
+};
+use crate::{Carrier, RpcError, limits::PeerKey, proto::CloseCode};
 
 /// Returns the two ends of a new connection.
 pub(crate) fn pair() -> [Connected; 2] {
@@ -26,7 +29,7 @@ pub(crate) fn pair() -> [Connected; 2] {
     [0, 1].map(|side| {
         let end = End { wire: Arc::clone(&wire), side };
         let (peer_addr, path) = (([0; 4], 0).into(), Arc::clone(&wire.paths[side]));
-        let connection = Connection { end: end.clone(), peer_addr, path, streams_max: 1024, local_port: None };
+        let connection = Connection { end: end.clone(), peer_addr, path, carrier: Carrier::Quic, local_port: None };
         (Arc::new(super::Connection::Memory(connection)), super::Acceptor::Memory(Acceptor(end)))
     })
 }
@@ -121,7 +124,7 @@ pub(crate) struct Connection {
     end: End,
     pub(super) peer_addr: SocketAddr,
     pub(super) path: Arc<Path>,
-    pub(super) streams_max: usize,
+    pub(super) carrier: Carrier,
     pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
 }
 
@@ -149,6 +152,13 @@ impl Connection {
         };
         poll_fn(|cx| self.end.poll(cx, add)).await
     }
+
+    pub(super) fn streams_max(&self) -> usize {
+        1024
+    }
+
+    /// Returns at once, because the peer has acknowledged the data itself.
+    pub(super) async fn delivered(&self) {}
 
     pub(super) fn peer_key(&self) -> PeerKey {
         PeerKey::Local(Arc::as_ptr(&self.end.wire).addr() as u64)
@@ -307,15 +317,7 @@ impl Drop for SendStream {
 }
 
 fn closed(code: CloseCode) -> RpcError {
-    let message = CloseCode::describe(code.number().into());
-    match code {
-        CloseCode::Drained => RpcError::new(ErrorKind::Draining, Executed::No, message),
-        _ => RpcError::new(ErrorKind::Connection, Executed::Maybe, message),
-    }
-}
-
-fn reset() -> RpcError {
-    RpcError::new(ErrorKind::Truncated, Executed::Maybe, "the peer reset the stream")
+    closed_by_peer(code.number().into())
 }
 
 /// The number of unread bytes at which the sender of a stream waits.

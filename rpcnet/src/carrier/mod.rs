@@ -3,40 +3,50 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | Was the data delivered? | [`SendStream::poll_acknowledged`] |
+//! | Was the data delivered? | [`SendStream::poll_acknowledged`], then [`Connection::delivered`] |
 //! | Did the data never leave? | [`Path::sent`] is the same as before the data was passed on |
 //! | Is the peer alive? | [`Path::heard`] changes after [`Connection::ping`] |
 //!
-//! Each type is an enum with a variant for each carrier, so that a call passes no virtual function. QUIC is the carrier
-//! of programs, and `memory` that of unit tests. No other module uses s2n-quic or rustls.
+//! Each type is an enum with a variant for each carrier, so that a call passes no virtual function. Programs use
+//! `quic`, or `qmux` on a socket of `tcp`, and unit tests use `memory`. No other module uses s2n-quic or rustls.
 
 /// Evaluates `$body` with `$inner` bound to the value of the enum's carrier.
 macro_rules! by_carrier {
     ($value:expr, $inner:ident => $body:expr) => {
         match $value {
             Self::Quic($inner) => $body,
+            #[cfg(feature = "tcp")]
+            Self::QMux($inner) => $body,
             #[cfg(test)]
             Self::Memory($inner) => $body,
         }
     };
 }
 
+mod errors;
 pub(crate) mod frames;
 #[cfg(test)]
 pub(crate) mod memory;
 pub(crate) mod path;
+mod ports;
+#[cfg(feature = "tcp")]
+pub(crate) mod qmux;
 pub(crate) mod quic;
 mod stream;
+#[cfg(feature = "tcp")]
+pub(crate) mod tcp;
 pub(crate) mod tls;
+mod windows;
 
 use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 pub(crate) use frames::FrameReceiver;
 pub(crate) use path::Path;
+pub(crate) use ports::{ListeningSocket, Ports};
 pub(crate) use stream::{ReceiveStream, SendStream};
 
 use crate::{
-    RpcError,
+    Carrier, RpcError,
     limits::{Link, PeerKey},
     proto::CloseCode,
 };
@@ -50,6 +60,8 @@ pub(crate) type Connected = (Arc<Connection>, Acceptor);
 /// A connection to a peer. It does not tell which end has opened it.
 pub(crate) enum Connection {
     Quic(quic::Connection),
+    #[cfg(feature = "tcp")]
+    QMux(qmux::Connection),
     #[cfg(test)]
     Memory(memory::Connection),
 }
@@ -57,8 +69,24 @@ pub(crate) enum Connection {
 /// Accepts the streams that the peer opens.
 pub(crate) enum Acceptor {
     Quic(quic::Acceptor),
+    #[cfg(feature = "tcp")]
+    QMux(qmux::Acceptor),
     #[cfg(test)]
     Memory(memory::Acceptor),
+}
+
+/// Connects to the server at `addr` over the byte stream of `route`.
+///
+/// The future is `Sync`, like that of `Client::connect`, although the streams of programs need not be.
+#[cfg(feature = "tcp")]
+pub(crate) fn connect_stream(
+    route: &crate::target::Route,
+    addr: SocketAddr,
+    server_name: &str,
+    config: &crate::ClientConfig,
+) -> impl Future<Output = Result<Connected, RpcError>> + Send + Sync {
+    let mut connect = parking_lot::Mutex::new(Box::pin(tcp::connect(route, addr, server_name, config)));
+    std::future::poll_fn(move |cx| connect.get_mut().as_mut().poll(cx))
 }
 
 impl Connection {
@@ -74,7 +102,7 @@ impl Connection {
 
     /// Returns how many bidirectional streams this end may have open.
     pub(crate) fn streams_max(&self) -> usize {
-        by_carrier!(self, connection => connection.streams_max)
+        by_carrier!(self, connection => connection.streams_max())
     }
 
     /// Returns the measurements of the connection's path, which the carrier keeps up to date.
@@ -90,6 +118,11 @@ impl Connection {
     /// Returns why the connection has ended. If it is open, sends a ping and returns `None`.
     pub(crate) fn close_reason(&self) -> Option<RpcError> {
         by_carrier!(self, connection => connection.ping().err())
+    }
+
+    /// Waits until the data that counts as acknowledged has reached the peer's process, or the connection has ended.
+    pub(crate) async fn delivered(&self) {
+        by_carrier!(self, connection => connection.delivered().await);
     }
 
     /// Waits until the system reports that the peer's process has ended, and returns the error for its calls.
@@ -133,6 +166,10 @@ impl Connection {
 impl Link for Connection {
     fn peer_addr(&self) -> SocketAddr {
         by_carrier!(self, connection => connection.peer_addr)
+    }
+
+    fn carrier(&self) -> Carrier {
+        by_carrier!(self, connection => connection.carrier)
     }
 
     fn peer_key(&self) -> PeerKey {

@@ -34,6 +34,24 @@ pub(crate) struct Path {
     /// The number of stream bytes sent, without retransmissions.
     stream_bytes: AtomicUsize,
     unanswered: Notify,
+    /// The shortest time after which lost data is sent again, if the round-trip time does not determine it.
+    probe_timeout_min: Duration,
+}
+
+#[cfg(feature = "tcp")]
+impl Path {
+    /// Creates the path of a byte stream. TCP on Linux waits at least 200 ms before it sends a lost segment again.
+    pub(crate) fn of_byte_stream() -> Self {
+        Self { probe_timeout_min: Duration::from_millis(200), ..Self::default() }
+    }
+
+    /// Records the duration of a ping (RFC 9002, section 5).
+    pub(crate) fn record_round_trip(&self, rtt: Duration) {
+        match self.min_rtt() {
+            Duration::ZERO => self.record(0, rtt, rtt),
+            min_rtt => self.record(0, (7 * self.smoothed_rtt() + rtt) / 8, min_rtt.min(rtt)),
+        }
+    }
 }
 
 impl Path {
@@ -155,7 +173,7 @@ impl Path {
     /// an eighth of the smoothed round-trip time.
     pub(crate) fn probe_timeout(&self) -> Duration {
         let smoothed_rtt = self.smoothed_rtt();
-        smoothed_rtt + smoothed_rtt / 2 + PEERS_DELAY
+        (smoothed_rtt + smoothed_rtt / 2 + PEERS_DELAY).max(self.probe_timeout_min)
     }
 
     /// Returns the shortest round-trip time so far. It is the one least affected by processing delays at the endpoints.

@@ -19,6 +19,8 @@ use crate::RpcError;
 /// The receiving half of a stream. Dropping it asks the peer to stop sending.
 pub(crate) enum ReceiveStream {
     Quic(quic::ReceiveStream),
+    #[cfg(feature = "tcp")]
+    QMux(super::qmux::ReceiveStream),
     #[cfg(test)]
     Memory(super::memory::ReceiveStream),
 }
@@ -27,6 +29,8 @@ pub(crate) enum ReceiveStream {
 /// treat the data as complete.
 pub(crate) enum SendStream {
     Quic(quic::SendStream),
+    #[cfg(feature = "tcp")]
+    QMux(super::qmux::SendStream),
     #[cfg(test)]
     Memory(super::memory::SendStream),
 }

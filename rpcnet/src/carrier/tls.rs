@@ -1,4 +1,4 @@
-//! TLS 1.3 for QUIC. Only this module uses rustls.
+//! The settings of TLS 1.3, and the verification of certificates, for all carriers.
 
 use std::sync::Arc;
 
@@ -6,7 +6,6 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::ServerName;
 
 use crate::config::{CipherSuite, ClientConfig, ConfigError, ServerConfig};
-use crate::proto::ALPN;
 
 mod certificate;
 mod client_auth;
@@ -27,7 +26,10 @@ pub(crate) use verifier::ServerCertificate;
 
 /// Returns the TLS configuration of a server, and a [`Rejection`] in which it records why it rejected the latest client
 /// certificate.
-pub(crate) fn server_tls(config: &ServerConfig) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
+pub(crate) fn server_tls(
+    config: &ServerConfig,
+    protocols: &[&[u8]],
+) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
     let settings = config.settings();
     let provider = provider(&settings.connection.cipher_suites);
     let rejection = Rejection::default();
@@ -40,7 +42,7 @@ pub(crate) fn server_tls(config: &ServerConfig) -> Result<(Arc<rustls::ServerCon
         builder.with_no_client_auth()
     };
     let mut tls = builder.with_cert_resolver(Arc::new(CurrentIdentity(Arc::clone(&settings.certificates))));
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
     tls.ignore_client_order = true;
     // rustls need not split handshake messages, because QUIC does so itself.
     tls.max_fragment_size = None;
@@ -53,8 +55,16 @@ pub(crate) fn server_tls(config: &ServerConfig) -> Result<(Arc<rustls::ServerCon
 
 /// Returns the TLS configuration of a client, and a log that tells why it has rejected certificates. s2n-quic itself
 /// only reports "invalid certificate".
-pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
+pub(crate) fn client_tls(
+    config: &ClientConfig,
+    protocol: &[u8],
+) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let settings = config.settings();
+    if settings.is_without_tls {
+        return Err(ConfigError::certificate(
+            "this target needs TLS, but the client is `without_tls`: use `ClientConfig::builder()` and `with_ca_cert`",
+        ));
+    }
     let provider = provider(&settings.connection.cipher_suites);
     let verifier = verifier::ServerVerifier::new(settings);
     let log = verifier.log.clone();
@@ -64,7 +74,7 @@ pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientCon
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_cert_resolver(Arc::new(CurrentIdentity(Arc::clone(&settings.certificates))));
-    tls.alpn_protocols = vec![ALPN.to_vec()];
+    tls.alpn_protocols = vec![protocol.to_vec()];
     tls.max_fragment_size = None;
     tls.resumption = rustls::client::Resumption::disabled();
     tls.enable_early_data = false;
@@ -73,11 +83,15 @@ pub(crate) fn client_tls(config: &ClientConfig) -> Result<(Arc<rustls::ClientCon
 
 /// Checks that `name` is a DNS name or an IP address. s2n-quic would panic for others.
 pub(crate) fn check_server_name(name: &str) -> Result<(), ConfigError> {
+    server_name(name).map(drop)
+}
+
+pub(super) fn server_name(name: &str) -> Result<ServerName<'_>, ConfigError> {
     let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port, or a SPIFFE ID \
                   such as `spiffe://prod/ledger`";
     let invalid =
         |_| ConfigError::setting("with_server_name", format!("`{name}` is not a valid server name: {advice}"));
-    ServerName::try_from(name).map(drop).map_err(invalid)
+    ServerName::try_from(name).map_err(invalid)
 }
 
 fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {

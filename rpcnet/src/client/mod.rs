@@ -12,7 +12,7 @@ use futures::future::join_all;
 use tokio::{task::AbortHandle, time::Instant};
 
 use crate::{
-    ClientConfig, ErrorKind, Executed, RpcError, Target,
+    Carrier, ClientConfig, ErrorKind, Executed, RpcError, Target,
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, UnaryCall},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     proto::Status,
@@ -191,8 +191,15 @@ impl Client {
     }
 
     /// Returns the server's address. If the client is not connected, this is the address of the last connection.
+    ///
+    /// It is `0.0.0.0:0` for a server without an address, as on a Unix socket.
     pub fn peer_addr(&self) -> SocketAddr {
-        self.shared.managed.remote_addr()
+        self.shared.managed.remote().0
+    }
+
+    /// Returns the carrier of the connection, or of the last one if the client is not connected.
+    pub fn carrier(&self) -> Carrier {
+        self.shared.managed.remote().1
     }
 
     /// Returns the reason why the client was closed, or `None` if it is connected or reconnecting.

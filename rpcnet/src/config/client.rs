@@ -40,6 +40,10 @@ pub(crate) struct ClientSettings {
     /// The minimum and maximum delay between attempts to connect.
     pub(crate) reconnect_backoff: (Duration, Duration),
     pub(crate) wait_for_ready: bool,
+    #[cfg(feature = "tcp")]
+    pub(crate) has_tcp_fallback: bool,
+    /// Whether the client trusts no certificate, and only connects to targets without TLS.
+    pub(crate) is_without_tls: bool,
     /// The number of lanes (QUIC streams that carry small calls), or `None` to choose it based on the round-trip time.
     pub(crate) lanes: Option<usize>,
     /// The interval of liveness probes while calls are in flight.
@@ -79,6 +83,9 @@ impl ClientConfig {
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
+            #[cfg(feature = "tcp")]
+            has_tcp_fallback: true,
+            is_without_tls: false,
             probe_interval: None,
             lanes: None,
             connection: ConnectionDraft::default(),
@@ -106,6 +113,15 @@ impl ClientConfig {
     #[cfg(feature = "development")]
     pub fn development() -> ClientConfigBuilder {
         ClientConfigBuilder { trust_any_on_loopback: true, ..Self::builder() }
+    }
+
+    /// Returns a builder for a client that trusts no certificate, for `unix:` and `ws://` targets and for
+    /// [`Target::from_streams`](crate::Target::from_streams). Other configurations work with these targets, too.
+    ///
+    /// Requires the feature `tcp`.
+    #[cfg(feature = "tcp")]
+    pub fn without_tls() -> ClientConfigBuilder {
+        ClientConfigBuilder { is_without_tls: true, ..Self::builder() }
     }
 
     /// Returns the [default timeout](ClientConfigBuilder::with_timeout) of calls.
@@ -182,6 +198,9 @@ pub struct ClientConfigBuilder {
     message_bytes_max: usize,
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
+    #[cfg(feature = "tcp")]
+    has_tcp_fallback: bool,
+    is_without_tls: bool,
     /// `None` unless the program has set it.
     probe_interval: Option<Option<Duration>>,
     pub(crate) lanes: Option<usize>,
@@ -250,11 +269,19 @@ impl ClientConfigBuilder {
         /// below a path.
         pub fn with_server_name(name: impl Into<String>) => server_name = Some(name.into());
 
+        /// Sets whether the client also tries TCP if a target has no scheme (default: `true`).
+        ///
+        /// QUIC starts first. TCP follows on the same port number after 200 ms, or when QUIC has failed, and the first
+        /// connection that is ready is used. Each reconnection starts with QUIC again. The server needs
+        /// [`with_tcp_fallback`](crate::ServerConfigBuilder::with_tcp_fallback). Requires the feature `tcp`.
+        #[cfg(feature = "tcp")]
+        pub fn with_tcp_fallback(enabled: bool) => has_tcp_fallback = enabled;
+
         /// Sets the local address (default: any address and a free port).
         ///
         /// With port 0, each connection has its own port. With another port, all connections of this configuration and
         /// its clones share one socket, which is closed with the last connection. One task processes the packets of all
-        /// connections on a shared socket.
+        /// connections on a shared socket. TCP connections use the IP address with a free port.
         pub fn with_bind_addr(addr: impl Into<IpAndPort>) => bind_addr = Some(addr.into());
 
         /// Sets the default timeout of calls (default: 30 s). The timeout of a method or a call takes precedence.
@@ -333,7 +360,7 @@ impl ClientConfigBuilder {
             => probe_interval = Some(interval.into());
 
         /// Sets the number of QUIC streams that carry small unary calls (default: one if the round-trip time is below
-        /// 2 ms, otherwise four).
+        /// 2 ms or the carrier is not QUIC, otherwise four).
         ///
         /// Must be between 1 and 16. Calls on the same stream share packets, which is efficient. However, a lost packet
         /// delays all calls on its stream. More streams reduce the tail latency if the round-trip time is long. The
@@ -388,6 +415,9 @@ impl ClientConfigBuilder {
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
             wait_for_ready: self.wait_for_ready,
+            #[cfg(feature = "tcp")]
+            has_tcp_fallback: self.has_tcp_fallback,
+            is_without_tls: self.is_without_tls,
             probe_interval: self.probe_interval.unwrap_or(Some(PING_INTERVAL)),
             waits_for_silent_server: self.probe_interval.is_none(),
             lanes: self.lanes,
@@ -406,7 +436,11 @@ impl ClientConfigBuilder {
                           certificates";
             return Err(ConfigError::setting("with_ca_cert", reason));
         }
-        if self.trusted.is_empty() {
+        if self.is_without_tls && !self.trusted.is_empty() {
+            let reason = "a client `without_tls` verifies no certificates: remove one of the two settings";
+            return Err(ConfigError::setting("with_ca_cert", reason));
+        }
+        if self.trusted.is_empty() && !self.is_without_tls {
             return Err(ConfigError::certificate(
                 "a client needs a trusted certificate: call `with_ca_cert` with the certificate of the CA that issued \
                  the server's certificate, or with the server's own certificate if it is self-signed, or use \

@@ -132,6 +132,14 @@ fn check_keep_alive(interval: Duration, idle_timeout: Duration) -> Result<(), Co
 }
 
 impl ConnectionSettings {
+    #[cfg(feature = "tcp")]
+    pub(crate) fn is_simulated(&self) -> bool {
+        #[cfg(feature = "simulation")]
+        return self.simulated_network;
+        #[cfg(not(feature = "simulation"))]
+        return false;
+    }
+
     /// Returns the number of bidirectional QUIC streams that a client may open. It allows the maximum number of
     /// streaming calls, and some large unary calls. Clients leave a tenth of it free for the latter.
     pub(crate) fn quic_streams_max(&self) -> u64 {

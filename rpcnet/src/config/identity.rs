@@ -112,6 +112,12 @@ impl Identity {
         Some(expires_at.duration_since(SystemTime::now()).unwrap_or_default())
     }
 
+    /// Returns the identity of a server without TLS.
+    #[cfg(feature = "tcp")]
+    pub(super) fn without_certificate() -> Result<Self, ConfigError> {
+        KeyPair::without_certificate().map(|pair| Self(Arc::new(pair)))
+    }
+
     pub(crate) fn key_pair(&self) -> &KeyPair {
         &self.0
     }

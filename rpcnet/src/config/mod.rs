@@ -11,6 +11,7 @@ mod error;
 mod expiry;
 mod identity;
 mod limits;
+mod listeners;
 #[cfg(feature = "config")]
 pub mod loader;
 mod macros;
@@ -20,6 +21,8 @@ mod places;
 mod server;
 #[cfg(all(test, feature = "development"))]
 pub(crate) mod testing;
+#[cfg(feature = "websocket")]
+mod web;
 
 use std::time::Duration;
 
@@ -37,6 +40,8 @@ pub(crate) use certificates::{CurrentCertificates, Trust};
 pub(crate) use client::ClientSettings;
 pub(crate) use connection::ConnectionSettings;
 pub(crate) use limits::CALL_TIMEOUT;
+#[cfg(feature = "tcp")]
+pub(crate) use listeners::ListenAddr;
 
 /// The timeout of calls whose channel and method set none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

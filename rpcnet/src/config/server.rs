@@ -13,6 +13,7 @@ use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters}
 use super::error::ConfigError;
 use super::identity::Identity;
 use super::limits::{self, ServerLimits, in_range};
+use super::listeners::Listeners;
 use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
@@ -38,6 +39,7 @@ pub(crate) struct ServerSettings {
     pub(crate) handshake_timeout: Duration,
     /// The number of IO threads. Each has its own QUIC endpoint on the same port.
     pub(crate) io_threads: usize,
+    pub(crate) listeners: Listeners,
     pub(crate) handover_socket: Option<PathBuf>,
     pub(crate) connection: ConnectionSettings,
 }
@@ -46,6 +48,14 @@ impl ServerSettings {
     /// Returns whether clients are asked for a certificate. The result does not change when certificates are replaced.
     pub(crate) fn verifies_clients(&self) -> bool {
         !matches!(self.certificates.load().trust, Trust::AnyClient)
+    }
+
+    /// Returns whether a client that has made no TLS handshake with this server may connect.
+    #[cfg(feature = "tcp")]
+    pub(crate) fn admits_without_tls(&self, identity: Option<&crate::PeerIdentity>) -> bool {
+        let ClientAuth { optional, allowed } = &self.client_auth;
+        (identity.is_some() || *optional || !self.verifies_clients())
+            && crate::PeerIdentity::is_allowed(identity, allowed.as_deref().unwrap_or_default())
     }
 }
 
@@ -86,6 +96,7 @@ impl ServerConfig {
             limits_handshakes_per_io_thread: false,
             handshake_timeout: Duration::from_secs(10),
             io_threads: 1,
+            listeners: Listeners::default(),
             handover_socket: None,
             connection: ConnectionDraft::default(),
             places: Places::default(),
@@ -183,12 +194,13 @@ impl ServerConfig {
 #[derive(Debug, Clone)]
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ServerConfigBuilder {
-    identity: Option<IdentitySource>,
-    trusted: TrustSources,
-    client_auth: ClientAuth,
-    bind_addr: IpAndPort,
+    pub(super) identity: Option<IdentitySource>,
+    pub(super) trusted: TrustSources,
+    pub(super) client_auth: ClientAuth,
+    pub(super) bind_addr: IpAndPort,
+    pub(super) listeners: Listeners,
     /// Whether the server only binds to loopback addresses, and generates an identity if none is set.
-    development: bool,
+    pub(super) development: bool,
     limits: ServerLimits,
     /// Whether the limit of handshakes is for each IO thread, as a deprecated setter defines it.
     pub(crate) limits_handshakes_per_io_thread: bool,
@@ -424,6 +436,8 @@ impl ServerConfigBuilder {
     /// the limit is in use, clients must first prove that they receive packets at their address (a Retry, RFC 9000,
     /// section 8.1), which costs them a round trip. This reserves the other half for clients with genuine addresses.
     /// With a limit of 1 or 2, nothing is reserved. [IO threads](Self::with_io_threads) share the limit equally.
+    ///
+    /// Handshakes on TCP have a limit of their own, of the same size. One address can use half of it.
     pub fn with_max_concurrent_handshakes(mut self, handshakes: usize) -> Self {
         self.limits.handshakes_in_flight_max = handshakes;
         self.limits_handshakes_per_io_thread = false;
@@ -458,6 +472,7 @@ impl ServerConfigBuilder {
             self.limits.handshakes_in_flight_max = self.limits.handshakes_in_flight_max.saturating_mul(self.io_threads);
         }
         self.check_client_auth()?;
+        self.check_listeners()?;
         let verifies_clients = !self.trusted.is_empty();
         self.connection.age_max.get_or_insert(verifies_clients.then_some(CHECK_INTERVAL_MAX));
         let connection = self.connection.check(None)?;
@@ -465,14 +480,18 @@ impl ServerConfigBuilder {
         if self.development && self.identity.is_none() {
             self.identity = Some(IdentitySource::Loaded(Identity::self_signed(["localhost", "127.0.0.1", "::1"])?));
         }
-        let identity = self.identity.ok_or_else(no_identity)?;
-        let sources = Sources { peer: Peer::Client, identity: Some(identity), trusted: self.trusted };
+        let sources = Sources { peer: Peer::Client, identity: self.identity, trusted: self.trusted };
         let certificates = sources.load()?;
         let has_spiffe_ids = self.client_auth.allowed.iter().flatten().any(|name| spiffe::is_id(name));
         if let (Trust::Certificates(trusted), true) = (&certificates.trust, has_spiffe_ids) {
             trusted.warn_if_ambiguous();
         }
-        let first_identity = certificates.identity.clone().ok_or_else(no_identity)?;
+        let first_identity = match &certificates.identity {
+            Some(identity) => identity.clone(),
+            #[cfg(feature = "tcp")]
+            None if !self.listeners.has_quic() => Identity::without_certificate()?,
+            None => return Err(no_identity()),
+        };
         Ok(ServerConfig(Arc::new(ServerSettings {
             first_identity,
             certificates: Arc::new(CurrentCertificates::new(certificates, connection.certificate_reload_interval)),
@@ -481,6 +500,7 @@ impl ServerConfigBuilder {
             limits: self.limits,
             handshake_timeout: self.handshake_timeout,
             io_threads: self.io_threads,
+            listeners: self.listeners,
             handover_socket: self.handover_socket,
             connection,
         })))
@@ -497,7 +517,7 @@ impl ServerConfigBuilder {
                 "`with_client_auth_optional` admits every client that sends no certificate: remove one of the two \
                  settings, or restrict services with `#[rpcnet::service(allow = \"…\")]`"
             }
-            Some(_) if self.trusted.is_empty() => unverified,
+            Some(_) if self.trusted.is_empty() && self.listeners.has_quic() => unverified,
             Some(names) if names.is_empty() => {
                 "the list is empty, so no client could connect: add names, or remove the setting"
             }
@@ -514,7 +534,8 @@ impl ServerConfigBuilder {
 fn no_identity() -> ConfigError {
     ConfigError::certificate(
         "a server needs a certificate and its private key: call `with_cert_and_key` or `with_identity`, or use \
-         `ServerConfig::development()` for experiments on this machine",
+         `ServerConfig::development()` for experiments on this machine, or `ServerConfig::without_tls()` (feature \
+         `tcp`) for a Unix socket or a proxy that ends TLS",
     )
 }
 

@@ -41,6 +41,9 @@ pub(crate) enum Resource {
     Delayed,
     /// The connections on which the carrier keeps trying to send without success.
     Spinning,
+    /// The handshakes of TLS and HTTP on TCP connections.
+    #[cfg(feature = "tcp")]
+    Handshakes,
     /// The connections that the carrier has not forgotten yet.
     Connections,
 }
@@ -86,6 +89,9 @@ pub(super) struct Account {
     /// Permits for handlers that wait in the runtime's queue for their first poll. Each IO thread has its own, because
     /// the waiting calls of a blocked thread would otherwise receive all of them.
     pub(super) starts: PerThread<Semaphore>,
+    /// One permit for each IO thread: see [`CountedConnection::in_turns`].
+    #[cfg(feature = "tcp")]
+    pub(super) turns: PerThread<Semaphore>,
     /// Whether [`Conduct::panics`] has entries. If not, calls take no lock.
     has_panics: AtomicBool,
     conduct: Mutex<Conduct>,
@@ -102,8 +108,8 @@ struct Conduct {
     panics: BTreeMap<u64, RateLimiter>,
 }
 
-/// A guard that counts a connection.
-pub(crate) struct CountedConnection(Arc<Accounts>, Arc<Account>);
+/// A guard that counts a connection, or its handshake.
+pub(crate) struct CountedConnection(Arc<Accounts>, pub(super) Arc<Account>, Resource);
 
 impl Accounts {
     /// Creates the accounts of a server whose handlers run on `threads` threads.
@@ -138,11 +144,35 @@ impl Accounts {
     /// Counts a connection, from the start of its handshake until its carrier forgets it. QUIC may do so long after the
     /// connection was closed: it waits for three probe timeouts, and the client can make each of them last 16 s.
     pub(crate) fn count_connection(self: &Arc<Self>, key: PeerKey) -> CountedConnection {
+        self.count(self.open(key), Resource::Connections)
+    }
+
+    /// Counts a handshake, if the peer has fewer of them than there are free slots.
+    #[cfg(feature = "tcp")]
+    pub(crate) fn admit_handshake(self: &Arc<Self>, key: PeerKey, addr: SocketAddr) -> Option<CountedConnection> {
         let account = self.open(key);
-        for used in [&self.used, &account.used] {
-            used[Resource::Connections].fetch_add(1, Ordering::Relaxed);
+        if account.used.get(Resource::Handshakes) + self.total(Resource::Handshakes)
+            < self.limits.handshakes_in_flight_max
+        {
+            return Some(self.count(account, Resource::Handshakes));
         }
-        CountedConnection(Arc::clone(self), account)
+        self.refusals.count(Refusal::TooManyConnections);
+        self.log(addr, "client refused: too many handshakes, in total or from its address", "");
+        None
+    }
+
+    fn count(self: &Arc<Self>, account: Arc<Account>, resource: Resource) -> CountedConnection {
+        for used in [&self.used, &account.used] {
+            used[resource].fetch_add(1, Ordering::Relaxed);
+        }
+        CountedConnection(Arc::clone(self), account, resource)
+    }
+
+    /// Logs that a connection has ended by the idle timeout.
+    pub(crate) fn log_lost(&self, peer: SocketAddr) {
+        if let Some(suppressed) = self.log_limit.next_line_at(tracing::Level::INFO, "client lost") {
+            tracing::info!(%peer, suppressed, "client lost: no packets within the idle timeout");
+        }
     }
 
     /// Returns the number of a peer's connections.
@@ -194,6 +224,8 @@ impl Account {
             key,
             used: Counters::default(),
             starts: PerThread::default(),
+            #[cfg(feature = "tcp")]
+            turns: PerThread::default(),
             has_panics: AtomicBool::new(false),
             conduct,
         }
@@ -241,7 +273,7 @@ impl Account {
 impl Drop for CountedConnection {
     fn drop(&mut self) {
         for used in [&self.0.used, &self.1.used] {
-            used[Resource::Connections].fetch_sub(1, Ordering::Relaxed);
+            used[self.2].fetch_sub(1, Ordering::Relaxed);
         }
     }
 }

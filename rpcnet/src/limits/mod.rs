@@ -18,6 +18,9 @@ mod scheduler;
 mod settings;
 mod share;
 mod stream_budget;
+mod streams;
+#[cfg(feature = "tcp")]
+mod turns;
 mod unread;
 
 pub(crate) use account::{Accounts, CountedConnection, Resource};
@@ -32,3 +35,4 @@ pub(crate) use scheduler::{BURST_TIME_MAX, Scheduler};
 pub(crate) use settings::{MESSAGE_BYTES_DEFAULT, ServerLimits};
 pub(crate) use share::{Charge, Link, Share};
 pub(crate) use stream_budget::StreamBudget;
+pub(crate) use streams::streams_of_next;

@@ -8,8 +8,8 @@ pub(crate) enum PeerKey {
     /// An IPv4 address, or the /64 prefix of an IPv6 address, since every host may use a whole /64 (RFC 4291, section
     /// 2.5.4).
     Network(IpAddr),
-    /// A peer without an address.
-    #[cfg(test)]
+    /// A user of this machine.
+    #[cfg(any(test, feature = "tcp"))]
     Local(u64),
 }
 

@@ -23,7 +23,7 @@ use super::{
     unread::Unread,
 };
 use crate::{
-    PeerIdentity,
+    Carrier, PeerIdentity,
     proto::{CloseCode, Status},
     sys::RECHECK_INTERVAL,
 };
@@ -32,6 +32,8 @@ use crate::{
 pub(crate) trait Link: Send + Sync {
     /// Returns the peer's address at the time of the handshake.
     fn peer_addr(&self) -> SocketAddr;
+
+    fn carrier(&self) -> Carrier;
 
     fn peer_key(&self) -> PeerKey;
 
@@ -114,7 +116,10 @@ impl Share {
 
     /// Logs why the client was refused or disconnected, with a rate limit for each `reason`.
     pub(crate) fn log(&self, reason: &'static str, details: impl fmt::Display) {
-        self.accounts.log(self.link.peer_addr(), reason, details);
+        if let Some(suppressed) = self.accounts.log_limit.next_line(reason) {
+            let (peer, carrier) = (self.link.peer_addr(), self.link.carrier());
+            tracing::warn!(%peer, %carrier, suppressed, "{reason}{details}");
+        }
     }
 
     /// Logs the reason, and closes the connection.

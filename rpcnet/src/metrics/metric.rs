@@ -115,9 +115,9 @@ impl MetricDefinition {
         }
     }
 
-    /// Increases a gauge without labels by one, until the guard is dropped.
-    pub(crate) fn count(&self) -> Counted {
-        let gauge = self.to_gauge(&[]);
+    /// Increases the gauge with these label values by one, until the guard is dropped.
+    pub(crate) fn count(&self, values: &[SharedString]) -> Counted {
+        let gauge = self.to_gauge(values);
         gauge.increment(1.0);
         Counted(gauge)
     }

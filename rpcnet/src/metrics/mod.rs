@@ -97,6 +97,8 @@ definitions! {
         "Duration of the attempts of calls by clients, including retries and hedged attempts";
     CLIENT_CONNECTIONS: gauge("rpcnet.client.connections", &[])
         "Open connections of all clients";
+    CLIENT_CARRIER_CONNECTIONS: gauge("rpcnet.client.carrier.connections", &["carrier"])
+        "Open connections of all clients over `quic`, `tcp`, `websocket`, `unix` or `stream`";
     CLIENT_CERTIFICATE_EXPIRY: timestamp("rpcnet.client.certificate.expiry", &["certificate"])
         "When the first certificate in the chain of a client expires, as seconds since 1970, or infinity after its \
          last use. `certificate` is the first name of the client";
@@ -105,6 +107,8 @@ definitions! {
          use";
     SERVER_CONNECTIONS: gauge("rpcnet.server.connections", &["server.port"])
         "Open connections of a server";
+    SERVER_CARRIER_CONNECTIONS: gauge("rpcnet.server.carrier.connections", &["server.port", "carrier"])
+        "Open connections of a server over each carrier";
     SERVER_STREAMS: gauge("rpcnet.server.streams", &["server.port"])
         "Streaming calls in progress at a server";
     SERVER_CALLS: gauge("rpcnet.server.calls", &["server.port"])

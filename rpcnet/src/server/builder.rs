@@ -69,17 +69,27 @@ impl ServerBuilder {
         let Self { config, router, node, started, .. } = self;
         let (local_addr, host) = (config.settings().bind_addr, Arc::new(Host::new(&config, router, registry, node)));
         let (hooks, handed_over) = (Hooks::default(), watch::Sender::new(false));
-        let shared = Arc::new(ServerShared { config, host, hooks, started_at: Instant::now(), handed_over });
+        let shared = Arc::new(ServerShared {
+            config,
+            host,
+            hooks,
+            started_at: Instant::now(),
+            handed_over,
+            io_threads: Default::default(),
+        });
         // This cannot fail, because a builder starts only one server.
         let _ = started.set(Arc::downgrade(&shared));
         // The server is created before the first thread, so that dropping it stops the threads that have started.
-        let mut server = Server { shared, local_addr, stopped: Arc::new(Semaphore::new(0)) };
-        match io_thread::start(&server.shared, &server.stopped).await {
-            Ok(local_addr) => server.local_addr = local_addr,
-            Err(error) => {
-                server.shutdown_now().await;
-                return Err(error);
-            }
+        let mut server = Server {
+            shared,
+            local_addr,
+            #[cfg(feature = "websocket")]
+            plaintext_websocket_addr: None,
+            stopped: Arc::new(Semaphore::new(0)),
+        };
+        if let Err(error) = io_thread::start(&mut server).await {
+            server.shutdown_now().await;
+            return Err(error);
         }
         server.shared.host.application.spawn(certificates::check(Arc::clone(&server.shared)));
         Ok(server)

@@ -2,22 +2,25 @@
 //!
 //! Each thread has a single-threaded runtime and one listener, so packets, streams and fast handlers need no locks or
 //! wakeups between threads. All threads share the port, and the kernel assigns each client to one of them.
+//! Byte streams are accepted by the first thread, and assigned to all threads in turn.
 
-use std::{future::pending, io, net::SocketAddr, sync::Arc, thread};
+use std::{collections::VecDeque, future::pending, io, sync::Arc, thread};
 
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Handle, Runtime},
-    sync::{Semaphore, oneshot},
+    sync::{Semaphore, mpsc, oneshot},
     task::JoinSet,
     time::sleep,
 };
 
-use super::{ServerShared, certificates};
+use super::{Server, ServerShared, certificates};
 use crate::{
-    ErrorKind, Executed, RpcError,
+    ErrorKind, Executed, PeerIdentity, RpcError,
     carrier::{
-        Connected,
-        quic::{self, CLOSE_GRACE, Listener, Socket},
+        Connected, Ports,
+        quic::{CLOSE_GRACE, Listener, Socket},
         tls::ClientCertificate,
     },
     limits::Link,
@@ -25,8 +28,34 @@ use crate::{
     session::serving::Session,
 };
 
-/// Starts the IO threads and returns their common address.
-pub(super) async fn start(shared: &Arc<ServerShared>, stopped: &Arc<Semaphore>) -> Result<SocketAddr, RpcError> {
+/// A queue to each IO thread, for the tasks of connections that it has not accepted itself. The limits of connections
+/// and handshakes bound their lengths.
+#[derive(Default)]
+pub(super) struct IoThreads(Mutex<VecDeque<mpsc::UnboundedSender<Task>>>);
+
+type Task = BoxFuture<'static, ()>;
+
+impl IoThreads {
+    fn add(&self) -> mpsc::UnboundedReceiver<Task> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.0.lock().push_back(sender);
+        receiver
+    }
+
+    /// Runs a task on the next thread. Drops it if the server has stopped.
+    #[cfg(feature = "tcp")]
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut threads = self.0.lock();
+        let Some(next) = threads.pop_front() else { return };
+        threads.push_back(next.clone());
+        drop(threads);
+        let _ = next.send(Box::pin(task));
+    }
+}
+
+/// Starts the IO threads, and sets the server's addresses.
+pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
+    let Server { shared, stopped, local_addr, .. } = server;
     // The semaphore is closed when the last thread ends, or when this function returns an error.
     let last_thread = Arc::new(CloseOnDrop(Arc::clone(stopped)));
     #[cfg(feature = "simulation")]
@@ -34,17 +63,22 @@ pub(super) async fn start(shared: &Arc<ServerShared>, stopped: &Arc<Semaphore>) 
         let (addr, socket) = Socket::bind_simulated(shared.config.settings().bind_addr).await?;
         let (mut listener, shared) =
             (Listener::open(socket, 0, &shared.config, &shared.host.accounts)?, Arc::clone(shared));
+        let tasks = shared.io_threads.add();
         // The listener is a task on the runtime of its simulated host, so that it ends when the host crashes.
         tokio::spawn(async move {
-            accept(&mut listener, &shared).await;
+            accept(Some(&mut listener), tasks, &shared).await;
             listener.close_simulated(addr).await;
             drop(last_thread);
         });
-        return Ok(addr);
+        *local_addr = addr;
+        return Ok(());
     }
-    let (addr, sockets, shared_port) = quic::bind(&shared.config).await?;
+    let Ports { addr, sockets, listeners, shared: shared_port } = Ports::bind(&shared.config).await?;
+    *local_addr = addr;
+    let (threads, mut sockets) = (shared.config.settings().io_threads.max(sockets.len()), sockets.into_iter());
     let mut first_runtime = None;
-    for (index, socket) in sockets.into_iter().enumerate() {
+    for index in 0..threads {
+        let socket = sockets.next();
         let (ready, started) = oneshot::channel();
         let (shared, last_thread) = (Arc::clone(shared), Arc::clone(&last_thread));
         thread::Builder::new()
@@ -57,7 +91,8 @@ pub(super) async fn start(shared: &Arc<ServerShared>, stopped: &Arc<Semaphore>) 
         let runtime = started.await.unwrap_or_else(|_| Err(not_started(io::Error::other("the thread panicked"))))?;
         first_runtime.get_or_insert(runtime);
     }
-    if let (Some(mut port), Some(runtime)) = (shared_port, first_runtime) {
+    let Some(runtime) = first_runtime else { return Ok(()) };
+    if let Some(mut port) = shared_port {
         port.begin().await?;
         let shared = Arc::clone(shared);
         // This task runs on an IO thread, so that it ends with the server and closes its copies of the sockets.
@@ -68,7 +103,21 @@ pub(super) async fn start(shared: &Arc<ServerShared>, stopped: &Arc<Semaphore>) 
             }
         });
     }
-    Ok(addr)
+    #[cfg(feature = "websocket")]
+    {
+        server.plaintext_websocket_addr = listeners.iter().find_map(|listener| listener.websocket_addr());
+    }
+    #[cfg(feature = "tcp")]
+    for listener in listeners {
+        let listener = {
+            let _entered = runtime.enter();
+            crate::carrier::tcp::Listener::new(listener).map_err(not_started)?
+        };
+        runtime.spawn(super::streams::accept(listener, Arc::clone(shared)));
+    }
+    #[cfg(not(feature = "tcp"))]
+    drop(listeners);
+    Ok(())
 }
 
 /// Starts draining, because another process has taken over the port.
@@ -80,15 +129,23 @@ fn on_handed_over(shared: &ServerShared) {
 }
 
 /// Runs an IO thread until the server stops.
-fn run(index: usize, socket: Socket, shared: &Arc<ServerShared>, ready: oneshot::Sender<Result<Handle, RpcError>>) {
+fn run(
+    index: usize,
+    socket: Option<Socket>,
+    shared: &Arc<ServerShared>,
+    ready: oneshot::Sender<Result<Handle, RpcError>>,
+) {
     let opened = io_runtime().map_err(not_started).and_then(|runtime| {
-        let open = async { Listener::open(socket, index, &shared.config, &shared.host.accounts) };
+        let open = async {
+            socket.map(|socket| Listener::open(socket, index, &shared.config, &shared.host.accounts)).transpose()
+        };
         Ok((runtime.block_on(open)?, runtime))
     });
+    let tasks = shared.io_threads.add();
     // The receiver is gone if `start` was cancelled.
     let _ = ready.send(opened.as_ref().map(|(_, runtime)| runtime.handle().clone()).map_err(RpcError::clone));
     if let Ok((mut listener, runtime)) = opened {
-        runtime.block_on(async move { accept(&mut listener, shared).await });
+        runtime.block_on(async move { accept(listener.as_mut(), tasks, shared).await });
     }
 }
 
@@ -99,7 +156,11 @@ fn io_runtime() -> io::Result<Runtime> {
 }
 
 /// Accepts connections until the server stops, and then waits until they are closed.
-async fn accept(listener: &mut Listener, shared: &Arc<ServerShared>) {
+async fn accept(
+    mut listener: Option<&mut Listener>,
+    mut tasks: mpsc::UnboundedReceiver<Task>,
+    shared: &Arc<ServerShared>,
+) {
     let mut connections = JoinSet::new();
     let mut stopped = std::pin::pin!(shared.life().stopped());
     loop {
@@ -108,12 +169,14 @@ async fn accept(listener: &mut Listener, shared: &Arc<ServerShared>) {
             biased;
             () = &mut stopped => break,
             Some(_) = connections.join_next() => {}
-            accepted = listener.accept() => match accepted {
-                Some(connected) => drop(connections.spawn(serve(connected, Arc::clone(shared)))),
+            Some(task) = tasks.recv() => drop(connections.spawn(task)),
+            accepted = next(&mut listener) => match accepted {
+                Some(connected) => drop(connections.spawn(serve(connected, None, Arc::clone(shared)))),
                 None => break,
             },
         }
     }
+    drop(tasks);
     let close = async {
         while connections.join_next().await.is_some() {}
         // Tasks of this runtime send the close frames, and the runtime ends when this function returns.
@@ -121,7 +184,7 @@ async fn accept(listener: &mut Listener, shared: &Arc<ServerShared>) {
     };
     // Connections whose handshakes complete only now are closed, so that their clients do not wait for a timeout.
     let refuse = async {
-        while let Some((connection, _)) = listener.accept().await {
+        while let Some((connection, _)) = next(&mut listener).await {
             connection.close(CloseCode::Drained);
         }
         pending().await
@@ -132,8 +195,19 @@ async fn accept(listener: &mut Listener, shared: &Arc<ServerShared>) {
     }
 }
 
-/// Serves a connection until either end closes it.
-async fn serve((connection, acceptor): Connected, shared: Arc<ServerShared>) {
+async fn next(listener: &mut Option<&mut Listener>) -> Option<Connected> {
+    match listener {
+        Some(listener) => listener.accept().await,
+        None => pending().await,
+    }
+}
+
+/// Serves a connection until either end closes it. `identity` is that of a client without a certificate.
+pub(super) async fn serve(
+    (connection, acceptor): Connected,
+    identity: Option<PeerIdentity>,
+    shared: Arc<ServerShared>,
+) {
     let (accounts, counted) = (&shared.host.accounts, shared.life().open_connection());
     if counted.number() > accounts.limits.max_connections {
         // Several IO threads may each have admitted a client when there was room for only one more.
@@ -141,7 +215,11 @@ async fn serve((connection, acceptor): Connected, shared: Arc<ServerShared>) {
         return connection.close(CloseCode::Done);
     }
     let certificate = ClientCertificate::new(&shared.config, connection.take_certificates());
-    let session = Session::new(&shared.host, &connection, certificate.as_ref().map(|client| client.identity.clone()));
+    let session = Session::new(
+        &shared.host,
+        &connection,
+        certificate.as_ref().map(|client| client.identity.clone()).or(identity),
+    );
     let aged = certificates::replace_when_old(&shared, &session, connection.peer_addr(), certificate.as_ref());
     session.serve(acceptor, aged).await;
 }

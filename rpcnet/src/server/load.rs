@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{Server, ServerShared, hooks::NotReady};
 use crate::{
-    PeerIdentity, ServiceDescriptor,
+    Carrier, PeerIdentity, ServiceDescriptor,
     limits::{Resource, Share},
 };
 
@@ -42,8 +42,10 @@ pub struct ServerLoad {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionLoad {
-    /// The client's address.
+    /// The client's address, or `0.0.0.0:0` if it has none.
     pub address: SocketAddr,
+    /// The kind of the connection.
+    pub carrier: Carrier,
     /// The number of calls in flight on this connection. Calls that complete at their first poll are not counted.
     pub calls_in_flight: usize,
     /// The memory in bytes used by the requests and responses of this connection.
@@ -199,6 +201,7 @@ impl ServerMonitor {
     pub fn connections_with_identities(&self) -> Vec<(ConnectionLoad, Option<PeerIdentity>)> {
         let load = |share: &Share| ConnectionLoad {
             address: share.link.peer_addr(),
+            carrier: share.link.carrier(),
             calls_in_flight: share.usage(Resource::Calls).connection,
             memory_for_messages: share.usage(Resource::Memory).connection,
         };

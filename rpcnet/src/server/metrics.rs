@@ -3,11 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use super::ServerMonitor;
+use crate::Carrier;
 #[cfg(feature = "reflection")]
 use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
-    SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS, SERVER_MEMORY,
-    SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
+    SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CARRIER_CONNECTIONS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS,
+    SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
 };
 
 impl ServerMonitor {
@@ -26,6 +27,13 @@ impl ServerMonitor {
         ];
         for (metric, value) in gauges {
             metric.to_gauge(&[port.clone().into()]).set(value as f64);
+        }
+        let shares = self.shared.host.accounts.shares.all();
+        for carrier in Carrier::ALL {
+            let connections = shares.iter().filter(|share| share.link.carrier() == carrier).count();
+            SERVER_CARRIER_CONNECTIONS
+                .to_gauge(&[port.clone().into(), carrier.as_str().into()])
+                .set(connections as f64);
         }
         SERVER_RECEIVED.to_counter(&[port.clone().into()]).absolute(self.total_request_bytes());
         SERVER_SENT.to_counter(&[port.clone().into()]).absolute(self.total_response_bytes());

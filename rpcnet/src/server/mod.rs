@@ -8,6 +8,10 @@ mod load;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod shutdown;
+#[cfg(feature = "tcp")]
+mod streams;
+#[cfg(feature = "websocket")]
+mod websocket;
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
@@ -20,6 +24,8 @@ pub use builder::ServerBuilder;
 pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
 pub use shutdown::ShutdownOutcome;
+#[cfg(feature = "websocket")]
+pub use websocket::WebSocketService;
 
 use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host};
 
@@ -31,6 +37,7 @@ pub(crate) struct ServerShared {
     pub(crate) started_at: Instant,
     /// Whether another process has taken over the port.
     handed_over: watch::Sender<bool>,
+    io_threads: io_thread::IoThreads,
 }
 
 impl ServerShared {
@@ -104,6 +111,8 @@ impl ServerShared {
 pub struct Server {
     shared: Arc<ServerShared>,
     local_addr: SocketAddr,
+    #[cfg(feature = "websocket")]
+    plaintext_websocket_addr: Option<SocketAddr>,
     /// A semaphore without permits. It is closed when the last IO thread has closed its socket.
     stopped: Arc<Semaphore>,
 }
@@ -118,7 +127,7 @@ impl Server {
     /// the system has assigned.
     ///
     /// If the server listens on all addresses, this is `0.0.0.0` or `[::]`, which clients on the same machine can
-    /// connect to.
+    /// connect to. A server without TLS has no such address, and returns `0.0.0.0:0`.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }

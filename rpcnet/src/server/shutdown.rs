@@ -43,7 +43,8 @@ impl Server {
     /// Idle clients do not delay the shutdown. If a client does not react to the go-away, the server refuses its new
     /// calls after 2 s and two round trips, with [`ErrorKind::Draining`](crate::ErrorKind::Draining), which
     /// guarantees that they did not run. The client is disconnected when it has its responses. A client that answers no
-    /// pings is disconnected after half a second on a fast network, or after two seconds if it has calls in flight.
+    /// pings is disconnected after half a second on a fast network, or after two seconds if it has calls in flight
+    /// or does not use QUIC.
     ///
     /// Handlers that do not end by themselves, such as subscriptions, can wait for
     /// [`Context::draining`](crate::Context::draining).

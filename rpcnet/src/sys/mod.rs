@@ -7,6 +7,9 @@ pub(crate) mod port;
 #[cfg_attr(not(linux), path = "portable_readiness.rs")]
 mod readiness;
 pub(crate) mod sockets;
+#[cfg(feature = "tcp")]
+#[cfg_attr(not(unix), path = "without_unix.rs")]
+pub(crate) mod unix;
 mod uptime;
 
 use std::{

@@ -1,6 +1,7 @@
 //! Binds a socket for each IO thread to a server's port, and prevents other servers from joining the port.
 
 use std::{
+    fmt::Display,
     io,
     net::{SocketAddr, UdpSocket},
 };
@@ -53,7 +54,7 @@ fn join(_: &mut Vec<UdpSocket>, _: usize) -> io::Result<()> {
 }
 
 /// Returns the error of a server that cannot bind `addr`.
-pub(crate) fn not_bound(addr: SocketAddr, error: io::Error) -> RpcError {
+pub(crate) fn not_bound(addr: impl Display, error: io::Error) -> RpcError {
     let message = match error.kind() {
         io::ErrorKind::AddrInUse => {
             format!(

@@ -39,6 +39,12 @@ pub(crate) fn listen(addr: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
+/// Returns the address that a socket is bound to, if it is an IP address.
+#[cfg(feature = "tcp")]
+pub(crate) fn ip_addr(socket: &Socket) -> Option<SocketAddr> {
+    socket.local_addr().ok()?.as_socket()
+}
+
 /// Makes a socket writable only while it has fewer than `bytes` that it has not sent yet. Does nothing on other systems
 /// than Linux, where the size of the send buffer is the limit.
 #[cfg_attr(not(linux), expect(unused_variables))]

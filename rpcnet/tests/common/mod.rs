@@ -1,8 +1,11 @@
 //! A service that reports the events of its handlers, and functions for starting it.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
+pub mod carriers;
 pub mod frozen;
 pub mod proxy;
+#[cfg(feature = "tcp")]
+pub mod qmux_peer;
 pub mod wire;
 
 use std::{

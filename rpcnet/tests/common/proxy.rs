@@ -50,6 +50,15 @@ impl Proxy {
 
     /// Starts a proxy that loses the fraction `loss` of all packets, and delays packets in each direction by `delay`.
     pub fn lossy(upstream: SocketAddr, loss: f64, delay: Duration) -> Self {
+        Self::start(([127, 0, 0, 1], 0).into(), upstream, loss, delay)
+    }
+
+    /// Like [`Proxy::to`], at a given address.
+    pub fn at(addr: SocketAddr, upstream: SocketAddr) -> Self {
+        Self::start(addr, upstream, 0.0, Duration::ZERO)
+    }
+
+    fn start(addr: SocketAddr, upstream: SocketAddr, loss: f64, delay: Duration) -> Self {
         let path = Arc::new(Path {
             upstream: Mutex::new(upstream),
             drops_all: AtomicBool::new(false),
@@ -61,7 +70,7 @@ impl Proxy {
             random: AtomicU64::new(0x9e37_79b9_7f4a_7c15),
         });
         let (stop, stopped) = mpsc::channel(1);
-        let socket = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        let socket = std::net::UdpSocket::bind(addr).expect("a free port");
         socket.set_nonblocking(true).expect("a socket");
         let addr = socket.local_addr().expect("bound");
         let for_thread = Arc::clone(&path);

@@ -15,6 +15,8 @@ mod busy_runtime;
 mod call_permits;
 mod calls;
 mod cancel;
+#[cfg(all(feature = "websocket", unix))]
+mod carriers;
 mod certificates;
 mod client_runtime_shutdown;
 #[cfg(feature = "compression")]
@@ -43,6 +45,8 @@ mod load;
 mod many_streams;
 mod message_bytes;
 mod metadata;
+#[cfg(all(feature = "websocket", linux))]
+mod networks;
 #[cfg(linux)]
 mod port_unreachable;
 mod raw;

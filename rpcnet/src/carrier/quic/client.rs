@@ -21,7 +21,7 @@ use super::{
     events::Recorder,
     port_unreachable::port_unreachable_error,
     reachability::unreachable_error,
-    settings::{self, CONNECTION_WINDOW_BYTES, MtuByPath},
+    settings::{self, MtuByPath},
     udp::SocketHandle,
     workarounds::observe,
 };
@@ -30,8 +30,10 @@ use crate::{
     carrier::{
         Connected,
         tls::{self, VerificationLog},
+        windows::{CONNECTION_WINDOW_BYTES, windows},
     },
     config::ClientSettings,
+    proto::ALPN,
     sys::port,
 };
 
@@ -83,9 +85,9 @@ impl Endpoint {
     /// Opens an endpoint whose task runs on the current runtime.
     fn open(socket: Socket, config: &ClientConfig) -> Result<Arc<Self>, RpcError> {
         let connection = &config.settings().connection;
-        let (tls, log) = tls::client_tls(config)?;
+        let (tls, log) = tls::client_tls(config, ALPN)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
-        let windows = settings::windows(connection, CONNECTION_WINDOW_BYTES);
+        let windows = windows(connection, CONNECTION_WINDOW_BYTES);
         // Servers open unidirectional streams for large responses, but no bidirectional ones.
         let limits = settings::limits(connection, config.settings().connect_timeout, windows)?;
         let (frame_observer, packet_filter) = observe(windows);

@@ -6,8 +6,11 @@ use s2n_quic::{connection::Error as ConnectionFailure, stream::Error as StreamFa
 
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{Path, tls},
-    proto::CloseCode,
+    carrier::{
+        Path,
+        errors::{closed, closed_by_peer, lost, stream_reset},
+        tls,
+    },
 };
 
 /// Converts an error of an s2n-quic connection to an [`RpcError`].
@@ -19,16 +22,7 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
         ConnectionFailure::Closed { initiator, .. } if initiator.is_remote() => closed().by_refusal(),
         ConnectionFailure::Closed { .. } => closed(),
         ConnectionFailure::Application { error, initiator, .. } if initiator.is_remote() => {
-            let message = CloseCode::describe(error.into());
-            match u64::from(error) {
-                // A draining server closes the connection only after it has responded to all calls that ran, so the
-                // remaining calls never ran.
-                code if code == u64::from(CloseCode::Drained.number()) => {
-                    RpcError::new(ErrorKind::Draining, Executed::No, message).by_refusal()
-                }
-                code if code == u64::from(CloseCode::Done.number()) => lost(message).by_refusal(),
-                _ => lost(message),
-            }
+            closed_by_peer(error.into())
         }
         ConnectionFailure::Application { .. } => lost("this side closed the connection"),
         ConnectionFailure::IdleTimerExpired { .. } => Path::expired_error(),
@@ -58,14 +52,6 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
     }
 }
 
-pub(super) fn closed() -> RpcError {
-    lost("the connection was closed")
-}
-
-fn lost(message: impl Into<Cow<'static, str>>) -> RpcError {
-    RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
-}
-
 /// Returns the TLS alert in an error code (`CRYPTO_ERROR`, RFC 9000, section 20.1).
 pub(super) fn tls_alert(code: u64) -> Option<u8> {
     u8::try_from(code.checked_sub(0x100)?).ok()
@@ -75,9 +61,7 @@ pub(super) fn tls_alert(code: u64) -> Option<u8> {
 pub(super) fn stream_error(failure: StreamFailure) -> RpcError {
     match failure {
         StreamFailure::ConnectionError { error, .. } => connection_error(error),
-        StreamFailure::StreamReset { .. } => {
-            RpcError::new(ErrorKind::Truncated, Executed::Maybe, "the peer reset the stream")
-        }
+        StreamFailure::StreamReset { .. } => stream_reset(),
         other => RpcError::new(ErrorKind::Stream, Executed::Maybe, format!("the stream failed: {other}")),
     }
 }

@@ -129,9 +129,8 @@ impl Subscriber for Recorder {
     fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {
         if let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr)
             && matches!(closed.error, s2n_quic::connection::Error::IdleTimerExpired { .. })
-            && let Some(suppressed) = accounts.log_limit.next_line_at(tracing::Level::INFO, "client lost")
         {
-            tracing::info!(%peer, suppressed, "client lost: no packets within the idle timeout");
+            accounts.log_lost(peer);
         }
     }
 }

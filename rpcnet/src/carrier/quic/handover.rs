@@ -12,6 +12,9 @@
 //! in the UDP sockets, which both processes share. If the new process ends, at any time, the relays close and the old
 //! process receives packets from the port again.
 //!
+//! The sockets that listen for byte streams are passed as well. Both processes accept from them until the old one
+//! drains.
+//!
 //! The connection ids of such a server start with a tag that identifies the endpoint. The process that receives packets
 //! from the port relays those with the tag of an earlier endpoint. It passes the relays of earlier processes on to its
 //! successor, so any number of processes can drain at the same time and exit in any order.
@@ -45,15 +48,16 @@ use tokio::{
 use super::{
     CLOSE_GRACE, CLOSING_TIME, Socket,
     connection_id::Tag,
-    listener::Bound,
     udp::{HandoverSettings, ReadControl, Route, ServerRole, Steering, open_relay},
 };
 use crate::{
     ErrorKind, Executed, RpcError,
+    carrier::{ListeningSocket, Ports},
     sys::{
         RECHECK_INTERVAL,
         port::{self, not_bound},
     },
+    target::NO_ADDR,
 };
 use message::{Message, expect, receive, send};
 
@@ -62,6 +66,7 @@ pub(crate) struct SharedPort {
     path: PathBuf,
     listener: StdUnixListener,
     endpoints: Vec<Endpoint>,
+    stream_listeners: Vec<ListeningSocket>,
     /// Relays to those endpoints of earlier processes that still have connections.
     routes: Vec<Route>,
     /// The old process, which still receives packets from the port, and the time of the request to it.
@@ -80,6 +85,7 @@ struct Inherited {
     stream: UnixStream,
     listener: StdUnixListener,
     sockets: Vec<UdpSocket>,
+    stream_listeners: Vec<ListeningSocket>,
     routes: Vec<Route>,
 }
 
@@ -88,7 +94,7 @@ impl SharedPort {
     ///
     /// Retries for up to a second if the other server is shutting down, because it closes its Unix socket shortly
     /// before the port.
-    pub(super) async fn open(path: &Path, addr: SocketAddr, io_threads: usize) -> Result<Bound, RpcError> {
+    pub(crate) async fn open(path: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
         let started = Instant::now();
         loop {
             match Self::try_open(path, addr, io_threads).await {
@@ -98,37 +104,55 @@ impl SharedPort {
         }
     }
 
-    async fn try_open(path: &Path, addr: SocketAddr, io_threads: usize) -> Result<Bound, RpcError> {
+    async fn try_open(path: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
         let failed = |error| failed(path, error);
         let requested = Instant::now();
         let inherited = match connect(path).await.map_err(failed)? {
             Some(stream) => in_time(take_over(stream)).await.map_err(failed)?,
             None => None,
         };
-        let (predecessor, listener, sockets, routes) = match inherited {
-            Some(Inherited { stream, listener, mut sockets, routes }) => {
-                let inherited = sockets[0].local_addr().map_err(failed)?;
-                if inherited.ip() != addr.ip() || ![0, inherited.port()].contains(&addr.port()) {
-                    let reason = format!("the running server listens on {inherited}, not on {addr}; stop it first");
-                    return Err(failed(io::Error::new(io::ErrorKind::AddrNotAvailable, reason)));
+        let (predecessor, listener, sockets, listeners, routes) = match inherited {
+            Some(Inherited { stream, listener, mut sockets, stream_listeners, routes }) => {
+                match (sockets.first().map(UdpSocket::local_addr).transpose().map_err(failed)?, addr) {
+                    (Some(old), Some(new)) if old.ip() == new.ip() && [0, old.port()].contains(&new.port()) => {
+                        port::join(&mut sockets, io_threads).map_err(|error| not_bound(old, error))?;
+                    }
+                    (None, None) => {}
+                    addrs => {
+                        let [old, new] = <[_; 2]>::from(addrs)
+                            .map(|addr| addr.map_or("no QUIC port".into(), |addr| addr.to_string()));
+                        let reason = format!("the running server listens on {old}, not on {new}; stop it first");
+                        return Err(failed(io::Error::new(io::ErrorKind::AddrNotAvailable, reason)));
+                    }
                 }
-                port::join(&mut sockets, io_threads).map_err(|error| not_bound(inherited, error))?;
-                (Some((stream, requested)), listener, sockets, routes)
+                (Some((stream, requested)), listener, sockets, stream_listeners, routes)
             }
             None => {
                 // The port is bound first, because only the process that holds it may replace the Unix socket.
-                let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
-                (None, listen(path).map_err(failed)?, sockets, Vec::new())
+                let bind = |addr| port::bind(addr, io_threads).map_err(|error| not_bound(addr, error));
+                let sockets = addr.map_or(Ok(Vec::new()), bind)?;
+                (None, listen(path).map_err(failed)?, sockets, Vec::new(), Vec::new())
             }
         };
-        let addr = sockets[0].local_addr().map_err(failed)?;
+        let addr = sockets.first().map_or(Ok(NO_ADDR), UdpSocket::local_addr).map_err(failed)?;
         let (mut endpoints, mut to_open) = (Vec::new(), Vec::new());
         for (steering, socket) in Steering::group(sockets.len()).zip(sockets) {
             let (settings, control) = HandoverSettings::new(routes.clone(), predecessor.is_some());
             endpoints.push(Endpoint { tag: steering.tag(), socket: socket.try_clone().map_err(failed)?, control });
             to_open.push(Socket::System(socket, Some(ServerRole::Transferable(steering, settings))));
         }
-        Ok((addr, to_open, Some(Self { path: path.to_owned(), listener, endpoints, routes, predecessor })))
+        let shared =
+            Self { path: path.to_owned(), listener, endpoints, stream_listeners: Vec::new(), routes, predecessor };
+        Ok(Ports { addr, sockets: to_open, listeners, shared: Some(shared) })
+    }
+
+    /// Keeps copies of the sockets that listen for byte streams, for a successor.
+    pub(crate) fn add_listeners(&mut self, listeners: &[ListeningSocket]) -> Result<(), RpcError> {
+        for ListeningSocket { kind, socket } in listeners {
+            let socket = socket.try_clone().map_err(|error| failed(&self.path, error))?;
+            self.stream_listeners.push(ListeningSocket { kind: *kind, socket });
+        }
+        Ok(())
     }
 
     /// Starts receiving packets from the port. All endpoints of this process must be open.
@@ -143,7 +167,7 @@ impl SharedPort {
         };
         let released = async {
             send(&stream, Message::Ready, None, None).await?;
-            expect(&stream, Message::Go).await
+            expect(&stream, Message::Go).await.map(drop)
         };
         // If the old process has ended in the meantime, this one has the sockets, and needs nothing else from it.
         unless_ended(in_time(released).await)?;
@@ -167,6 +191,10 @@ impl SharedPort {
                 Ok(returned) => {
                     tracing::info!(path = %self.path.display(), "port handed over to another process; draining");
                     start_draining();
+                    if returned.is_empty() {
+                        // Without a QUIC port, there is no relay that would tell about the end of the successor.
+                        return;
+                    }
                     let _ = select_all(returned).await;
                     tracing::warn!(path = %self.path.display(), "the new process has ended; receiving packets again");
                 }
@@ -184,7 +212,7 @@ impl SharedPort {
     async fn hand_over(&self, stream: &UnixStream) -> io::Result<Vec<oneshot::Receiver<()>>> {
         check_user(stream)?;
         let relays = in_time(async {
-            expect(stream, Message::Request).await?;
+            let request = expect(stream, Message::Request).await?;
             send(stream, Message::Listener, None, Some(self.listener.as_fd())).await?;
             let mut relays = Vec::new();
             for Endpoint { tag, socket, .. } in &self.endpoints {
@@ -195,6 +223,9 @@ impl SharedPort {
             }
             for route in self.routes.iter().filter(|route| route.is_open()) {
                 send(stream, Message::Route, Some(route.tag), Some(route.relay.as_fd())).await?;
+            }
+            for ListeningSocket { kind, socket } in self.stream_listeners.iter().filter(|_| request == TAKES_STREAMS) {
+                send(stream, Message::Streams, Some(Tag([*kind, 0, 0, 0])), Some(socket.as_fd())).await?;
             }
             send(stream, Message::Complete, None, None).await?;
             expect(stream, Message::Ready).await?;
@@ -213,14 +244,17 @@ impl SharedPort {
 
 /// Receives the sockets and relays of a running server. Returns `None` if that server ended instead.
 async fn take_over(stream: UnixStream) -> io::Result<Option<Inherited>> {
-    let (mut listener, mut sockets, mut routes) = (None, Vec::new(), Vec::new());
+    let (mut listener, mut sockets, mut stream_listeners, mut routes) = (None, Vec::new(), Vec::new(), Vec::new());
     loop {
         match receive(&stream).await {
             Ok((Message::Listener, _, Some(file))) => listener = Some(StdUnixListener::from(file)),
             Ok((Message::Port, _, Some(file))) => sockets.push(UdpSocket::from(file)),
             Ok((Message::Route, tag, Some(file))) => routes.push(Route::new(tag, file)),
-            Ok((Message::Complete, ..)) if !sockets.is_empty() => {
-                return Ok(listener.map(|listener| Inherited { stream, listener, sockets, routes }));
+            Ok((Message::Streams, Tag([kind, ..]), Some(file))) => {
+                stream_listeners.push(ListeningSocket { kind, socket: file.into() });
+            }
+            Ok((Message::Complete, ..)) => {
+                return Ok(listener.map(|listener| Inherited { stream, listener, sockets, stream_listeners, routes }));
             }
             Ok((message, ..)) => {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, format!("unexpected {message:?}")));
@@ -236,7 +270,7 @@ async fn connect(path: &Path) -> io::Result<Option<UnixStream>> {
     match UnixStream::connect(path).await {
         Ok(stream) => {
             check_user(&stream)?;
-            send(&stream, Message::Request, None, None).await?;
+            send(&stream, Message::Request, Some(TAKES_STREAMS), None).await?;
             Ok(Some(stream))
         }
         // The connection is refused if no process listens on the socket file any more.
@@ -284,6 +318,9 @@ fn failed(path: &Path, error: io::Error) -> RpcError {
     let message = format!("hand-over through `{}` failed: {error}", path.display());
     RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
 }
+
+/// The tag of a request from a process that knows [`Message::Streams`]. Earlier releases send zeros, and ignore it.
+const TAKES_STREAMS: Tag = Tag([1, 0, 0, 0]);
 
 /// Errors of a connection to a process that is exiting.
 const ENDED: [io::ErrorKind; 3] =

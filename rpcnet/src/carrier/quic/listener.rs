@@ -10,37 +10,29 @@ use super::{
     connection_id::ConnectionIds,
     errors::{no_socket, refused},
     events::Recorder,
-    handover::SharedPort,
-    settings::{self, MtuByPath, REQUESTS_WINDOW_BYTES},
+    settings::{self, MtuByPath},
     stream_limits::LimitsByAddress,
     udp::{ServerRole, SocketHandle, Steering},
     workarounds::{CertificateAlerts, observe},
 };
 use crate::{
     RpcError, ServerConfig,
-    carrier::{Connected, tls},
+    carrier::{
+        Connected, tls,
+        windows::{REQUESTS_WINDOW_BYTES, windows},
+    },
     limits::Accounts,
+    proto::ALPN,
     sys::port::{self, not_bound},
 };
 
-/// The port's address, a socket for each IO thread, and the state for the next hand-over.
-pub(super) type Bound = (SocketAddr, Vec<Socket>, Option<SharedPort>);
-
-/// Binds a server's port exclusively, or takes it over from the running process.
-pub(crate) async fn bind(config: &ServerConfig) -> Result<Bound, RpcError> {
-    let settings = config.settings();
-    match &settings.handover_socket {
-        Some(path) => SharedPort::open(path, settings.bind_addr, settings.io_threads).await,
-        None => bind_exclusively(settings.bind_addr, settings.io_threads),
-    }
-}
-
-pub(super) fn bind_exclusively(addr: SocketAddr, io_threads: usize) -> Result<Bound, RpcError> {
+/// Binds a port exclusively. Returns its address, and a socket for each IO thread.
+pub(crate) fn bind(addr: SocketAddr, io_threads: usize) -> Result<(SocketAddr, Vec<Socket>), RpcError> {
     let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
     let addr = sockets[0].local_addr().map_err(|error| not_bound(addr, error))?;
     let of_thread = |(socket, steering)| Socket::System(socket, Some(ServerRole::Fixed(steering)));
     let steering = Steering::group(sockets.len());
-    Ok((addr, sockets.into_iter().zip(steering).map(of_thread).collect(), None))
+    Ok((addr, sockets.into_iter().zip(steering).map(of_thread).collect()))
 }
 
 /// The endpoint of an IO thread.
@@ -60,10 +52,10 @@ impl Listener {
         accounts: &Arc<Accounts>,
     ) -> Result<Self, RpcError> {
         let (server, connection) = (config.settings(), &config.settings().connection);
-        let (tls, rejection) = tls::server_tls(config)?;
+        let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
         let ids = ConnectionIds::new(socket.tag()).map_err(refused)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
-        let windows = settings::windows(connection, REQUESTS_WINDOW_BYTES);
+        let windows = windows(connection, REQUESTS_WINDOW_BYTES);
         // Clients open only bidirectional streams.
         let limits = settings::limits(connection, server.handshake_timeout, windows)?;
         let limits = limits.with_max_open_remote_unidirectional_streams(0).map_err(refused)?;

@@ -35,6 +35,7 @@ use s2n_quic::{
 use tokio::sync::Notify;
 
 pub(crate) use client::{SharedEndpoint, connect};
+pub(crate) use handover::SharedPort;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;
 pub(crate) use reset::ResetSecret;
@@ -42,7 +43,7 @@ pub(crate) use socket::Socket;
 pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers, streams_withheld};
 
 use super::{Connected, Path, Stream};
-use crate::{RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
 use errors::connection_error;
 use events::Record;
 use udp::SocketHandle;
@@ -52,9 +53,10 @@ use workarounds::Received;
 pub(crate) struct Connection {
     handle: Arc<Handle>,
     socket: SocketHandle,
+    pub(super) carrier: Carrier,
     pub(super) peer_addr: SocketAddr,
     pub(super) path: Arc<Path>,
-    pub(super) streams_max: usize,
+    streams_max: usize,
     /// The endpoint, if the next connection has to use the same port.
     pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
     unread_grown: Arc<Notify>,
@@ -74,12 +76,20 @@ impl Connection {
         let (_, acceptor) = connection.split();
         let record =
             handle.query_event_context(|record: &Record| (record.addr, Arc::clone(&record.path), record.streams_max));
-        let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(errors::closed()) };
+        let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(super::errors::closed()) };
         let streams_max = streams_max.min(settings.quic_streams_max()) as usize;
         let unread_grown =
             handle.query_event_context(|received: &Received| Arc::clone(&received.grown)).unwrap_or_default();
-        let connection =
-            Self { handle, socket: socket.clone(), peer_addr, path, streams_max, local_port, unread_grown };
+        let connection = Self {
+            carrier: Carrier::Quic,
+            handle,
+            socket: socket.clone(),
+            peer_addr,
+            path,
+            streams_max,
+            local_port,
+            unread_grown,
+        };
         Ok((Arc::new(super::Connection::Quic(connection)), super::Acceptor::Quic(Acceptor(acceptor))))
     }
 
@@ -91,6 +101,13 @@ impl Connection {
         let stream = Handle::clone(&self.handle).open_send_stream().await.map_err(connection_error)?;
         Ok(super::SendStream::Quic(stream.into()))
     }
+
+    pub(super) fn streams_max(&self) -> usize {
+        self.streams_max
+    }
+
+    /// Returns at once, because the peer has acknowledged the data itself.
+    pub(super) async fn delivered(&self) {}
 
     pub(super) fn peer_key(&self) -> PeerKey {
         self.peer_addr.into()

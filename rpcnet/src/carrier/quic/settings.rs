@@ -1,18 +1,15 @@
-//! Converts the settings of a connection to limits, windows and packet sizes of QUIC.
+//! Converts the settings of a connection to limits and packet sizes of QUIC.
 
 use std::{net::SocketAddr, time::Duration};
 
 use s2n_quic::provider::{limits::Limits, mtu};
 
 use super::errors::refused;
-use crate::{RpcError, config::ConnectionSettings};
-
-/// The flow-control windows that an endpoint grants to its peers, in bytes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Windows {
-    pub(super) connection: u64,
-    pub(super) stream: u64,
-}
+use crate::{
+    RpcError,
+    carrier::windows::{RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES, Windows},
+    config::ConnectionSettings,
+};
 
 /// Decides the largest MTU to probe for on each path.
 pub(super) struct MtuByPath {
@@ -29,14 +26,6 @@ impl mtu::Endpoint for MtuByPath {
         // Few paths outside of loopback support a larger MTU, and probing for one costs about two dozen packets.
         let max_mtu = MTU_MAX_NETWORK.min(endpoint.max_mtu().into());
         mtu::Config::builder().with_max_mtu(max_mtu).ok()?.build().ok()
-    }
-}
-
-/// Returns the flow-control windows of an endpoint. `connection` is the default window of a connection, in bytes.
-pub(super) fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
-    Windows {
-        connection: settings.connection_window_bytes.unwrap_or(connection).into(),
-        stream: settings.stream_window_bytes.unwrap_or(STREAM_WINDOW_BYTES).into(),
     }
 }
 
@@ -65,11 +54,6 @@ pub(super) fn limits(
         .map_err(refused)
 }
 
-/// The maximum number of streams that a server may have open for large responses.
-///
-/// s2n-quic also permits this many new streams per round trip.
-pub(super) const RESPONSE_STREAMS_MAX: u64 = 1024;
-
 /// The maximum MTU to probe for outside of loopback, which is the MTU of Ethernet.
 pub(super) const MTU_MAX_NETWORK: u16 = 1500;
 
@@ -83,19 +67,6 @@ pub(super) const MTU_MAX_LOOPBACK: u16 = 16_000;
 /// small items reached only 40% of the throughput, and large messages only half (`benches/peers`, one core each).
 pub(super) const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;
 
-/// The default flow-control window for all responses on a connection, as set by the client. It has room for 57 streams
-/// that the application does not read, because up to a tenth of the window is not announced. s2n-quic's default has
-/// room for only three.
-pub(super) const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
-
-/// The default flow-control window for one stream. A peer never has more data than this in transit, because its send
-/// buffer has the same size.
-pub(super) const STREAM_WINDOW_BYTES: u32 = SEND_BUFFER_BYTES;
-
-/// The default flow-control window for all requests on a connection, as set by the server. It has room for 16 streams
-/// whose handlers do not read, and for one that makes progress.
-pub(super) const REQUESTS_WINDOW_BYTES: u32 = 18 * STREAM_WINDOW_BYTES;
-
 /// The size of a stream's send buffer. It permits 10 MB/s with a round-trip time of 100 ms. Each response stream that
 /// is not read takes this much memory, so s2n-quic's default of 4 MiB would be too expensive.
-pub(super) const SEND_BUFFER_BYTES: u32 = 1024 * 1024;
+pub(super) const SEND_BUFFER_BYTES: u32 = STREAM_WINDOW_BYTES;

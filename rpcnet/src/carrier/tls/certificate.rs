@@ -51,6 +51,23 @@ impl KeyPair {
         Ok(Self { certified: Arc::new(certified), chain_pem, validities, origin: certificate.origin, reset_secret })
     }
 
+    /// Returns a new key without a certificate.
+    #[cfg(feature = "tcp")]
+    pub(crate) fn without_certificate() -> Result<Self, ConfigError> {
+        let failed = || ConfigError::certificate("cannot generate a key: the system provides no random numbers");
+        let key = ::aws_lc_rs::signature::Ed25519KeyPair::generate()
+            .and_then(|key| key.to_pkcs8v1())
+            .map_err(|_| failed())?;
+        let signer = aws_lc_rs::sign::any_eddsa_type(&key.as_ref().into()).map_err(|_| failed())?;
+        Ok(Self {
+            certified: Arc::new(CertifiedKey::new(Vec::new(), signer)),
+            chain_pem: String::new(),
+            validities: Vec::new(),
+            origin: "no certificate".to_owned(),
+            reset_secret: ResetSecret::of_private_key(key.as_ref()),
+        })
+    }
+
     /// Returns the chain in its original PEM encoding.
     pub(crate) fn chain_pem(&self) -> &str {
         &self.chain_pem

@@ -8,8 +8,9 @@ use crate::call::{PeerIdentity, is_uri};
 /// Returns the names of a verified certificate: its DNS names and URIs, in the order of the certificate.
 pub(crate) fn identity(certificate: &CertificateDer<'_>) -> PeerIdentity {
     let Ok(parsed) = EndEntityCert::try_from(certificate) else { return PeerIdentity::new::<String>([]) };
-    // Without this check, a field for a URI could contain a DNS name.
-    let is_valid = |uri: &&str| is_uri(uri) && uri.bytes().all(|byte| byte.is_ascii_graphic());
+    // Without this check, a field for a URI could contain a DNS name. Only Unix sockets provide user ids.
+    let is_valid =
+        |uri: &&str| is_uri(uri) && !uri.starts_with("uid:") && uri.bytes().all(|byte| byte.is_ascii_graphic());
     let mut names: Vec<_> = parsed.valid_dns_names().chain(parsed.valid_uri_names().filter(is_valid)).collect();
     // The names are slices of the certificate.
     names.sort_by_key(|name| name.as_ptr());
@@ -66,5 +67,13 @@ mod tests {
             let names = identity(&CertificateDer::from(&whole[..length]));
             assert_eq!(names.names().count(), 0);
         }
+    }
+
+    #[test]
+    fn certificate_cannot_claim_the_id_of_a_local_user() {
+        let mut params = CertificateParams::default();
+        params.subject_alt_names = vec![SanType::URI("uid:0".try_into().expect("ASCII"))];
+        let certificate = params.self_signed(&rcgen::KeyPair::generate().expect("a key")).expect("signed");
+        assert_eq!(identity(certificate.der()).names().count(), 0);
     }
 }

@@ -11,6 +11,7 @@ use s2n_quic::{Client, Server, client::Connect};
 use super::*;
 use crate::config::testing::{self, Authority, CertifiedKey, self_signed};
 use crate::config::{PemRole, PemText};
+use crate::proto::ALPN;
 use crate::{ClientConfigBuilder, Identity};
 
 /// Accepts connections until the runtime ends.
@@ -34,7 +35,7 @@ fn serve(tls: Arc<rustls::ServerConfig>) -> SocketAddr {
 
 /// Connects, and returns the reason from the log if the handshake fails.
 async fn shake(server: Arc<rustls::ServerConfig>, client: ClientConfigBuilder, name: &str) -> Result<(), String> {
-    let (tls, log) = client_tls(&client.build().expect("a valid client")).expect("tls");
+    let (tls, log) = client_tls(&client.build().expect("a valid client"), ALPN).expect("tls");
     shake_with(server, tls, name, LONG).await.map_err(|_| log.reason(name).unwrap_or_default())
 }
 
@@ -60,7 +61,7 @@ async fn shake_with(
 /// Returns the configuration of a server with this certificate, which [`Identity`] must accept.
 fn server(certified: &CertifiedKey) -> Arc<rustls::ServerConfig> {
     let config = ServerConfig::builder().with_cert_and_key(certified.certificate.as_str(), certified.key.as_str());
-    server_tls(&config.build().expect("a valid server")).expect("tls").0
+    server_tls(&config.build().expect("a valid server"), &[ALPN]).expect("tls").0
 }
 
 /// Returns the configuration of a server with a certificate that [`Identity`] would reject.
@@ -154,13 +155,13 @@ async fn accepts_directly_trusted_certificate_of_any_issuer() {
 async fn accepts_trusted_self_signed_identity() {
     let identity = Identity::self_signed(["localhost"]).expect("made");
     let config = ServerConfig::builder().with_identity(identity.clone()).build().expect("valid");
-    let tls = server_tls(&config).expect("tls").0;
+    let tls = server_tls(&config, &[ALPN]).expect("tls").0;
     assert_eq!(shake(tls, ClientConfig::trusting(&identity), "localhost").await, Ok(()));
 }
 
 #[tokio::test]
 async fn development_configurations_need_no_certificates() {
-    let tls = server_tls(&ServerConfig::development().build().expect("valid")).expect("tls").0;
+    let tls = server_tls(&ServerConfig::development().build().expect("valid"), &[ALPN]).expect("tls").0;
     assert_eq!(shake(tls, ClientConfig::development(), "any.name").await, Ok(()));
 }
 
@@ -246,7 +247,7 @@ async fn rejects_server_of_another_protocol() {
     let certified = self_signed(&testing::localhost());
     let mut other = rustls::ServerConfig::clone(&server(&certified));
     other.alpn_protocols = vec![b"h3".to_vec()];
-    let (tls, log) = client_tls(&trusting(certified.certificate.as_str()).build().expect("valid")).expect("tls");
+    let (tls, log) = client_tls(&trusting(certified.certificate.as_str()).build().expect("valid"), ALPN).expect("tls");
     assert!(shake_with(Arc::new(other), tls, "localhost", SHORT).await.is_err());
     assert_eq!(log.reason("localhost"), None);
 }
@@ -258,11 +259,11 @@ async fn uses_only_configured_cipher_suites() {
         let config = ServerConfig::builder()
             .with_cert_and_key(certified.certificate.as_str(), certified.key.as_str())
             .with_cipher_suites([suite]);
-        server_tls(&config.build().expect("valid")).expect("tls").0
+        server_tls(&config.build().expect("valid"), &[ALPN]).expect("tls").0
     };
     let client = || {
         let client = trusting(certified.certificate.as_str()).with_cipher_suites([CipherSuite::ChaCha20Poly1305]);
-        client_tls(&client.build().expect("valid")).expect("tls").0
+        client_tls(&client.build().expect("valid"), ALPN).expect("tls").0
     };
     shake_with(server(CipherSuite::ChaCha20Poly1305), client(), "localhost", LONG).await.expect("a suite in common");
     assert!(shake_with(server(CipherSuite::Aes256Gcm), client(), "localhost", SHORT).await.is_err());

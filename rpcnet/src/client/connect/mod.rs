@@ -1,17 +1,24 @@
 //! Connects to a server.
 
+#[cfg(feature = "tcp")]
+mod fallback;
 mod happy_eyeballs;
 mod hedged;
 
 use std::{fmt::Write as _, net::SocketAddr, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::certificates::watch_certificates;
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, Target,
-    carrier::quic::{self, reachable},
+    carrier::{
+        Connected,
+        quic::{self, reachable},
+    },
     session::calling::{Connection, LoadListener, LoadReports},
+    target::Route,
 };
 use happy_eyeballs::connect_to_first;
 pub(super) use hedged::{ATTEMPT_INTERVAL, connect_hedged};
@@ -48,57 +55,108 @@ pub(super) async fn connect(
     load_reports: &LoadReports,
 ) -> Result<(Arc<Connection>, Duration), RpcError> {
     let (limit, started) = (config.settings().connect_timeout, Instant::now());
+    let attempt = Attempt { target, config, load_reports, race: Mutex::default() };
     let mut failures = Vec::new();
-    let connected = match timeout(limit, connect_to_any(target, config, load_reports, &mut failures)).await {
-        Ok(connected) => connected,
-        Err(_) => Err(all_failed(target, &failures, Some(&no_response(limit)))),
-    };
-    let connection = connected.map_err(|error| error.with_executed(Executed::No))?;
+    let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
+    let is_silent = connected.is_err() && failures.is_empty();
+    let connected = connected.unwrap_or_else(|_| Err(all_failed(target, &failures, Some(&no_response(target, limit)))));
+    let connection = connected.map_err(|error| {
+        let RaceFailures { quic, tcp } = attempt.race.into_inner();
+        let (is_silent, error) = match quic.filter(|_| is_silent) {
+            Some(refused) => (false, refused.at(target)),
+            None => (is_silent, error),
+        };
+        let error = match tcp {
+            Some(tcp) if is_silent && tcp.kind() == ErrorKind::Tls => tcp.at(format_args!("{error}; over TCP")),
+            Some(tcp) => error.followed_by(format_args!("; over TCP: {tcp}")),
+            None => error,
+        };
+        error.with_executed(Executed::No)
+    })?;
     Ok((connection, started.elapsed()))
 }
 
 /// Returns the error of attempts that have timed out.
 pub(super) fn timed_out(target: &Target, limit: Duration) -> RpcError {
-    all_failed(target, &[], Some(&no_response(limit)))
+    all_failed(target, &[], Some(&no_response(target, limit)))
 }
 
-fn no_response(limit: Duration) -> String {
-    format!("no response within {limit:?}: check that an rpcnet server listens there and that firewalls allow UDP")
+fn no_response(target: &Target, limit: Duration) -> String {
+    let firewalls = if *target.route() == Route::Any { " and that firewalls allow UDP" } else { "" };
+    format!("no response within {limit:?}: check that an rpcnet server listens there{firewalls}")
 }
 
-async fn connect_to_any(
-    target: &Target,
-    config: &ClientConfig,
-    load_reports: &LoadReports,
-    failures: &mut Failures,
-) -> Result<Arc<Connection>, RpcError> {
-    let addrs = resolve(target, config).await?;
-    for addr in &addrs {
-        config.check_target(*addr)?;
+/// An attempt to connect to a target.
+struct Attempt<'a> {
+    target: &'a Target,
+    config: &'a ClientConfig,
+    load_reports: &'a LoadReports,
+    race: Mutex<RaceFailures>,
+}
+
+/// The latest errors in a race between QUIC and TCP.
+#[derive(Default)]
+struct RaceFailures {
+    quic: Option<RpcError>,
+    /// This is not set if the error only says that nothing listens on the port.
+    tcp: Option<RpcError>,
+}
+
+impl Attempt<'_> {
+    async fn connect_to_any(&self, failures: &mut Failures) -> Result<Arc<Connection>, RpcError> {
+        let Self { target, config, .. } = *self;
+        let mut addrs = resolve(target, config).await?;
+        if !target.is_local() {
+            addrs.iter().try_for_each(|addr| config.check_target(*addr))?;
+            addrs = reachable(config.settings().bind_addr, addrs).map_err(|error| error.at(target))?;
+        }
+        let connected = connect_to_first(&addrs, |addr| self.connect_to(addr), failures).await;
+        connected.ok_or_else(|| all_failed(target, failures, None))
     }
-    let addrs = reachable(config.settings().bind_addr, addrs).map_err(|error| error.at(target))?;
-    let connected = connect_to_first(&addrs, |addr| connect_to(addr, target, config, load_reports), failures).await;
-    connected.ok_or_else(|| all_failed(target, failures, None))
-}
 
-async fn connect_to(
-    addr: SocketAddr,
-    target: &Target,
-    config: &ClientConfig,
-    load_reports: &LoadReports,
-) -> Result<Arc<Connection>, RpcError> {
-    let settings = config.settings();
-    let server_name = settings.server_name.clone().unwrap_or_else(|| target.server_name());
-    settings.certificates.check().await;
-    let (carrier, acceptor) = quic::connect(addr, &server_name, config).await?;
-    let watch = |permits| watch_certificates(settings, &server_name, carrier.take_certificates(), permits);
-    tokio::select! {
-        opened = Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch) => opened.map_err(|error| {
-            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before
-            // it closes the connection.
-            if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
-        }),
-        error = carrier.peer_gone() => Err(error),
+    async fn connect_to(&self, addr: SocketAddr) -> Result<Arc<Connection>, RpcError> {
+        let (config, settings) = (self.config, self.config.settings());
+        let name = &settings.server_name.clone().unwrap_or_else(|| self.target.server_name());
+        settings.certificates.check().await;
+        let quic = || async { self.open(quic::connect(addr, name, config).await?, name).await };
+        #[cfg(feature = "tcp")]
+        {
+            let route = self.target.route();
+            let stream =
+                async { self.open(crate::carrier::connect_stream(route, addr, name, config).await?, name).await };
+            if *route != Route::Any {
+                return stream.await;
+            } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
+                return fallback::race(quic, stream, &self.race).await.inspect(|first| self.log_fallback(first));
+            }
+        }
+        quic().await
+    }
+
+    /// Starts the session on a new connection.
+    async fn open(&self, (carrier, acceptor): Connected, server_name: &str) -> Result<Arc<Connection>, RpcError> {
+        let settings = self.config.settings();
+        let watch = |permits| watch_certificates(settings, server_name, carrier.take_certificates(), permits);
+        let open = || Connection::open((Arc::clone(&carrier), acceptor), settings, self.load_reports, watch);
+        tokio::select! {
+            opened = open() => opened.map_err(|error| {
+                // A truncated stream counts as a refusal, because a server that is shutting down drops its streams
+                // before it closes the connection.
+                if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
+            }),
+            error = carrier.peer_gone() => Err(error),
+        }
+    }
+
+    #[cfg(feature = "tcp")]
+    fn log_fallback(&self, connection: &Connection) {
+        static LOG: crate::log_limit::LogLimit = crate::log_limit::LogLimit::new();
+        let (target, carrier) = (self.target, connection.carrier());
+        if carrier != crate::Carrier::Quic
+            && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "fallback")
+        {
+            tracing::info!(%target, %carrier, suppressed, "connected over TCP: QUIC did not get through in time");
+        }
     }
 }
 

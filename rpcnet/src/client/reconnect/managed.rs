@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{ErrorKind, Executed, RpcError, lifecycle::CountGuard, session::calling::Connection};
+use crate::{Carrier, ErrorKind, Executed, RpcError, lifecycle::CountGuard, session::calling::Connection};
 
 /// A connection that is replaced when it is lost. Shared by a client and its reconnect task.
 pub(in crate::client) struct ManagedConnection {
@@ -31,7 +31,7 @@ pub(in crate::client) struct ManagedConnection {
     waiting: AtomicUsize,
     /// Whether calls wait during the backoff instead of failing.
     wait_for_ready: bool,
-    remote_addr: Mutex<SocketAddr>,
+    remote: Mutex<(SocketAddr, Carrier)>,
     /// The current connection, and earlier ones that still have calls in flight.
     open: Mutex<Vec<Weak<Connection>>>,
 }
@@ -63,7 +63,7 @@ impl State {
 impl ManagedConnection {
     pub(in crate::client) fn new(connection: Arc<Connection>, wait_for_ready: bool) -> Self {
         Self {
-            remote_addr: Mutex::new(connection.remote_addr()),
+            remote: Mutex::new((connection.remote_addr(), connection.carrier())),
             open: Mutex::new(vec![Arc::downgrade(&connection)]),
             current: ArcSwapOption::new(Some(Arc::clone(&connection))),
             state: watch::Sender::new(State::Connected(connection)),
@@ -170,7 +170,7 @@ impl ManagedConnection {
     /// Changes the state, unless it is [`State::Closed`].
     pub(in crate::client) fn set(&self, next: State) {
         if let State::Connected(connection) = &next {
-            *self.remote_addr.lock() = connection.remote_addr();
+            *self.remote.lock() = (connection.remote_addr(), connection.carrier());
             let mut open = self.open.lock();
             open.retain(|earlier| earlier.strong_count() > 0);
             open.push(Arc::downgrade(connection));
@@ -202,7 +202,7 @@ impl ManagedConnection {
         self.state.subscribe()
     }
 
-    pub(in crate::client) fn remote_addr(&self) -> SocketAddr {
-        *self.remote_addr.lock()
+    pub(in crate::client) fn remote(&self) -> (SocketAddr, Carrier) {
+        *self.remote.lock()
     }
 }

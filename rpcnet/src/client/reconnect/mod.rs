@@ -79,6 +79,7 @@ impl ReconnectTask {
             let _port = connection.local_port();
             // The reference is weak, because a draining connection closes when its last reference is dropped.
             let (previous, drained) = (Arc::downgrade(&connection), connection.drained());
+            let carrier = connection.carrier();
             drop(connection);
             let reason = drained.await;
             // Without keep-alive, idle connections are expected to close.
@@ -87,7 +88,7 @@ impl ReconnectTask {
                 && reason.kind() != ErrorKind::Draining
                 && let Some(suppressed) = LOG.next_line("connection lost")
             {
-                tracing::warn!(target = %self.target, %reason, suppressed, "connection lost; reconnecting");
+                tracing::warn!(target = %self.target, %carrier, %reason, suppressed, "connection lost; reconnecting");
             }
             // This discards no request that is still needed: waiting calls are counted separately, and observers repeat
             // their request when the state changes.

@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use super::{Input, connection::section};
+use super::{
+    Input,
+    connection::{section, with_feature},
+};
 use crate::{ClientConfig, ClientConfigBuilder, ConfigError};
 
 impl ClientConfig {
@@ -44,13 +47,7 @@ section! { "client", ClientConfig, ClientConfigBuilder, [
         let domains = value.named_pems()?.into_iter();
         Ok(domains.fold(builder, |builder, (domain, pem)| builder.with_trust_domain(domain, pem)))
     }),
-    #[cfg(feature = "system-roots")]
-    ("system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
-    #[cfg(not(feature = "system-roots"))]
-    ("system_roots", |builder, value| match value.parse()? {
-        false => Ok(builder),
-        true => Err("enable the feature `system-roots` of the crate `rpcnet`".to_owned()),
-    }),
+    with_feature!("system-roots", "system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
     ("server_name", |builder, value| Ok(builder.with_server_name(value.string()?))),
     ("timeout", |builder, value| Ok(builder.with_timeout(value.duration()?))),
     ("connect_timeout", |builder, value| Ok(builder.with_connect_timeout(value.duration()?))),

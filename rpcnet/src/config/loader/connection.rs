@@ -23,6 +23,13 @@ macro_rules! section {
             // This key must be the first, because it replaces the builder.
             #[cfg(feature = "development")]
             ("development", |builder, value| Ok(if value.parse()? { <$config>::development() } else { builder })),
+            // This key replaces the builder as well.
+            super::connection::with_feature!("tcp", "without_tls", |builder, value| {
+                Ok(if value.parse()? { <$config>::without_tls() } else { builder })
+            }),
+            super::connection::with_feature!("tcp", "tcp_fallback", |builder, value| {
+                Ok(builder.with_tcp_fallback(value.parse()?))
+            }),
             $($own,)*
             // These keys are only listed here. The function `load` passes their values to the builder.
             ("cert", |builder, _| Ok(builder)),
@@ -46,17 +53,29 @@ macro_rules! section {
             ("certificate_reload_interval", |builder, value| {
                 Ok(builder.with_certificate_reload_interval(value.optional_duration()?))
             }),
-            #[cfg(feature = "compression")]
-            ("mutual_compression", |builder, value| Ok(builder.with_mutual_compression(value.parse()?))),
-            #[cfg(not(feature = "compression"))]
-            ("mutual_compression", |builder, value| match value.parse()? {
-                false => Ok(builder),
-                true => Err("enable the feature `compression` of the crate `rpcnet`".to_owned()),
+            super::connection::with_feature!("compression", "mutual_compression", |builder, value| {
+                Ok(builder.with_mutual_compression(value.parse()?))
             }),
         ];
     };
 }
 pub(super) use section;
+
+/// Defines a key that needs a feature. Without the feature, every value but `false` is an error.
+macro_rules! with_feature {
+    ($feature:literal, $key:literal, |$builder:ident, $value:ident| $apply:expr) => {
+        ($key, |$builder, $value| {
+            #[cfg(feature = $feature)]
+            return $apply;
+            #[cfg(not(feature = $feature))]
+            return match $value.parse() {
+                Ok(false) => Ok($builder),
+                _ => Err(concat!("enable the feature `", $feature, "` of the crate `rpcnet`").to_owned()),
+            };
+        })
+    };
+}
+pub(super) use with_feature;
 
 pub(super) const CONGESTION_CONTROLLERS: &[(&str, CongestionController)] =
     &[("cubic", CongestionController::Cubic), ("bbr", CongestionController::Bbr)];

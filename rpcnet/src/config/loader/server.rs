@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use super::{Input, connection::section};
+use super::{
+    Input,
+    connection::{section, with_feature},
+};
 use crate::{ConfigError, ServerConfig, ServerConfigBuilder};
 
 impl ServerConfig {
@@ -51,6 +54,12 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     }),
     ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
     ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
+    with_feature!("tcp", "unix_socket", |builder, value| Ok(builder.with_unix_socket(value.path()?))),
+    with_feature!("websocket", "plaintext_websocket", |builder, value| {
+        Ok(builder.with_plaintext_websocket(value.string()?))
+    }),
+    with_feature!("websocket", "trusted_proxies", |builder, value| Ok(builder.with_trusted_proxies(entries(value)?))),
+    with_feature!("websocket", "allowed_origins", |builder, value| Ok(builder.with_allowed_origins(entries(value)?))),
     ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
@@ -65,3 +74,10 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("max_memory_for_messages", |builder, value| Ok(builder.with_max_memory_for_messages(value.bytes()?))),
     ("max_memory_per_connection", |builder, value| Ok(builder.with_max_memory_per_connection(value.bytes()?))),
 ]}
+
+/// Returns the entries of a list. An empty one usually comes from a variable that a script has not set.
+#[cfg(feature = "websocket")]
+fn entries(value: &super::Value) -> Result<Vec<&str>, String> {
+    let entries = Some(value.words()?).filter(|entries| !entries.is_empty());
+    entries.ok_or_else(|| "the list is empty: add entries, or remove the setting".to_owned())
+}

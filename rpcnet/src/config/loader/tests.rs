@@ -129,6 +129,7 @@ fn paths_are_relative_to_the_file() {
     assert!(error.to_string().contains("`ca.pem`"), "{error}");
 }
 
+#[cfg(feature = "websocket")]
 #[test]
 fn the_example_in_the_book_has_every_key() {
     fn check<B>(section: &Section<B>, input: &Input) {
@@ -165,7 +166,7 @@ fn no_empty_setting_turns_a_protection_off() {
     assert!(build(&file, &[]).expect("valid").settings().verifies_clients());
     for empty in ["", " ", ",", "\"\"", "''"] {
         // A comma is a valid name for a socket.
-        for (key, _) in server::SECTION.keys.iter().filter(|(key, _)| (*key, empty) != ("handover_socket", ",")) {
+        for (key, _) in server::SECTION.keys.iter().filter(|(key, _)| !(key.ends_with("_socket") && empty == ",")) {
             let name = variables::name("server", key);
             let error = server::load(&input(&file, &[(&name, empty)])).and_then(ServerConfigBuilder::build);
             assert!(error.is_err(), "{name}={empty}");

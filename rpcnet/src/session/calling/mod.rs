@@ -33,7 +33,7 @@ pub(crate) use permits::CallPermits;
 pub use streaming::StreamPermit;
 
 use crate::{
-    ErrorKind, Executed, Metadata, RpcError,
+    Carrier, ErrorKind, Executed, Metadata, RpcError,
     call::{Raw, UnaryCall, expired_unsent},
     carrier::{self, Path, Stream, quic::CLOSE_GRACE},
     limits::Link,
@@ -81,6 +81,11 @@ impl Connection {
     /// Returns the server's address.
     pub fn remote_addr(&self) -> SocketAddr {
         self.shared.carrier.peer_addr()
+    }
+
+    /// Returns the kind of the connection.
+    pub fn carrier(&self) -> Carrier {
+        self.shared.carrier.carrier()
     }
 
     /// Returns the reason why the connection was closed, or `None` while it is open.

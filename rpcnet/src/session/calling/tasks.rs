@@ -55,7 +55,10 @@ impl Connection {
         let (task, lanes) = (Arc::clone(&shared), settings.lanes);
         let (probe_interval, waits) = (settings.probe_interval, settings.waits_for_silent_server);
         #[cfg(feature = "metrics")]
-        let counted = crate::metrics::CLIENT_CONNECTIONS.count();
+        let counted = (
+            crate::metrics::CLIENT_CONNECTIONS.count(&[]),
+            crate::metrics::CLIENT_CARRIER_CONNECTIONS.count(&[shared.carrier.carrier().as_str().into()]),
+        );
         tokio::spawn(async move {
             let error = tokio::select! {
                 error = task.dead_path(probe_interval, waits) => error,
@@ -146,7 +149,7 @@ impl Shared {
     async fn open_lanes(self: &Arc<Self>, count: Option<usize>) -> Result<Infallible, RpcError> {
         self.lanes.wait_overlap().await;
         let mut others = Vec::new();
-        for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.path().min_rtt())) {
+        for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.carrier(), self.carrier.path().min_rtt())) {
             let (lane, driver) = open_lane(&self.carrier, &self.permits, &self.load_reports).await?;
             self.spawn_lane(driver);
             others.push(lane);

@@ -19,12 +19,16 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::sleep};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 
 use super::{Session, response_queue::ResponseQueue};
 use crate::{
-    Context,
+    Carrier, Context,
     carrier::path::PING_INTERVAL,
+    lifecycle::Lifecycle,
     limits::Resource,
     proto::{CloseCode, LANES_MAX, ProtocolError},
 };
@@ -116,8 +120,10 @@ impl Session {
     /// also passes while this process is suspended.
     async fn unresponsive(&self) {
         let path = self.carrier.path();
-        // A client with calls in flight gets more time, because a disconnect makes these calls fail.
-        let silence_max = || if self.has_calls() { GRACE } else { SHORT_GRACE };
+        // A client with calls in flight gets more time, because a disconnect makes these calls fail. On a byte
+        // stream, responses that count as acknowledged may still be on their way.
+        let silence_max =
+            || if self.has_calls() || self.share.link.carrier() != Carrier::Quic { GRACE } else { SHORT_GRACE };
         let (mut heard, mut unanswered, mut limit) = (path.heard(), 0, silence_max());
         // The shortest round-trip time is used, because measurements on a busy machine may be far too high.
         while unanswered * PING_INTERVAL < limit + 2 * path.min_rtt() {
@@ -153,13 +159,20 @@ impl Session {
         if drain.used_response_stream.load(Ordering::Relaxed) {
             // The client may not have read the large response yet. If its lane ended first, the client would conclude
             // that the call never ran.
+            self.delivered().await;
             sleep(SHORT_GRACE).await;
             return CloseCode::Done;
         }
         drain.ends_lanes.store(true, Ordering::Release);
         self.wake_lanes();
         share.wait_until(|| drain.lanes.lock().is_empty()).await;
+        self.delivered().await;
         CloseCode::Drained
+    }
+
+    async fn delivered(&self) {
+        // A client may send pings, but never answer one.
+        let _ = timeout(self.share.limits().stall_timeout, self.carrier.delivered()).await;
     }
 
     /// When the server stops, cancels the calls in flight and waits for a grace period. Lanes cancel their own calls.
@@ -168,12 +181,17 @@ impl Session {
         life.stopped().await;
         self.wake_lanes();
         self.drain.calls.lock().values().flatten().for_each(Context::cancel);
-        sleep(life.stop_limit().unwrap_or(STOP_GRACE).clamp(STOP_GRACE_MIN, STOP_GRACE)).await;
+        sleep(stop_grace(life)).await;
     }
 
     fn wake_lanes(&self) {
         self.drain.lanes.lock().values().for_each(|queue| queue.wake());
     }
+}
+
+/// Returns the time after the stop of a server at which its connections are closed.
+pub(crate) fn stop_grace(life: &Lifecycle) -> Duration {
+    life.stop_limit().unwrap_or(STOP_GRACE).clamp(STOP_GRACE_MIN, STOP_GRACE)
 }
 
 /// How long the server waits for a client on an overloaded machine, in addition to two round trips: to read the go-away

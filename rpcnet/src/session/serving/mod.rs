@@ -26,6 +26,8 @@ use std::{
 
 use tokio::{runtime::Handle, time::Instant};
 
+#[cfg(feature = "tcp")]
+pub(crate) use drain::stop_grace;
 pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
 
 use crate::{

@@ -60,10 +60,15 @@ pub(super) async fn accept(session: &Arc<Session>, mut acceptor: Acceptor) -> Cl
                 }
             }
             next = next => {
-                let Ok(Some(stream)) = next else {
-                    let reason = next.err().map_or("closed by the client".into(), |error| error.to_string());
-                    tracing::debug!(peer = %share.link.peer_addr(), %reason, "connection ended");
-                    return CloseCode::Done;
+                let stream = match next {
+                    Ok(Some(stream)) => stream,
+                    Err(error) if error.kind() == ErrorKind::Protocol => return violation(session, &error),
+                    ended => {
+                        let reason = ended.err().map_or("closed by the client".into(), |error| error.to_string());
+                        let (peer, carrier) = (share.link.peer_addr(), share.link.carrier());
+                        tracing::debug!(%peer, %carrier, %reason, "connection ended");
+                        return CloseCode::Done;
+                    }
                 };
                 streams.spawn(serve(Arc::clone(session), stream));
                 accepted = (accepted + 1) % STREAMS_AT_ONCE;

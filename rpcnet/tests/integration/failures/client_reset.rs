@@ -4,11 +4,15 @@
 
 use rpcnet::ErrorKind;
 
+use super::raw::{RawClient, RawStream};
 use super::{
     service::Event::*,
-    table::{Shape, Table, over_quic},
+    table::{Shape, Table, connected},
 };
-use crate::common::wire::{self, CALL_STREAM, End, LANE, RawClient, RawStream, frame, message};
+use crate::common::{
+    carriers::on_each,
+    wire::{self, CALL_STREAM, End, LANE, frame, message},
+};
 
 for_each_shape! { caller_gets_a_reset, handler_is_dropped, no_cancel_handler_ends }
 
@@ -31,8 +35,8 @@ fn request(number: u8) -> Vec<u8> {
 }
 
 async fn begin(shape: Shape, no_cancel: bool) -> RawCall {
-    let mut table = over_quic().await;
-    let mut client = RawClient::connect(table.server().local_addr(), &table.identity).await;
+    let mut table = connected().await;
+    let mut client = RawClient::connect(&table).await;
     let (method, arguments) = match (shape, no_cancel) {
         (Shape::Unary, false) => ("Ends.unary", HOW_WAIT),
         (Shape::Unary, true) => ("Ends.no_cancel_unary", NO_ARGUMENTS),
@@ -99,27 +103,35 @@ async fn check_deaf(shape: Shape) {
     call.table.expect_all_released().await;
 }
 
-#[tokio::test]
-async fn client_streaming_handler_marked_no_cancel_reads_a_truncation_error() {
-    check_truncated(Shape::ClientStreaming).await;
+#[test]
+fn client_streaming_handler_marked_no_cancel_reads_a_truncation_error() {
+    on_each(async || {
+        check_truncated(Shape::ClientStreaming).await;
+    });
 }
 
-#[tokio::test]
-async fn bidirectional_handler_marked_no_cancel_reads_a_truncation_error() {
-    check_truncated(Shape::Bidirectional).await;
+#[test]
+fn bidirectional_handler_marked_no_cancel_reads_a_truncation_error() {
+    on_each(async || {
+        check_truncated(Shape::Bidirectional).await;
+    });
 }
 
-#[tokio::test]
-async fn bidirectional_handler_marked_no_cancel_reads_a_cancellation_error_if_the_client_stops_reading() {
-    check_deaf(Shape::Bidirectional).await;
+#[test]
+fn bidirectional_handler_marked_no_cancel_reads_a_cancellation_error_if_the_client_stops_reading() {
+    on_each(async || {
+        check_deaf(Shape::Bidirectional).await;
+    });
 }
 
-#[tokio::test]
-async fn cancel_frame_gets_a_response_and_drops_the_handler() {
-    let mut call = begin(Shape::Unary, false).await;
-    call.stream.send(&frame(0x12, &[0; 4])).await;
-    assert_eq!(call.stream.read().await[..], [0x91, 6, 0, 0, 0, 0, 0, 0, 0x21, 0], "cancelled, and it ran");
-    call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+#[test]
+fn cancel_frame_gets_a_response_and_drops_the_handler() {
+    on_each(async || {
+        let mut call = begin(Shape::Unary, false).await;
+        call.stream.send(&frame(0x12, &[0; 4])).await;
+        assert_eq!(call.stream.read().await[..], [0x91, 6, 0, 0, 0, 0, 0, 0, 0x21, 0], "cancelled, and it ran");
+        call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+    });
 }
 
 /// Returns a request that exceeds the server's limit, split into fragments that do not exceed it.
@@ -138,42 +150,52 @@ async fn check_oversize(shape: Shape) {
     assert!(bytes.windows(16).any(|text| text == b"with_max_message"), "{bytes:02x?}");
 }
 
-#[tokio::test]
-async fn client_streaming_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
-    check_oversize(Shape::ClientStreaming).await;
+#[test]
+fn client_streaming_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
+    on_each(async || {
+        check_oversize(Shape::ClientStreaming).await;
+    });
 }
 
-#[tokio::test]
-async fn bidirectional_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
-    check_oversize(Shape::Bidirectional).await;
+#[test]
+fn bidirectional_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
+    on_each(async || {
+        check_oversize(Shape::Bidirectional).await;
+    });
 }
 
-#[tokio::test]
-async fn reset_after_a_too_large_request_drops_the_handler() {
-    let mut call = begin(Shape::Bidirectional, false).await;
-    call.stream.send(&too_large()).await;
-    call.table.expect([RequestsFailed(ErrorKind::MessageTooLarge)]).await;
-    // With `Wait`, the handler continues after the error, so only the reset can end it.
-    call.stream.reset();
-    call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+#[test]
+fn reset_after_a_too_large_request_drops_the_handler() {
+    on_each(async || {
+        let mut call = begin(Shape::Bidirectional, false).await;
+        call.stream.send(&too_large()).await;
+        call.table.expect([RequestsFailed(ErrorKind::MessageTooLarge)]).await;
+        // With `Wait`, the handler continues after the error, so only the reset can end it.
+        call.stream.reset();
+        call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+    });
 }
 
-#[tokio::test]
-async fn reset_after_the_last_request_drops_the_handler() {
-    let mut call = begin(Shape::Bidirectional, false).await;
-    call.stream.send(&frame(END, &[])).await;
-    call.table.expect([RequestsEnded]).await;
-    call.stream.reset();
-    call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+#[test]
+fn reset_after_the_last_request_drops_the_handler() {
+    on_each(async || {
+        let mut call = begin(Shape::Bidirectional, false).await;
+        call.stream.send(&frame(END, &[])).await;
+        call.table.expect([RequestsEnded]).await;
+        call.stream.reset();
+        call.table.expect_dropped_for(ErrorKind::Cancelled).await;
+    });
 }
 
-#[tokio::test]
-async fn client_gets_the_response_after_finishing_its_stream() {
-    let mut call = begin(Shape::Bidirectional, true).await;
-    call.stream.send(&frame(END, &[])).await;
-    call.stream.finish();
-    call.table.expect([RequestsEnded, Finished]).await;
-    let (bytes, end) = call.stream.read_to_end().await;
-    assert_eq!(end, End::Finished);
-    assert!(bytes.ends_with(&[0x91, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0xa1, 0, 0, 0]), "status ok: {bytes:02x?}");
+#[test]
+fn client_gets_the_response_after_finishing_its_stream() {
+    on_each(async || {
+        let mut call = begin(Shape::Bidirectional, true).await;
+        call.stream.send(&frame(END, &[])).await;
+        call.stream.finish();
+        call.table.expect([RequestsEnded, Finished]).await;
+        let (bytes, end) = call.stream.read_to_end().await;
+        assert_eq!(end, End::Finished);
+        assert!(bytes.ends_with(&[0x91, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0xa1, 0, 0, 0]), "status ok: {bytes:02x?}");
+    });
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rpcnet::{Client, ErrorKind, Executed};
 
 use super::table::{Ended, Shape, Table, over_proxy};
-use crate::common::proxy::Proxy;
+use crate::common::carriers::BlackHole;
 
 for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_ends }
 
@@ -13,10 +13,10 @@ for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_e
 const IDLE: Duration = Duration::from_secs(1);
 
 /// Starts a call and then drops all packets.
-async fn cut(shape: Shape, no_cancel: bool) -> (Table<Client>, Proxy, Ended) {
+async fn cut(shape: Shape, no_cancel: bool) -> (Table<Client>, BlackHole, Ended) {
     let (mut table, proxy) = over_proxy(IDLE).await;
     let caller = table.running(shape, no_cancel).await;
-    proxy.swallow(true);
+    proxy.swallow();
     let ended = caller.await.expect("no panic");
     (table, proxy, ended)
 }

@@ -1,4 +1,5 @@
-//! Tests every way in which a call can end, for every kind of call, as seen by the caller and by the handler.
+//! Tests every way in which a call can end, for every kind of call, as seen by the caller and by the handler. Each test
+//! runs on every carrier.
 //!
 //! Each module covers one way. Callers learn what happened and whether the handler ran. They get all items that the
 //! handler sent before the end, and no others. Handlers read `None` only if the caller has sent all of its requests.
@@ -22,16 +23,17 @@
 //! read it.
 #![allow(unreachable_pub, reason = "the modules of one test")]
 
+mod raw;
 mod service;
 mod table;
 
-/// Generates two tests for each function: one with calls over QUIC, and one with in-process calls.
+/// Generates two tests for each function: one with calls over each carrier, and one with in-process calls.
 macro_rules! everywhere {
     ($($cell:ident),+ $(,)?) => {
-        mod over_quic {
-            $(#[tokio::test]
-            async fn $cell() {
-                super::$cell(crate::failures::table::over_quic().await).await;
+        mod over_carriers {
+            $(#[test]
+            fn $cell() {
+                crate::common::carriers::on_each(async || super::$cell(crate::failures::table::connected().await).await);
             })+
         }
 
@@ -50,31 +52,31 @@ macro_rules! for_each_shape {
         $(mod $check {
             use crate::failures::table::Shape;
 
-            #[tokio::test]
-            async fn unary() {
-                super::$check(Shape::Unary).await;
+            #[test]
+            fn unary() {
+                crate::common::carriers::on_each(|| super::$check(Shape::Unary));
             }
 
-            #[tokio::test]
-            async fn server_streaming() {
-                super::$check(Shape::ServerStreaming).await;
+            #[test]
+            fn server_streaming() {
+                crate::common::carriers::on_each(|| super::$check(Shape::ServerStreaming));
             }
 
-            #[tokio::test]
-            async fn client_streaming() {
-                super::$check(Shape::ClientStreaming).await;
+            #[test]
+            fn client_streaming() {
+                crate::common::carriers::on_each(|| super::$check(Shape::ClientStreaming));
             }
 
-            #[tokio::test]
-            async fn bidirectional() {
-                super::$check(Shape::Bidirectional).await;
+            #[test]
+            fn bidirectional() {
+                crate::common::carriers::on_each(|| super::$check(Shape::Bidirectional));
             }
         })+
     };
 }
 
-/// Generates two tests for each kind of call: one with calls over QUIC, and one with in-process calls. The tests call
-/// the function with the given name.
+/// Generates two tests for each kind of call: one with calls over each carrier, and one with in-process calls.
+/// The tests call the function with the given name.
 macro_rules! everywhere_for_each_shape {
     ($($check:ident),+ $(,)?) => {
         $(mod $check {

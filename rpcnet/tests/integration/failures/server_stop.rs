@@ -4,12 +4,12 @@
 
 use rpcnet::{Client, ErrorKind, Executed};
 
-use super::table::{Ended, Shape, Table, over_quic};
+use super::table::{Ended, Shape, Table, connected};
 
 for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_ends }
 
 async fn stop_under(shape: Shape, no_cancel: bool) -> (Table<Client>, Ended) {
-    let mut table = over_quic().await;
+    let mut table = connected().await;
     let caller = table.running(shape, no_cancel).await;
     table.server().shutdown_now().await;
     let ended = caller.await.expect("no panic");

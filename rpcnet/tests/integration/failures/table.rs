@@ -4,7 +4,7 @@ use std::{future::poll_fn, pin::pin, sync::Arc, task::Poll, time::Duration};
 
 use rpcnet::{
     CallError, Channel, Client, ClientConfig, ClientConfigBuilder, ErrorKind, Executed, Identity, InProcess,
-    ResponseStream, Server, ServerConfig, ServerConfigBuilder, prelude::*, stream,
+    ResponseStream, Server, ServerConfig, ServerConfigBuilder, Target, prelude::*, stream,
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -12,14 +12,17 @@ use tokio::{
 };
 
 use super::service::{EndsClient, Event, How, ITEMS, Item, Observed, Refusal, ends, item};
-use crate::common::{proxy::Proxy, until};
+use crate::common::{
+    carriers::{BlackHole, Way},
+    until,
+};
 
 /// A service and its client.
 pub struct Table<C> {
     pub client: EndsClient<C>,
     pub observed: Observed,
     /// The server that is called over the network. `None` for in-process calls.
-    server: Option<Server>,
+    pub server: Option<(Arc<Server>, Way)>,
     pub identity: Identity,
 }
 
@@ -30,7 +33,7 @@ pub struct Ended {
     pub error: Option<CallError<Refusal>>,
 }
 
-pub async fn over_quic() -> Table<Client> {
+pub async fn connected() -> Table<Client> {
     served(|config| config, |config| config).await
 }
 
@@ -46,39 +49,53 @@ pub async fn served(
     server: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder,
     client: impl FnOnce(ClientConfigBuilder) -> ClientConfigBuilder,
 ) -> Table<Client> {
-    let (server, observed, identity) = start(server).await;
-    let config = client(ClientConfig::development()).build().expect("a valid configuration");
-    let client = EndsClient::connect(server.local_addr(), config).await.expect("the server is there");
-    Table { client, observed, server: Some(server), identity }
+    let started = start(Way::new(), server).await;
+    let target = started.way.target(&started.server);
+    started.connect(target, client(ClientConfig::development())).await
 }
 
 /// Connects through a proxy. Both sides use the idle timeout `idle`.
-pub async fn over_proxy(idle: Duration) -> (Table<Client>, Proxy) {
-    let (server, observed, identity) = start(|config| config.with_idle_timeout(idle)).await;
-    let proxy = Proxy::to(server.local_addr());
-    let config = ClientConfig::development().with_idle_timeout(idle).build().expect("a valid configuration");
-    let client = EndsClient::connect(proxy.addr(), config).await.expect("the server is there");
-    (Table { client, observed, server: Some(server), identity }, proxy)
+pub async fn over_proxy(idle: Duration) -> (Table<Client>, BlackHole) {
+    let started = start(Way::new(), |config| config.with_idle_timeout(idle)).await;
+    let (target, proxy) = started.way.target_with_black_hole(&started.server).await;
+    (started.connect(target, ClientConfig::development().with_idle_timeout(idle)).await, proxy)
 }
 
 /// Starts a server whose handlers run on a different runtime than the client.
 pub async fn served_on(handlers: &tokio::runtime::Runtime) -> Table<Client> {
-    let (server, observed, identity) = handlers.spawn(start(|config| config)).await.expect("no panic");
-    let config = ClientConfig::development().build().expect("a valid configuration");
-    let client = EndsClient::connect(server.local_addr(), config).await.expect("the server is there");
-    Table { client, observed, server: Some(server), identity }
+    let started = handlers.spawn(start(Way::new(), |config| config)).await.expect("no panic");
+    let target = started.way.target(&started.server);
+    started.connect(target, ClientConfig::development()).await
 }
 
-async fn start(configure: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> (Server, Observed, Identity) {
+/// A server without a client.
+struct Started {
+    server: Arc<Server>,
+    way: Way,
+    observed: Observed,
+    identity: Identity,
+}
+
+async fn start(way: Way, configure: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> Started {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder()
         .with_bind_addr("127.0.0.1:0")
         .with_identity(identity.clone())
         .with_max_message_size(100_000);
     let (service, observed) = ends();
-    let config = configure(config).build().expect("a valid configuration");
-    let server = Server::builder(config).service(service).start().await.expect("a free port");
-    (server, observed, identity)
+    let config = configure(way.configure(config)).build().expect("a valid configuration");
+    let server = Arc::new(Server::builder(config).service(service).start().await.expect("a free port"));
+    Started { server, way, observed, identity }
+}
+
+impl Started {
+    async fn connect(self, target: Target, config: ClientConfigBuilder) -> Table<Client> {
+        let Self { server, way, observed, identity } = self;
+        let config = config.build().expect("a valid configuration");
+        let client = EndsClient::connect(target, config).await.expect("the server is there");
+        assert!(server.monitor().connections().iter().any(|connection| connection.carrier == way.carrier));
+        Table { client, observed, server: Some((server, way)), identity }
+    }
 }
 
 impl<C: Channel> Table<C> {
@@ -150,7 +167,7 @@ impl<C: Channel> Table<C> {
 
     /// Waits until all resources of the calls are released.
     pub async fn expect_all_released(&self) {
-        if let Some(server) = &self.server {
+        if let Some((server, _)) = &self.server {
             until("no call is in flight", || server.calls_in_flight() == 0).await;
         }
         until("no handler is left", || self.handlers() == 0).await;
@@ -168,7 +185,7 @@ impl<C: Channel> Table<C> {
 
 impl Table<Client> {
     pub fn server(&self) -> &Server {
-        self.server.as_ref().expect("there is one over QUIC")
+        &self.server.as_ref().expect("there is one over a carrier").0
     }
 }
 

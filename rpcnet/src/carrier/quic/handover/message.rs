@@ -37,11 +37,22 @@ pub(super) enum Message {
     Go,
     /// The new process receives packets from the port.
     Serving,
+    /// Passes a socket that listens for byte streams, before `Complete`. The tag starts with its kind.
+    Streams,
 }
 
 impl Message {
-    const ALL: [Self; 8] =
-        [Self::Request, Self::Listener, Self::Port, Self::Route, Self::Complete, Self::Ready, Self::Go, Self::Serving];
+    const ALL: [Self; 9] = [
+        Self::Request,
+        Self::Listener,
+        Self::Port,
+        Self::Route,
+        Self::Complete,
+        Self::Ready,
+        Self::Go,
+        Self::Serving,
+        Self::Streams,
+    ];
 }
 
 /// Sends a message with an optional tag and an optional file descriptor.
@@ -92,16 +103,16 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<(Message, Tag, Op
     }
 }
 
-/// Receives a message, and returns an error if it is not `expected`.
-pub(super) async fn expect(stream: &UnixStream, expected: Message) -> io::Result<()> {
+/// Receives a message and returns its tag. Returns an error if it is not `expected`.
+pub(super) async fn expect(stream: &UnixStream, expected: Message) -> io::Result<Tag> {
     match receive(stream).await? {
-        (message, ..) if message == expected => Ok(()),
+        (message, tag, _) if message == expected => Ok(tag),
         (message, ..) => {
             Err(io::Error::new(io::ErrorKind::InvalidData, format!("expected {expected:?}, received {message:?}")))
         }
     }
 }
 
-/// The version of the messages. It must change whenever the messages or their order do, because the two processes may
+/// The version of the messages. It must change if an earlier release could not read them, because the two processes may
 /// use different versions of this crate.
 const VERSION: u8 = 1;

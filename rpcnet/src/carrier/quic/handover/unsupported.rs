@@ -2,16 +2,22 @@
 
 use std::{convert::Infallible, net::SocketAddr, path::Path};
 
-use super::listener::{Bound, bind_exclusively};
-use crate::RpcError;
+use crate::{
+    RpcError,
+    carrier::{ListeningSocket, Ports},
+};
 
 /// A placeholder that cannot be created on this system.
 pub(crate) struct SharedPort(Infallible);
 
 impl SharedPort {
-    pub(super) async fn open(_: &Path, addr: SocketAddr, io_threads: usize) -> Result<Bound, RpcError> {
+    pub(crate) async fn open(_: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
         tracing::warn!("ignoring `with_handover_socket`: hand-overs are supported on Linux only");
-        bind_exclusively(addr, io_threads)
+        Ports::bind_udp(addr, io_threads)
+    }
+
+    pub(crate) fn add_listeners(&mut self, _: &[ListeningSocket]) -> Result<(), RpcError> {
+        match self.0 {}
     }
 
     pub(crate) async fn begin(&mut self) -> Result<(), RpcError> {

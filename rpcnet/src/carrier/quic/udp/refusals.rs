@@ -12,10 +12,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    io::Interest,
-    sync::{Notify, SetOnce},
-};
+use tokio::sync::{Notify, SetOnce};
 
 use super::socket::Socket;
 use crate::sys::error_queue;

@@ -26,8 +26,8 @@
 //! | Chunks of any size are accepted | `poll_send` in `workarounds/stream.rs` | `behaviour::chunk_may_exceed_the_send_buffer` |
 //! | A buffer is freed only when all of it is acknowledged | `workarounds/sent_buffers.rs` | `behaviour::partly_acknowledged_buffer_is_not_freed` |
 //! | The final size of a reset can exceed the window | `lower_limits` in `workarounds/reassembly.rs`, `ReceiveStream::drop` in `workarounds/stream.rs`, and the delayed resets in `carrier/stream.rs` (`end_request`) and `session/serving/streaming.rs` | `behaviour::final_size_of_a_reset_exceeds_the_window` |
-//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `settings.rs` | `pinned::new_streams_are_permitted_in_batches` |
-//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `settings.rs` | `pinned::a_tenth_of_the_window_is_withheld` |
+//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `../windows.rs` | `pinned::new_streams_are_permitted_in_batches` |
+//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `pinned::a_tenth_of_the_window_is_withheld` |
 //!
 //! # Costs that a peer controls
 //!

@@ -40,7 +40,7 @@ use s2n_quic_core::{
 };
 use tokio::sync::Notify;
 
-use crate::carrier::quic::settings::Windows;
+use crate::carrier::windows::Windows;
 
 /// Observes the frames of each connection.
 pub(crate) struct FrameObserver {

@@ -27,7 +27,7 @@ fn stream_halves_leak_until_their_end_is_reported() {
 #[test]
 fn new_streams_are_permitted_in_batches() {
     assert_unchanged(
-        "`streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `settings.rs`",
+        "`streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `../windows.rs`",
         &[
             (TRANSPORT, "stream/controller/remote_initiated.rs", "const MAX_STREAMS_SYNC_FRACTION", 0x7397076d),
             (TRANSPORT, "stream/controller/remote_initiated.rs", "fn new", 0x78b0617a),
@@ -39,7 +39,7 @@ fn new_streams_are_permitted_in_batches() {
 #[test]
 fn a_tenth_of_the_window_is_withheld() {
     assert_unchanged(
-        "`CONNECTION_WINDOW_BYTES` in `settings.rs`",
+        "`CONNECTION_WINDOW_BYTES` in `../windows.rs`",
         &[(
             TRANSPORT,
             "stream/incoming_connection_flow_controller.rs",

@@ -1,0 +1,71 @@
+//! Binds all sockets of a server, or takes them over from the running process.
+
+use std::{io, net::SocketAddr};
+
+use super::quic::{self, SharedPort};
+use crate::{RpcError, ServerConfig, target::NO_ADDR};
+
+/// The sockets of a server.
+pub(crate) struct Ports {
+    /// The address of the QUIC port, or [`NO_ADDR`] if there is none.
+    pub(crate) addr: SocketAddr,
+    /// The UDP sockets, at most one for each IO thread.
+    pub(crate) sockets: Vec<quic::Socket>,
+    pub(crate) listeners: Vec<ListeningSocket>,
+    /// The state for the next hand-over.
+    pub(crate) shared: Option<SharedPort>,
+}
+
+/// A socket that listens for byte streams.
+#[cfg_attr(not(any(feature = "tcp", linux)), expect(dead_code))]
+pub(crate) struct ListeningSocket {
+    pub(super) kind: u8,
+    pub(super) socket: socket2::Socket,
+}
+
+impl Ports {
+    pub(crate) async fn bind(config: &ServerConfig) -> Result<Self, RpcError> {
+        let settings = config.settings();
+        let addr = settings.listeners.has_quic().then_some(settings.bind_addr);
+        let mut attempts = 1;
+        loop {
+            let ports = match &settings.handover_socket {
+                Some(path) => SharedPort::open(path, addr, settings.io_threads).await?,
+                None => Self::bind_udp(addr, settings.io_threads)?,
+            };
+            match ports.with_listeners(config) {
+                // The system has chosen a port that is free for UDP, but perhaps not for TCP.
+                Err(error)
+                    if addr.is_some_and(|addr| addr.port() == 0)
+                        && error.io_kind() == Some(io::ErrorKind::AddrInUse)
+                        && attempts < ATTEMPTS_MAX =>
+                {
+                    attempts += 1
+                }
+                bound => return bound,
+            }
+        }
+    }
+
+    /// Binds the QUIC port exclusively, if there is one.
+    pub(super) fn bind_udp(addr: Option<SocketAddr>, io_threads: usize) -> Result<Self, RpcError> {
+        let (addr, sockets) = addr.map_or(Ok((NO_ADDR, Vec::new())), |addr| quic::bind(addr, io_threads))?;
+        Ok(Self { addr, sockets, listeners: Vec::new(), shared: None })
+    }
+
+    /// Replaces the inherited listeners with the configured ones.
+    #[cfg_attr(not(feature = "tcp"), expect(unused_variables))]
+    fn with_listeners(mut self, config: &ServerConfig) -> Result<Self, RpcError> {
+        let inherited = &mut std::mem::take(&mut self.listeners);
+        #[cfg(feature = "tcp")]
+        for addr in config.settings().listeners.addrs() {
+            self.listeners.push(super::tcp::bind(&addr, self.addr, inherited)?);
+        }
+        if let Some(shared) = &mut self.shared {
+            shared.add_listeners(&self.listeners)?;
+        }
+        Ok(self)
+    }
+}
+
+const ATTEMPTS_MAX: u32 = 16;

@@ -1,0 +1,319 @@
+//! The stream carrier: QUIC's streams and flow control on any byte stream (QMux, draft-ietf-quic-qmux-02).
+//!
+//! [`mux`] is the state of a connection. The session changes it through the handles in this file, and one task
+//! ([`driver`]) moves [`record`]s between it and the socket.
+//!
+//! QMux has no acknowledgements. Data counts as acknowledged when the socket has taken it, and
+//! [`Connection::delivered`] confirms with a ping that it has arrived.
+
+mod driver;
+mod frame;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
+mod mux;
+pub(super) mod record;
+mod stream;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    any::Any,
+    future::{pending, poll_fn},
+    mem,
+    net::SocketAddr,
+    pin::pin,
+    slice,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+pub(crate) use driver::Driver;
+
+use super::{
+    Connected, Path, Stream,
+    errors::lost,
+    tcp::Socket,
+    windows::{CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, windows},
+};
+use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
+use mux::Mux;
+
+/// The other end of a byte stream.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    pub(crate) carrier: Carrier,
+    pub(crate) addr: SocketAddr,
+    pub(crate) key: PeerKey,
+    /// The verified certificate chain, if this end has made a TLS handshake.
+    pub(crate) certificates: Vec<Vec<u8>>,
+}
+
+impl Peer {
+    pub(crate) fn new(carrier: Carrier, addr: SocketAddr) -> Self {
+        Self { carrier, addr, key: addr.into(), certificates: Vec::new() }
+    }
+}
+
+/// The end of a connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Role {
+    Client,
+    Server { streams_max: u64 },
+}
+
+/// Starts a connection on a byte stream. The caller must run the driver.
+pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &ConnectionSettings) -> (Connected, Driver) {
+    let (is_server, windows, streams_max) = match role {
+        Role::Client => (false, windows(settings, CONNECTION_WINDOW_BYTES), [0, RESPONSE_STREAMS_MAX]),
+        Role::Server { streams_max } => (true, windows(settings, REQUESTS_WINDOW_BYTES), [streams_max, 0]),
+    };
+    let own = Parameters {
+        idle_timeout_ms: settings.idle_timeout.as_millis() as u64,
+        connection_window: windows.connection,
+        stream_windows: [windows.stream; 3],
+        streams_max,
+    };
+    let state = Mutex::new(State { mux: Mux::new(is_server, own), driver: None });
+    let shared = Arc::new(Shared { state, changed: Notify::new(), unread_grown: Notify::new() });
+    let path = Arc::new(Path::of_byte_stream());
+    let driver = Driver::new(socket, Arc::clone(&shared), Arc::clone(&path), settings);
+    let connection = Connection {
+        shared: Arc::clone(&shared),
+        carrier: peer.carrier,
+        peer_addr: peer.addr,
+        key: peer.key,
+        certificates: Mutex::new(peer.certificates),
+        own_streams_max: settings.quic_streams_max(),
+        path,
+        local_port: None,
+    };
+    ((Arc::new(super::Connection::QMux(connection)), super::Acceptor::QMux(Acceptor(shared))), driver)
+}
+
+/// The state that the handles share with the driver.
+struct Shared {
+    state: Mutex<State>,
+    /// Notified after [`Mux::has_changed`].
+    changed: Notify,
+    unread_grown: Notify,
+}
+
+struct State {
+    mux: Mux,
+    driver: Option<Waker>,
+}
+
+impl Shared {
+    fn with<T>(&self, change: impl FnOnce(&mut Mux) -> T) -> T {
+        self.with_state(|state| change(&mut state.mux))
+    }
+
+    /// Changes the state. Then releases the lock, and wakes the tasks that can continue.
+    fn with_state<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+        let mut state = self.state.lock();
+        let result = change(&mut state);
+        let State { mux, driver } = &mut *state;
+        let driver = driver.take_if(|_| mux.needs_driver());
+        let (wakers, has_changed) = (mem::take(&mut mux.wakers), mem::take(&mut mux.has_changed));
+        drop(state);
+        wakers.into_iter().chain(driver).for_each(Waker::wake);
+        if has_changed {
+            self.changed.notify_waiters();
+        }
+        result
+    }
+
+    /// Repeats `attempt` after each change until it has a result. Cancel safe.
+    async fn wait<T>(&self, mut attempt: impl FnMut(&mut Mux) -> Option<T>) -> T {
+        loop {
+            let changed = pin!(self.changed.notified());
+            match self.with(&mut attempt) {
+                Some(result) => return result,
+                None => changed.await,
+            }
+        }
+    }
+
+    fn receive(self: &Arc<Self>, id: u64) -> super::ReceiveStream {
+        super::ReceiveStream::QMux(ReceiveStream { shared: Arc::clone(self), id })
+    }
+
+    fn send(self: &Arc<Self>, id: u64) -> super::SendStream {
+        super::SendStream::QMux(SendStream { shared: Arc::clone(self), id })
+    }
+}
+
+pub(crate) struct Connection {
+    shared: Arc<Shared>,
+    pub(super) carrier: Carrier,
+    pub(super) peer_addr: SocketAddr,
+    key: PeerKey,
+    certificates: Mutex<Vec<Vec<u8>>>,
+    own_streams_max: u64,
+    pub(super) path: Arc<Path>,
+    pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl Connection {
+    pub(super) async fn open(&self) -> Result<Stream, RpcError> {
+        let id = self.shared.wait(|mux| mux.open(BIDIRECTIONAL)).await?;
+        Ok((self.shared.receive(id), self.shared.send(id)))
+    }
+
+    pub(super) async fn open_send(&self) -> Result<super::SendStream, RpcError> {
+        Ok(self.shared.send(self.shared.wait(|mux| mux.open(UNIDIRECTIONAL)).await?))
+    }
+
+    pub(super) fn streams_max(&self) -> usize {
+        let peer = self.shared.with(|mux| mux.peer).unwrap_or_default();
+        peer.streams_max[BIDIRECTIONAL].min(self.own_streams_max) as usize
+    }
+
+    pub(super) fn peer_key(&self) -> PeerKey {
+        self.key
+    }
+
+    pub(super) fn ping(&self) -> Result<(), RpcError> {
+        self.shared.with(Mux::ping).map(drop)
+    }
+
+    pub(super) async fn delivered(&self) {
+        if let Ok(answered) = self.shared.with(Mux::ping) {
+            self.shared.wait(|mux| (mux.pongs >= answered || mux.end.is_some()).then_some(())).await;
+        }
+    }
+
+    pub(super) fn close(&self, code: CloseCode) {
+        let farewell = Close::Application(code.number().into());
+        self.shared.with(|mux| mux.close(lost("this side closed the connection"), Some(farewell)));
+    }
+
+    /// Never returns: the end of the peer's process ends the connection.
+    pub(super) async fn peer_gone(&self) -> RpcError {
+        pending().await
+    }
+
+    pub(super) async fn worn_out(&self) {
+        pending().await
+    }
+
+    pub(super) async fn unread_grown(&self) {
+        self.shared.unread_grown.notified().await;
+    }
+
+    pub(super) fn unread_bytes(&self) -> usize {
+        Some(self.shared.with(|mux| mux.unread())).filter(|bytes| *bytes >= UNCOUNTED_BYTES).unwrap_or(0)
+    }
+
+    pub(super) fn has_old_gap(&self, _: usize, _: u32) -> bool {
+        false
+    }
+
+    pub(super) fn take_wasted_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    pub(super) fn take_certificates(&self) -> Vec<Vec<u8>> {
+        mem::take(&mut self.certificates.lock())
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.close(CloseCode::Done);
+    }
+}
+
+pub(crate) struct Acceptor(Arc<Shared>);
+
+impl Acceptor {
+    pub(super) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
+        let id = self.0.wait(|mux| mux.accept(BIDIRECTIONAL)).await?;
+        Ok(Some((self.0.receive(id), self.0.send(id))))
+    }
+
+    pub(super) async fn accept_receive(&mut self) -> Result<Option<super::ReceiveStream>, RpcError> {
+        Ok(Some(self.0.receive(self.0.wait(|mux| mux.accept(UNIDIRECTIONAL)).await?)))
+    }
+}
+
+pub(crate) struct ReceiveStream {
+    shared: Arc<Shared>,
+    id: u64,
+}
+
+impl ReceiveStream {
+    pub(super) fn id(&self) -> u64 {
+        self.id
+    }
+
+    pub(super) fn poll_receive(&mut self, cx: &Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
+        self.shared.with(|mux| mux.poll_receive(self.id, cx))
+    }
+
+    pub(super) fn pause(&self) {}
+
+    pub(super) fn poll_failure(&mut self, cx: &Context<'_>) -> Poll<RpcError> {
+        self.shared.with(|mux| mux.poll_failure(self.id, cx))
+    }
+}
+
+impl Drop for ReceiveStream {
+    fn drop(&mut self) {
+        self.shared.with(|mux| mux.drop_receiving(self.id));
+    }
+}
+
+pub(crate) struct SendStream {
+    shared: Arc<Shared>,
+    id: u64,
+}
+
+impl SendStream {
+    pub(super) fn id(&self) -> u64 {
+        self.id
+    }
+
+    pub(super) fn poll_send(&mut self, chunk: &mut Bytes, cx: &Context<'_>) -> Poll<Result<(), RpcError>> {
+        self.shared.with(|mux| mux.poll_send(self.id, slice::from_mut(chunk), cx))
+    }
+
+    pub(super) async fn send_vectored(&mut self, chunks: &mut [Bytes]) -> Result<(), RpcError> {
+        poll_fn(|cx| self.shared.with(|mux| mux.poll_send(self.id, chunks, cx))).await
+    }
+
+    pub(super) fn unacknowledged(&mut self) -> usize {
+        self.shared.with(|mux| mux.unwritten(self.id))
+    }
+
+    pub(super) fn poll_acknowledged(&mut self, cx: &Context<'_>) -> Poll<()> {
+        self.shared.with(|mux| mux.poll_written(self.id, cx))
+    }
+
+    pub(super) fn finish(&mut self) -> Result<(), RpcError> {
+        self.shared.with(|mux| mux.finish(self.id))
+    }
+
+    pub(super) async fn close(&mut self) {
+        let _ = self.finish();
+        poll_fn(|cx| self.poll_acknowledged(cx)).await;
+    }
+}
+
+impl Drop for SendStream {
+    fn drop(&mut self) {
+        self.shared.with(|mux| mux.drop_sending(self.id));
+    }
+}
+
+/// The number of unread bytes below which a connection counts as having none.
+const UNCOUNTED_BYTES: usize = 8 * 1024;
+
+/// The name of the protocol in TLS (ALPN) and in WebSocket, which permits no slash.
+pub(crate) const PROTOCOL: &str = "qmux-02.rpcnet-1";

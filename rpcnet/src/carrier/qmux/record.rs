@@ -1,0 +1,99 @@
+//! Divides a byte stream into records. A record is its size, followed by whole frames.
+
+use super::frame::{Frame, Violation, number};
+
+/// Finds the records in the received bytes.
+#[derive(Debug, Default)]
+pub(super) struct Splitter {
+    /// The start of a record whose rest has not arrived.
+    partial: Vec<u8>,
+}
+
+impl Splitter {
+    /// Calls `each` with the frames of every record that `bytes` completes.
+    pub(super) fn split(
+        &mut self,
+        mut bytes: &[u8],
+        mut each: impl FnMut(&[u8]) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
+        while !bytes.is_empty() {
+            if self.partial.is_empty()
+                && let Some((start, end)) = bounds(bytes)?
+                && let Some(record) = bytes.split_off(..end)
+            {
+                each(&record[start..])?;
+                continue;
+            }
+            let missing = bounds(&self.partial)?.map_or(1, |(_, end)| end - self.partial.len());
+            let (part, rest) = bytes.split_at(missing.min(bytes.len()));
+            self.partial.extend(part);
+            bytes = rest;
+            if let Some((start, end)) = bounds(&self.partial)?
+                && end == self.partial.len()
+            {
+                each(&std::mem::take(&mut self.partial)[start..])?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn buffered(&self) -> usize {
+        self.partial.len()
+    }
+}
+
+/// Returns where the frames of the first record start and end, or `None` if its size is incomplete.
+fn bounds(bytes: &[u8]) -> Result<Option<(usize, usize)>, Violation> {
+    let mut rest = bytes;
+    let Ok(size) = number(&mut rest) else { return Ok(None) };
+    let start = bytes.len() - rest.len();
+    if size > FRAMES_BYTES_MAX as u64 { Err(Violation::RECORD_SIZE) } else { Ok(Some((start, start + size as usize))) }
+}
+
+/// Writes frames as records. All but the last one take exactly [`RECORD_BYTES`], like a full record of TLS. So the peer
+/// finds each of them whole in the output of its decryption.
+pub(super) struct Batch<'a>(pub(super) &'a mut Vec<u8>);
+
+impl Batch<'_> {
+    /// Starts a record if the current one is nearly full. Returns the number of bytes that are left in it.
+    pub(super) fn room(&mut self) -> usize {
+        let end = self.0.len().next_multiple_of(RECORD_BYTES);
+        if end - self.0.len() < ROOM_MIN {
+            // Zeros are padding frames. The last two are replaced with the size of the new record.
+            self.0.resize(end + SIZE_BYTES, 0);
+        }
+        RECORD_BYTES - self.0.len() % RECORD_BYTES
+    }
+
+    /// Appends a frame without stream data.
+    pub(super) fn put(&mut self, frame: Frame<'_>) {
+        self.room();
+        frame.put(self.0);
+    }
+
+    /// Returns whether another frame may need a record that ends beyond `bytes`.
+    pub(super) fn is_full(&self, bytes: usize) -> bool {
+        self.0.len() + 4 * ROOM_MIN > bytes
+    }
+
+    pub(super) fn finish(self) {
+        for record in self.0.chunks_mut(RECORD_BYTES) {
+            let size = size_prefix(record.len() - SIZE_BYTES);
+            record[..SIZE_BYTES].copy_from_slice(&size);
+        }
+    }
+}
+
+/// Encodes the size of a record's frames, which is at most [`FRAMES_BYTES_MAX`].
+pub(in crate::carrier) fn size_prefix(bytes: usize) -> [u8; SIZE_BYTES] {
+    (bytes as u16 | 1 << 14).to_be_bytes()
+}
+
+pub(in crate::carrier) const RECORD_BYTES: usize = 16 * 1024;
+pub(in crate::carrier) const SIZE_BYTES: usize = 2;
+
+/// The default of the transport parameter `max_record_size`.
+pub(in crate::carrier) const FRAMES_BYTES_MAX: usize = RECORD_BYTES - SIZE_BYTES;
+
+/// More than the size of any frame without data, except for the parameters, which start a record.
+const ROOM_MIN: usize = 32;

@@ -1,0 +1,220 @@
+//! Tests of QMux against frames that are written by hand, and of two ends in virtual time.
+
+use std::{future::poll_fn, task::Waker};
+
+use proptest::{prelude::*, test_runner::RngSeed};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex},
+    time::{Instant, sleep},
+};
+
+use super::{
+    frame::{Frame, Violation},
+    record::{Batch, RECORD_BYTES},
+    *,
+};
+use crate::{ErrorKind, Executed, carrier::tcp::Buffered, limits::Link, target::NO_ADDR};
+
+const SMALL: Parameters =
+    Parameters { idle_timeout_ms: 0, connection_window: 150, stream_windows: [100; 3], streams_max: [2, 0] };
+const LARGE: Parameters = Parameters { connection_window: 1 << 30, stream_windows: [1 << 30; 3], ..SMALL };
+
+fn encode(frames: &[Frame<'_>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut batch = Batch(&mut bytes);
+    frames.iter().for_each(|frame| batch.put(*frame));
+    batch.finish();
+    bytes
+}
+
+fn data(id: u64, offset: u64, data: &[u8]) -> Frame<'_> {
+    Frame::Stream { id, offset, data, is_last: false }
+}
+
+/// Returns a server that has exchanged its parameters with a client.
+fn server(client: Parameters) -> Mux {
+    let mut mux = Mux::new(true, SMALL);
+    mux.receive(&encode(&[Frame::Parameters(client)]));
+    transmit(&mut mux);
+    mux
+}
+
+fn transmit(mux: &mut Mux) -> Vec<u8> {
+    let mut batch = Vec::new();
+    mux.transmit(&mut batch, 4 * RECORD_BYTES);
+    mux.written();
+    batch
+}
+
+fn cx() -> Context<'static> {
+    Context::from_waker(Waker::noop())
+}
+
+#[test]
+fn violations_close_the_connection_with_their_code() {
+    let last = Frame::Stream { id: 0, offset: 0, data: b"ab", is_last: true };
+    for (bytes, Violation(code, text)) in [
+        (encode(&[data(0, 0, &[0; 101])]), Violation::FLOW_CONTROL),
+        (encode(&[data(0, 0, &[0; 100]), data(4, 0, &[0; 51])]), Violation::FLOW_CONTROL),
+        (encode(&[Frame::Reset { id: 0, final_size: 101 }]), Violation::FLOW_CONTROL),
+        (encode(&[data(8, 0, b"a")]), Violation::STREAM_LIMIT),
+        (encode(&[data(2, 0, b"a")]), Violation::STREAM_LIMIT),
+        (encode(&[data(1, 0, b"a")]), Violation::STREAM_STATE),
+        (encode(&[Frame::Stop { id: 2 }]), Violation::STREAM_STATE),
+        (encode(&[data(0, 1, b"a")]), Violation::GAP),
+        (encode(&[last, data(0, 2, b"c")]), Violation::FINAL_SIZE),
+        (encode(&[last, Frame::Reset { id: 0, final_size: 1 }]), Violation::FINAL_SIZE),
+        (encode(&[Frame::Parameters(SMALL)]), Violation::FIRST_FRAME),
+        (vec![1, 0x02], Violation::ENCODING),
+        (vec![3, 0x0a, 0, 5], Violation::ENCODING),
+        (vec![0x7f, 0xff], Violation::RECORD_SIZE),
+    ] {
+        let mut mux = server(SMALL);
+        mux.receive(&bytes);
+        let error = mux.check_open().expect_err(text);
+        assert!(error.kind() == ErrorKind::Protocol && error.to_string().ends_with(text), "{text}: {error}");
+        assert_eq!(mux.last_record(), encode(&[Frame::Close(Close::Transport(code))]));
+    }
+}
+
+#[test]
+fn only_the_latest_of_many_pings_is_answered() {
+    let mut mux = server(SMALL);
+    (0..1000).for_each(|sequence| mux.receive(&encode(&[Frame::Ping(sequence)])));
+    assert_eq!(transmit(&mut mux), encode(&[Frame::Pong(999)]));
+}
+
+#[test]
+fn stopped_stream_returns_its_credit_once_the_peer_has_reset_it() {
+    let mut mux = server(SMALL);
+    mux.receive(&encode(&[data(0, 0, &[0; 40])]));
+    mux.drop_receiving(0);
+    mux.drop_sending(0);
+    let reset = |final_size| Frame::Reset { id: 0, final_size };
+    assert_eq!(transmit(&mut mux), encode(&[Frame::MaxData(190), Frame::Stop { id: 0 }, reset(0)]));
+    mux.receive(&encode(&[data(0, 40, &[0; 10]), reset(70), Frame::MaxStreamData { id: 0, limit: 900 }]));
+    assert_eq!(transmit(&mut mux), encode(&[Frame::MaxData(220), Frame::MaxStreams { kind: 0, limit: 3 }]));
+    assert_eq!(mux.unread(), 0);
+}
+
+#[test]
+fn data_waits_for_the_credit_of_its_stream_and_of_the_connection() {
+    let mut mux = server(Parameters { connection_window: 5, stream_windows: [3; 3], ..SMALL });
+    mux.receive(&encode(&[data(0, 0, b"")]));
+    assert!(mux.poll_send(0, &mut ["abcd".into(), "efgh".into()], &cx()).is_ready());
+    assert_eq!(transmit(&mut mux), encode(&[data(0, 0, b"abc")]));
+    mux.receive(&encode(&[Frame::MaxStreamData { id: 0, limit: 100 }, Frame::MaxStreamData { id: 0, limit: 4 }]));
+    assert_eq!((transmit(&mut mux), mux.unwritten(0)), (encode(&[data(0, 3, b"de")]), 3));
+    mux.receive(&encode(&[Frame::MaxData(100)]));
+    assert_eq!((transmit(&mut mux), mux.unwritten(0)), (encode(&[data(0, 5, b"fgh")]), 0));
+}
+
+#[test]
+fn small_message_overtakes_a_large_one() {
+    let mut mux = server(LARGE);
+    mux.receive(&encode(&[data(4, 0, b"")]));
+    assert!(mux.poll_send(0, &mut [vec![0; 1 << 20].into()], &cx()).is_ready());
+    assert_eq!(transmit(&mut mux).len(), 4 * RECORD_BYTES);
+    assert!(mux.poll_send(4, &mut ["small".into()], &cx()).is_ready());
+    transmit(&mut mux);
+    assert!(mux.unwritten(4) == 0 && mux.unwritten(0) > 0);
+}
+
+#[test]
+fn data_before_the_end_of_a_stream_or_connection_is_delivered() {
+    let drained = Frame::Close(Close::Application(CloseCode::Drained.number().into()));
+    for (end, expected) in [
+        (Frame::Reset { id: 0, final_size: 2 }, (ErrorKind::Truncated, Executed::Maybe)),
+        (drained, (ErrorKind::Draining, Executed::No)),
+    ] {
+        let mut mux = server(SMALL);
+        mux.receive(&encode(&[data(0, 0, b"ab"), end]));
+        assert!(matches!(mux.poll_receive(0, &cx()), Poll::Ready(Ok(Some(chunk))) if chunk == "ab"));
+        let Poll::Ready(Err(error)) = mux.poll_receive(0, &cx()) else { panic!("no error") };
+        assert_eq!((error.kind(), error.executed()), expected);
+    }
+}
+
+fn end(socket: DuplexStream, role: Role, keep_alive_interval: Option<Duration>) -> Connected {
+    let settings = ConnectionSettings { keep_alive_interval, ..ConnectionSettings::default() };
+    let (connected, mut driver) =
+        start(Box::pin(Buffered::new(socket)), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
+    tokio::spawn(async move { driver.run().await });
+    connected
+}
+
+fn pair(keep_alive_interval: Option<Duration>) -> [Connected; 2] {
+    let (near, far) = duplex(1000);
+    [end(near, Role::Client, keep_alive_interval), end(far, Role::Server { streams_max: 2 }, None)]
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_ends_can_send_more_than_the_socket_and_the_windows_hold() {
+    let [(client, _), (_server, mut acceptor)] = pair(None);
+    let message = Bytes::from_iter((0..1_200_000).map(|index| (index % 251) as u8));
+    let exchange = async |(mut receive, mut send): Stream| {
+        send.send(message.clone()).await.expect("open");
+        send.finish().expect("open");
+        let mut received = Vec::new();
+        while let Some(chunk) = poll_fn(|cx| receive.poll_receive(cx)).await.expect("open") {
+            received.extend_from_slice(&chunk);
+        }
+        assert!(received == message);
+    };
+    let accepted = async { exchange(acceptor.accept().await.expect("open").expect("a stream")).await };
+    tokio::join!(exchange(client.open().await.expect("a stream")), accepted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_connection_ends_unless_it_is_kept_alive() {
+    let [_client, (_server, mut acceptor)] = pair(None);
+    let start = Instant::now();
+    assert!(acceptor.accept().await.is_err());
+    assert_eq!(start.elapsed(), ConnectionSettings::default().idle_timeout);
+
+    let [(client, _), _server] = pair(Some(Duration::from_secs(10)));
+    sleep(Duration::from_secs(300)).await;
+    assert!(client.close_reason().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_that_was_not_written_before_closing_never_leaves() {
+    let (near, mut far) = duplex(1000);
+    let (client, _) = end(near, Role::Client, None);
+    far.write_all(&encode(&[Frame::Parameters(SMALL)])).await.expect("open");
+    let (_receive, mut send) = client.open().await.expect("a stream");
+    let sent = client.path().sent();
+    send.send("request".into()).await.expect("open");
+    client.close(CloseCode::Done);
+    let mut received = Vec::new();
+    far.read_to_end(&mut received).await.expect("a regular end");
+    assert!(received.ends_with(&encode(&[Frame::Close(Close::Application(0))])));
+    assert!(client.path().sent() == sent && !received.windows(7).any(|bytes| bytes == b"request"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn receiver_of_a_slow_upload_shows_that_it_is_alive() {
+    let (mut near, far) = duplex(1000);
+    let _server = end(far, Role::Server { streams_max: 2 }, None);
+    near.write_all(&encode(&[Frame::Parameters(SMALL)])).await.expect("open");
+    assert!(near.read(&mut [0; 1000]).await.expect("the parameters") > 0);
+    for piece in encode(&[data(0, 0, &[0; 10_000])]).chunks(500) {
+        near.write_all(piece).await.expect("open");
+        sleep(Duration::from_millis(50)).await;
+    }
+    let start = Instant::now();
+    assert!(near.read(&mut [0; 1000]).await.expect("a ping") > 0 && start.elapsed().is_zero());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn connection_handles_arbitrary_frames(
+        start in any::<[u8; 2]>(),
+        records in prop::collection::vec((0..0x18_u8, prop::collection::vec(0..9_u8, 1..6)), 0..30),
+    ) {
+        let records = records.iter().flat_map(|(kind, rest)| [&[rest.len() as u8 + 1, *kind], &rest[..]].concat());
+        fuzzing::records(&start.into_iter().chain(records).collect::<Vec<_>>());
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads a socket in large pieces, without keeping a buffer for each idle connection.
+//!
+//! rustls reads only 4 KiB at a time, so a large message would otherwise take hundreds of system calls.
+
+use std::{
+    io::{self, IoSlice},
+    mem,
+    pin::{Pin, pin},
+    task::{Context, Poll, ready},
+};
+
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+
+/// A stream that borrows the [`spare`] buffer of its thread while it has data. It yields to other tasks after each
+/// [`BUFFER_BYTES`], so a reader can simply read until it gets `Pending`.
+pub(crate) struct Buffered<S> {
+    stream: S,
+    buffer: Vec<u8>,
+    position: usize,
+    /// The number of bytes that were read since the last `Pending`.
+    in_turn: usize,
+}
+
+impl<S> Buffered<S> {
+    pub(crate) fn new(stream: S) -> Self {
+        Self { stream, buffer: Vec::new(), position: 0, in_turn: 0 }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncBufRead for Buffered<S> {
+    fn poll_fill_buf(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
+        let this = self.get_mut();
+        if this.position == this.buffer.len() {
+            if this.buffer.capacity() == 0 {
+                this.buffer = spare::take();
+            }
+            this.buffer.clear();
+            this.position = 0;
+            let read = if this.in_turn < BUFFER_BYTES {
+                pin!(this.stream.read_buf(&mut this.buffer)).poll(cx)
+            } else {
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            };
+            if read.is_pending() {
+                this.in_turn = 0;
+                spare::put(mem::take(&mut this.buffer));
+            }
+            this.in_turn += ready!(read)?;
+        }
+        Poll::Ready(Ok(&this.buffer[this.position..]))
+    }
+
+    fn consume(mut self: Pin<&mut Self>, length: usize) {
+        self.position += length;
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Buffered<S> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        read_buffered(self, cx, out)
+    }
+}
+
+/// Implements `poll_read` with the buffer of a stream.
+pub(super) fn read_buffered(
+    mut stream: Pin<&mut impl AsyncBufRead>,
+    cx: &mut Context<'_>,
+    out: &mut ReadBuf<'_>,
+) -> Poll<io::Result<()>> {
+    let bytes = ready!(stream.as_mut().poll_fill_buf(cx))?;
+    let length = bytes.len().min(out.remaining());
+    out.put_slice(&bytes[..length]);
+    stream.consume(length);
+    Poll::Ready(Ok(()))
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Buffered<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+/// A buffer for each thread, which its connections use in turn.
+pub(in crate::carrier) mod spare {
+    use std::cell::Cell;
+
+    thread_local!(static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });
+
+    /// Returns an empty buffer with room for [`BUFFER_BYTES`](super::BUFFER_BYTES).
+    pub(in crate::carrier) fn take() -> Vec<u8> {
+        let mut buffer = SPARE.take();
+        buffer.clear();
+        buffer.reserve_exact(super::BUFFER_BYTES);
+        buffer
+    }
+
+    pub(in crate::carrier) fn put(buffer: Vec<u8>) {
+        SPARE.set(buffer);
+    }
+}
+
+/// The number of bytes that a connection reads or writes at a time.
+pub(in crate::carrier) const BUFFER_BYTES: usize = 128 * 1024;

@@ -1,0 +1,83 @@
+//! Opens the byte streams of clients.
+
+use std::{io, net::SocketAddr};
+
+use socket2::Type;
+use tokio::net::{TcpSocket, TcpStream};
+
+use super::{Buffered, Socket, tls};
+use crate::{
+    Carrier, ClientConfig, ErrorKind, Executed, RpcError,
+    carrier::{
+        Connected,
+        qmux::{self, PROTOCOL, Peer, Role},
+    },
+    sys::{sockets, unix},
+    target::Route,
+};
+
+/// Connects to the server at `addr`, and starts the connection's task on the current runtime.
+pub(in crate::carrier) async fn connect(
+    route: &Route,
+    addr: SocketAddr,
+    server_name: &str,
+    config: &ClientConfig,
+) -> Result<Connected, RpcError> {
+    let peer = &mut Peer::new(route.carrier(), addr);
+    let socket: Socket = match route {
+        Route::Any | Route::Tcp => tls::connect(open(addr, config).await?, PROTOCOL, server_name, config, peer).await?,
+        #[cfg(feature = "websocket")]
+        Route::WebSocket { is_secure, host, path } => {
+            let stream = open(addr, config).await?;
+            let socket = match is_secure {
+                true => tls::connect(stream, super::websocket::HTTP, server_name, config, peer).await?,
+                false => Box::pin(super::prepare(stream)),
+            };
+            super::websocket::connect(socket, host, &path.0).await?
+        }
+        Route::Unix(path) => {
+            Box::pin(Buffered::new(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?))
+        }
+        Route::Stream(open) => {
+            Box::pin(Buffered::new(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?))
+        }
+    };
+    let (connected, mut driver) = qmux::start(socket, peer.clone(), Role::Client, &config.settings().connection);
+    tokio::spawn(async move { driver.run().await });
+    Ok(connected)
+}
+
+async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStream, RpcError> {
+    let opened = async {
+        let socket = sockets::open(config.settings().bind_addr.unwrap_or(to), Type::STREAM)?;
+        let mut to = to;
+        if let Some(mut from) = config.settings().bind_addr {
+            // A fixed port could not be used again for a minute after its connection was closed.
+            from.set_port(0);
+            socket.bind(&from.into())?;
+            if let (SocketAddr::V6(_), SocketAddr::V4(v4)) = (from, to) {
+                to.set_ip(v4.ip().to_ipv6_mapped().into());
+            }
+        }
+        TcpSocket::from_std_stream(socket.into()).connect(to).await
+    };
+    opened.await.map_err(|error| not_opened(Carrier::Tcp, error))
+}
+
+fn not_opened(carrier: Carrier, error: io::Error) -> RpcError {
+    use io::ErrorKind::{ConnectionRefused, InvalidInput, NotFound, PermissionDenied, Unsupported};
+    let advice = match (carrier, error.kind()) {
+        (Carrier::Tcp, ConnectionRefused) => "; check that the server is running and listens on this TCP port",
+        (Carrier::Unix, ConnectionRefused | NotFound) => {
+            "; check that the server is running and that the path is correct"
+        }
+        (Carrier::Unix, PermissionDenied) => "; this user needs permission to write to the socket file",
+        _ => "",
+    };
+    let message = format!("cannot connect: {error}{advice}");
+    match error.kind() {
+        InvalidInput | Unsupported => RpcError::new(ErrorKind::Configuration, Executed::No, message).with_source(error),
+        PermissionDenied => RpcError::new(ErrorKind::Connection, Executed::No, message).with_source(error),
+        _ => RpcError::new(ErrorKind::Connection, Executed::No, message).with_source(error).by_refusal(),
+    }
+}

@@ -1,0 +1,94 @@
+//! The sockets on which a server accepts byte streams.
+
+use std::{io, net::SocketAddr};
+
+use socket2::Socket;
+use tokio::net::TcpListener;
+
+use crate::{
+    Carrier, ErrorKind, Executed, RpcError,
+    carrier::{ListeningSocket, qmux::Peer},
+    config::ListenAddr,
+    limits::PeerKey,
+    sys::{port::not_bound, sockets, unix},
+    target::NO_ADDR,
+};
+
+/// Listens on `addr`, unless an inherited socket does so already. `port` is the address of the server's QUIC port.
+pub(crate) fn bind(
+    addr: &ListenAddr,
+    port: SocketAddr,
+    inherited: &mut Vec<ListeningSocket>,
+) -> Result<ListeningSocket, RpcError> {
+    let (kind, ip_addr) = match addr {
+        ListenAddr::Tls => (TLS, port),
+        #[cfg(feature = "websocket")]
+        ListenAddr::WebSocket(addr) => (WEBSOCKET, *addr),
+        ListenAddr::Unix(_) => (UNIX, NO_ADDR),
+    };
+    let is_same = |socket: &Socket| match addr {
+        ListenAddr::Unix(path) => unix::is_bound_to(socket, path),
+        _ => sockets::ip_addr(socket)
+            .is_some_and(|old| old.ip() == ip_addr.ip() && [0, old.port()].contains(&ip_addr.port())),
+    };
+    if let Some(index) = inherited.iter().position(|old| old.kind == kind && is_same(&old.socket)) {
+        return Ok(inherited.swap_remove(index));
+    }
+    let socket = match addr {
+        ListenAddr::Unix(path) => unix::listen(path).map_err(|error| {
+            let message = format!("cannot listen on the Unix socket `{}`: {error}", path.display());
+            RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
+        }),
+        _ => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
+    };
+    Ok(ListeningSocket { kind, socket: socket? })
+}
+
+/// A listening socket that is registered with the current runtime.
+pub(crate) enum Listener {
+    Tcp { listener: TcpListener, uses_tls: bool },
+    Unix(unix::Listener),
+}
+
+/// A connection that belongs to no runtime yet.
+pub(crate) enum Accepted {
+    Tcp { stream: std::net::TcpStream, uses_tls: bool },
+    Unix { stream: Socket, uid: u32 },
+}
+
+impl Listener {
+    pub(crate) fn new(ListeningSocket { kind, socket }: ListeningSocket) -> io::Result<Self> {
+        Ok(match kind {
+            UNIX => Self::Unix(unix::Listener::new(socket)?),
+            _ => Self::Tcp { listener: TcpListener::from_std(socket.into())?, uses_tls: kind == TLS },
+        })
+    }
+
+    /// Waits for the next connection. Cancel safe.
+    pub(crate) async fn accept(&self) -> io::Result<(Accepted, Peer)> {
+        match self {
+            Self::Tcp { listener, uses_tls } => {
+                let (stream, addr) = listener.accept().await?;
+                Ok((Accepted::Tcp { stream: stream.into_std()?, uses_tls: *uses_tls }, Peer::new(Carrier::Tcp, addr)))
+            }
+            Self::Unix(listener) => {
+                let (stream, uid) = listener.accept().await?;
+                let peer = Peer { key: PeerKey::Local(uid.into()), ..Peer::new(Carrier::Unix, NO_ADDR) };
+                Ok((Accepted::Unix { stream, uid }, peer))
+            }
+        }
+    }
+}
+
+#[cfg(feature = "websocket")]
+impl ListeningSocket {
+    pub(crate) fn websocket_addr(&self) -> Option<SocketAddr> {
+        sockets::ip_addr(&self.socket).filter(|_| self.kind == WEBSOCKET)
+    }
+}
+
+// The kinds of sockets. They are part of the messages of a hand-over.
+const TLS: u8 = 1;
+#[cfg(feature = "websocket")]
+const WEBSOCKET: u8 = 2;
+const UNIX: u8 = 3;

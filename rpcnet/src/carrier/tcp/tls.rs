@@ -1,0 +1,106 @@
+//! TLS handshakes on TCP, with the same settings and the same verification as for QUIC.
+
+use std::io;
+
+use rustls::{AlertDescription, CommonState};
+use tokio::{net::TcpStream, time::timeout};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::{LINGER_TIME, Socket, linger, prepare, socket_error};
+use crate::{
+    ClientConfig, ErrorKind, Executed, RpcError, ServerConfig,
+    carrier::{
+        qmux::{PROTOCOL, Peer},
+        tls,
+    },
+    limits::{Accounts, Refusal},
+};
+
+/// Makes a client's handshake for `protocol`, and stores the server's certificates in `peer`.
+pub(super) async fn connect(
+    stream: TcpStream,
+    protocol: &str,
+    server_name: &str,
+    config: &ClientConfig,
+    peer: &mut Peer,
+) -> Result<Socket, RpcError> {
+    let name = tls::server_name(server_name)?.to_owned();
+    let (settings, log) = tls::client_tls(config, protocol.as_bytes())?;
+    let rejected = |reason| RpcError::new(ErrorKind::Tls, Executed::No, reason);
+    let connected = TlsConnector::from(settings).connect(name, prepare(stream)).await;
+    let mut stream =
+        connected.map_err(|error| log.reason(server_name).map_or_else(|| socket_error(error), rejected))?;
+    let session = stream.get_mut().1;
+    // HTTP servers need not support ALPN.
+    if protocol == PROTOCOL && session.alpn_protocol().is_none() {
+        return Err(other_protocol());
+    }
+    established(session, peer);
+    Ok(Box::pin(stream))
+}
+
+/// Makes a server's handshake, and stores the client's certificates in `peer`. Returns the socket, and whether it
+/// contains QMux instead of HTTP. Counts and logs a rejected certificate.
+pub(crate) async fn accept(
+    stream: TcpStream,
+    config: &ServerConfig,
+    accounts: &Accounts,
+    peer: &mut Peer,
+) -> Option<(Socket, bool)> {
+    let protocols = [
+        PROTOCOL.as_bytes(),
+        #[cfg(feature = "websocket")]
+        super::websocket::HTTP.as_bytes(),
+    ];
+    let (settings, rejection) = tls::server_tls(config, &protocols).ok()?;
+    match TlsAcceptor::from(settings).accept(prepare(stream)).into_fallible().await {
+        Ok(mut stream) => {
+            let session = stream.get_mut().1;
+            let is_qmux = session.alpn_protocol() == Some(PROTOCOL.as_bytes());
+            established(session, peer);
+            Some((Box::pin(stream), is_qmux))
+        }
+        Err((error, mut stream)) => {
+            let alert = match cause(&error) {
+                Some(rustls::Error::NoCertificatesPresented) => AlertDescription::CertificateRequired,
+                _ => AlertDescription::HandshakeFailure,
+            };
+            if let Some(reason) = rejection.take(alert.into()) {
+                accounts.refusals.count(Refusal::Certificate);
+                accounts.log(peer.addr, "client refused: ", reason);
+                let _ = timeout(LINGER_TIME, linger(&mut stream)).await;
+            }
+            None
+        }
+    }
+}
+
+fn established<D>(session: &mut rustls::ConnectionCommon<D>, peer: &mut Peer) {
+    // The driver writes one batch at a time. Without a limit, it takes one system call.
+    session.set_buffer_limit(None);
+    let chain = CommonState::peer_certificates(session).unwrap_or_default();
+    peer.certificates = chain.iter().map(|certificate| certificate.to_vec()).collect();
+}
+
+/// Converts an error of TLS. Returns `None` for other errors.
+pub(super) fn explain(error: &io::Error) -> Option<RpcError> {
+    let message = match cause(error)? {
+        rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol) => return Some(other_protocol()),
+        rustls::Error::AlertReceived(alert) if let Some(reason) = tls::explain_alert((*alert).into()) => {
+            reason.to_owned()
+        }
+        rustls::Error::InvalidMessage(_) => "the peer does not use TLS: check the port and the scheme".to_owned(),
+        other => format!("TLS failed: {other}; check that the peer supports TLS 1.3 and a common cipher suite"),
+    };
+    Some(RpcError::new(ErrorKind::Tls, Executed::Maybe, message))
+}
+
+fn cause(error: &io::Error) -> Option<&rustls::Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+fn other_protocol() -> RpcError {
+    let message =
+        "the server on this TCP port does not speak rpcnet: check the port; behind a proxy that ends TLS, use `wss://`";
+    RpcError::new(ErrorKind::Protocol, Executed::No, message)
+}

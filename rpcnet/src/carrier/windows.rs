@@ -1,0 +1,36 @@
+//! The flow-control windows and stream limits of all carriers.
+
+use crate::config::ConnectionSettings;
+
+/// The flow-control windows that an endpoint grants to its peers, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Windows {
+    pub(super) connection: u64,
+    pub(super) stream: u64,
+}
+
+/// Returns the flow-control windows of an endpoint. `connection` is the default window of a connection, in bytes.
+pub(super) fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
+    Windows {
+        connection: settings.connection_window_bytes.unwrap_or(connection).into(),
+        stream: settings.stream_window_bytes.unwrap_or(STREAM_WINDOW_BYTES).into(),
+    }
+}
+
+/// The maximum number of streams that a server may have open for large responses.
+///
+/// s2n-quic also permits this many new streams per round trip.
+pub(super) const RESPONSE_STREAMS_MAX: u64 = 1024;
+
+/// The default flow-control window for all responses on a connection, as set by the client. It has room for 57 streams
+/// that the application does not read, because up to a tenth of the window is not announced. s2n-quic's default has
+/// room for only three.
+pub(super) const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
+
+/// The default flow-control window for one stream. A QUIC peer never has more data than this in transit, because its
+/// send buffer has the same size.
+pub(super) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// The default flow-control window for all requests on a connection, as set by the server. It has room for 16 streams
+/// whose handlers do not read, and for one that makes progress.
+pub(super) const REQUESTS_WINDOW_BYTES: u32 = 18 * STREAM_WINDOW_BYTES;

@@ -1,0 +1,121 @@
+//! The sockets on which a server listens besides its QUIC port.
+
+#[cfg(feature = "websocket")]
+use std::net::SocketAddr;
+#[cfg(feature = "tcp")]
+use std::path::PathBuf;
+
+#[cfg(feature = "websocket")]
+use super::web::{WebDraft, WebSettings};
+use super::{ConfigError, ServerConfigBuilder};
+#[cfg(feature = "tcp")]
+use super::{ServerConfig, macros::setters};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Listeners {
+    /// Whether the server has no certificate, and so no QUIC port.
+    is_without_tls: bool,
+    #[cfg(feature = "tcp")]
+    has_tcp_fallback: bool,
+    #[cfg(feature = "tcp")]
+    unix_socket: Option<PathBuf>,
+    #[cfg(feature = "websocket")]
+    pub(super) web_draft: WebDraft,
+    /// The validated form of `web_draft`.
+    #[cfg(feature = "websocket")]
+    pub(crate) web: WebSettings,
+}
+
+/// A socket that listens for byte streams.
+#[cfg(feature = "tcp")]
+pub(crate) enum ListenAddr {
+    /// TCP with TLS, at the address of the QUIC port.
+    Tls,
+    #[cfg(feature = "websocket")]
+    WebSocket(SocketAddr),
+    Unix(PathBuf),
+}
+
+impl Listeners {
+    pub(crate) fn has_quic(&self) -> bool {
+        !self.is_without_tls
+    }
+
+    #[cfg(feature = "tcp")]
+    pub(crate) fn addrs(&self) -> impl Iterator<Item = ListenAddr> {
+        let addrs = [
+            self.has_tcp_fallback.then_some(ListenAddr::Tls),
+            #[cfg(feature = "websocket")]
+            self.web.plaintext_addr.map(ListenAddr::WebSocket),
+            // This comes last, so that no file is created if a port is in use.
+            self.unix_socket.clone().map(ListenAddr::Unix),
+        ];
+        addrs.into_iter().flatten()
+    }
+}
+
+#[cfg(feature = "tcp")]
+impl ServerConfig {
+    /// Returns a builder for a server without a certificate, and so without a QUIC port. Requires the feature `tcp`.
+    ///
+    /// Its clients arrive through a [Unix socket](ServerConfigBuilder::with_unix_socket), a proxy or an HTTP server
+    /// that ends TLS, or [`Server::serve_stream`](crate::Server::serve_stream). Its `local_addr()` is `0.0.0.0:0`, and
+    /// the certificate chain of its [`identity`](Self::identity) is empty.
+    pub fn without_tls() -> ServerConfigBuilder {
+        let mut builder = Self::builder();
+        builder.listeners.is_without_tls = true;
+        builder
+    }
+}
+
+impl ServerConfigBuilder {
+    #[cfg(feature = "tcp")]
+    setters! {
+        /// Sets whether the server also listens for TCP, at the same address and port number (default: `false`).
+        ///
+        /// Clients use this port if QUIC does not get through, and for `tcp://` targets. With the feature `websocket`,
+        /// it serves `wss://` as well. Certificates and limits are the same as for QUIC. Requires the feature `tcp`.
+        pub fn with_tcp_fallback(listens: bool) => listeners.has_tcp_fallback = listens;
+
+        /// Listens on a Unix socket as well, without TLS. Requires the feature `tcp`, and is not available on Windows.
+        ///
+        /// The permissions of the file and its directory decide who can connect. The process's umask applies, which
+        /// usually admits only its own user. A caller's [identity](crate::Context::peer_identity) is its user id, such
+        /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
+        ///
+        /// The file remains when the server stops. The next server replaces it, unless a process still listens on it.
+        /// For a server without a certificate, start with [`ServerConfig::without_tls`].
+        ///
+        /// ```no_run
+        /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+        /// use rpcnet::{Client, ClientConfig, Server, ServerConfig};
+        ///
+        /// let config = ServerConfig::without_tls().with_unix_socket("/run/shop/rpc.sock").build()?;
+        /// let server = Server::builder(config).start().await?;
+        /// let client = Client::connect("unix:/run/shop/rpc.sock", ClientConfig::without_tls().build()?).await?;
+        /// # drop((server, client)); Ok(()) }
+        /// ```
+        pub fn with_unix_socket(path: impl Into<PathBuf>) => listeners.unix_socket = Some(path.into());
+    }
+
+    pub(super) fn check_listeners(&mut self) -> Result<(), ConfigError> {
+        #[cfg(feature = "websocket")]
+        {
+            self.listeners.web = self.check_web()?;
+        }
+        #[cfg(feature = "tcp")]
+        if self.listeners.is_without_tls {
+            let needs_tls = [
+                ("with_tcp_fallback", self.listeners.has_tcp_fallback),
+                ("with_bind_addr", self.bind_addr.parsed() != super::IpAndPort::loopback().parsed()),
+                ("with_cert_and_key", self.identity.is_some()),
+                ("with_client_ca_cert", !self.trusted.is_empty()),
+            ];
+            if let Some((setting, _)) = needs_tls.into_iter().find(|(_, is_set)| *is_set) {
+                let reason = "a server `without_tls` has no port for QUIC or TLS: remove one of the two settings";
+                return Err(ConfigError::setting(setting, reason));
+            }
+        }
+        Ok(())
+    }
+}

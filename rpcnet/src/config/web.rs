@@ -1,0 +1,172 @@
+//! The settings for WebSocket clients: a listener without TLS, trusted proxies, and the origins of web pages.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+
+use super::{ConfigError, IpAndPort, ServerConfigBuilder, bind::is_loopback, macros::setters};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct WebDraft {
+    plaintext_addr: Option<IpAndPort>,
+    proxies: Vec<String>,
+    origins: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct WebSettings {
+    pub(super) plaintext_addr: Option<SocketAddr>,
+    proxies: Vec<IpNet>,
+    /// The origins as browsers send them.
+    origins: Vec<String>,
+}
+
+impl ServerConfigBuilder {
+    setters! {
+        /// Listens for WebSocket clients without TLS, for a proxy that ends it. Requires the feature `websocket`.
+        ///
+        /// Only the proxy should be able to reach the address. Its clients have no identity, so methods with `allow`
+        /// refuse them, and the server must not require client certificates. Also set
+        /// [`with_trusted_proxies`](Self::with_trusted_proxies).
+        pub fn with_plaintext_websocket(addr: impl Into<IpAndPort>)
+            => listeners.web_draft.plaintext_addr = Some(addr.into());
+
+        /// Sets the proxies that may state a WebSocket client's address in `X-Forwarded-For` (default: none).
+        ///
+        /// Each is an IP address or a network such as `10.0.0.0/8`. The client's address is the last one in the header
+        /// that is no such proxy. Without this setting, all clients of a proxy share the limits of its address.
+        /// Requires the feature `websocket`.
+        pub fn with_trusted_proxies(proxies: impl IntoIterator<Item = impl Into<String>>)
+            => listeners.web_draft.proxies = proxies.into_iter().map(Into::into).collect();
+
+        /// Sets the origins of the web pages that may connect, such as `https://app.example` (default: none).
+        ///
+        /// Browsers let every page open a WebSocket to every server, and name the page in the header `Origin`. Clients
+        /// without this header are not affected. Requires the feature `websocket`.
+        pub fn with_allowed_origins(origins: impl IntoIterator<Item = impl Into<String>>)
+            => listeners.web_draft.origins = origins.into_iter().map(Into::into).collect();
+    }
+
+    pub(super) fn check_web(&self) -> Result<WebSettings, ConfigError> {
+        let WebDraft { plaintext_addr, proxies, origins } = &self.listeners.web_draft;
+        let invalid = |reason| ConfigError::setting("with_plaintext_websocket", reason);
+        let plaintext_addr = plaintext_addr.as_ref().map(IpAndPort::parsed).transpose();
+        let plaintext_addr = plaintext_addr
+            .map_err(|given| invalid(format!("`{given}` is not a socket address: write `127.0.0.1:8080`")))?;
+        if let Some(addr) = plaintext_addr {
+            if self.development && !is_loopback(addr.ip()) {
+                return Err(invalid(format!(
+                    "{addr} is reachable from other machines, which `ServerConfig::development()` does not allow"
+                )));
+            }
+            if !self.client_auth.optional && (!self.trusted.is_empty() || self.client_auth.allowed.is_some()) {
+                let reason = "its clients have no identity, but the server requires one: use \
+                              `with_client_auth_optional`, and restrict services with `allow` instead of \
+                              `with_allowed_clients`";
+                return Err(invalid(reason.to_owned()));
+            }
+        }
+        let proxies = proxies.iter().map(|text| network(text.trim())).collect::<Result<_, _>>()?;
+        let origins = origins.iter().map(|text| origin(text.trim())).collect::<Result<_, _>>()?;
+        Ok(WebSettings { plaintext_addr, proxies, origins })
+    }
+}
+
+impl WebSettings {
+    pub(crate) fn allows_origin(&self, origin: &[u8]) -> bool {
+        self.origins.iter().any(|allowed| origin.eq_ignore_ascii_case(allowed.as_bytes()))
+    }
+
+    /// Returns the address of a client whose request came from `peer` with these lines of `X-Forwarded-For`. Each proxy
+    /// appends the address of its own peer, so everything before the entry of the first trusted proxy can be forged.
+    pub(crate) fn client_addr<'a>(
+        &self,
+        peer: SocketAddr,
+        lines: impl DoubleEndedIterator<Item = &'a [u8]>,
+    ) -> SocketAddr {
+        let mut client = peer;
+        for entry in lines.flat_map(|line| line.split(|byte| *byte == b',')).rev() {
+            let text = str::from_utf8(entry).unwrap_or_default().trim();
+            let addr = text.parse().or_else(|_| text.trim_matches(['[', ']']).parse().map(|ip| SocketAddr::new(ip, 0)));
+            match addr {
+                Ok(addr) if self.proxies.iter().any(|proxy| proxy.contains(&client.ip().to_canonical())) => {
+                    client = addr
+                }
+                _ => break,
+            }
+        }
+        client
+    }
+}
+
+fn network(text: &str) -> Result<IpNet, ConfigError> {
+    text.parse().or_else(|_| text.parse().map(|ip: IpAddr| ip.to_canonical().into())).map_err(|_| {
+        let reason = format!("`{text}` is neither an IP address nor a network such as `10.0.0.0/8`");
+        ConfigError::setting("with_trusted_proxies", reason)
+    })
+}
+
+/// Removes what browsers leave out of an origin: a final slash, and the default port.
+fn origin(text: &str) -> Result<String, ConfigError> {
+    let lowercase = text.trim_end_matches('/').to_ascii_lowercase();
+    let is_host =
+        |host: &str| !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/*?@".contains(&byte));
+    let Some((scheme, host)) = lowercase.split_once("://").filter(|(_, host)| is_host(host)) else {
+        let reason = format!(
+            "`{text}` is not an origin: write a scheme and an ASCII host without a path or `*`, such as \
+             `https://app.example`"
+        );
+        return Err(ConfigError::setting("with_allowed_origins", reason));
+    };
+    let default_port = if scheme == "https" { ":443" } else { ":80" };
+    Ok(format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(host)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::ServerConfig;
+
+    #[test]
+    fn only_entries_of_trusted_proxies_name_the_client() {
+        let web = ServerConfig::without_tls().with_trusted_proxies(["10.0.0.0/8", " ::1 "]).check_web().expect("valid");
+        let client = |peer: &str, lines: &[&str]| {
+            web.client_addr(peer.parse().expect("an address"), lines.iter().map(|line| line.as_bytes())).to_string()
+        };
+        assert_eq!(client("192.0.2.1:9", &["198.51.100.7"]), "192.0.2.1:9");
+        assert_eq!(client("10.0.0.1:9", &[]), "10.0.0.1:9");
+        assert_eq!(client("10.0.0.1:9", &["1.1.1.1, 198.51.100.7", "10.0.0.2"]), "198.51.100.7:0");
+        assert_eq!(client("[::ffff:10.0.0.1]:9", &["198.51.100.7:443"]), "198.51.100.7:443");
+        assert_eq!(client("[::1]:9", &["[2001:db8::1]"]), "[2001:db8::1]:0");
+        assert_eq!(client("10.0.0.1:9", &["1.1.1.1, unknown"]), "10.0.0.1:9");
+    }
+
+    #[test]
+    fn origins_are_compared_as_browsers_send_them() {
+        let web =
+            ServerConfig::without_tls().with_allowed_origins(["HTTPS://App.example:443/"]).check_web().expect("valid");
+        assert!(web.allows_origin(b"https://app.example"));
+        for other in ["http://app.example", "https://app.example:8443", "https://app.example.org", "null"] {
+            assert!(!web.allows_origin(other.as_bytes()), "{other}");
+        }
+    }
+
+    #[test]
+    fn invalid_settings_are_named() {
+        let base = ServerConfig::without_tls;
+        for (builder, start) in [
+            (base().with_allowed_origins(["app.example"]), "with_allowed_origins: `app.example`"),
+            (base().with_allowed_origins(["https://*.example"]), "with_allowed_origins: "),
+            (base().with_trusted_proxies(["proxy.example"]), "with_trusted_proxies: `proxy.example`"),
+            (base().with_plaintext_websocket("8080"), "with_plaintext_websocket: `8080`"),
+            (
+                base().with_plaintext_websocket("[::1]:0").with_allowed_clients(["uid:0"]),
+                "with_plaintext_websocket: its clients",
+            ),
+            (base().with_tcp_fallback(true), "with_tcp_fallback: a server `without_tls`"),
+            (base().with_bind_addr("0.0.0.0:7443"), "with_bind_addr: a server `without_tls`"),
+        ] {
+            let error = builder.build().expect_err(start).to_string();
+            assert!(error.starts_with(start), "{error}");
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Admits and serves the connections of the stream carrier.
+
+use std::{io, net::SocketAddr, sync::Arc};
+
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    time::{sleep, timeout},
+};
+
+use super::{Server, ServerShared, io_thread};
+use crate::{
+    Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
+    carrier::{
+        qmux::{self, Peer, Role},
+        tcp::{self, Accepted, Buffered, Listener, Socket},
+    },
+    limits::{CountedConnection, Refusal, streams_of_next},
+    session::serving::stop_grace,
+    sys::{RECHECK_INTERVAL, unix},
+    target::NO_ADDR,
+};
+
+impl Server {
+    /// Serves a client at the other end of a byte stream, such as a named pipe. Requires the feature `tcp`.
+    ///
+    /// This returns at once, and an IO thread serves the connection like any other. rpcnet neither encrypts nor
+    /// authenticates the stream: `identity` has the names that the program has verified, if any. Clients without an
+    /// `addr` share the limits of one address.
+    ///
+    /// ```
+    /// use std::{io, sync::Arc};
+    /// use rpcnet::{Client, ClientConfig, Server, ServerConfig, Target};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let server = Server::builder(ServerConfig::without_tls().build()?);
+    /// let server = Arc::new(server.register("echo", async |bytes| Ok(bytes)).start().await?);
+    ///
+    /// let target = Target::from_streams("pipe", move || {
+    ///     let (near, far) = tokio::io::duplex(64 * 1024);
+    ///     std::future::ready(server.serve_stream(far, None, None).map(|()| near).map_err(io::Error::other))
+    /// });
+    /// let client = Client::connect(target, ClientConfig::without_tls().build()?).await?;
+    /// assert_eq!(client.call("echo", "abc").await?, "abc");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorKind::PermissionDenied`] if the server requires an identity, or another one.
+    /// - [`ErrorKind::Overloaded`] if it is at its limit of connections, and [`ErrorKind::Draining`] if it shuts down.
+    pub fn serve_stream(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Send + 'static,
+        addr: Option<SocketAddr>,
+        identity: Option<PeerIdentity>,
+    ) -> Result<(), RpcError> {
+        let client =
+            Admitted::without_tls(&self.shared, Peer::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
+        self.shared.io_threads.spawn(client.serve(Box::pin(Buffered::new(Box::pin(stream)))));
+        Ok(())
+    }
+}
+
+/// A client whose connection counts towards the limits.
+pub(super) struct Admitted {
+    shared: Arc<ServerShared>,
+    peer: Peer,
+    identity: Option<PeerIdentity>,
+    streams_max: u64,
+    counted: CountedConnection,
+}
+
+impl Admitted {
+    /// Admits a client that has completed a TLS handshake with this server.
+    pub(super) fn new(shared: &Arc<ServerShared>, peer: Peer) -> Result<Self, RpcError> {
+        let accounts = &shared.host.accounts;
+        if !accounts.admits_connection(peer.key, peer.addr) {
+            return Err(match shared.life().is_draining() {
+                true => {
+                    RpcError::new(ErrorKind::Draining, Executed::No, "connection refused: the server is shutting down")
+                }
+                false => RpcError::new(ErrorKind::Overloaded, Executed::No, "connection refused: too many connections"),
+            });
+        }
+        let streams_max =
+            streams_of_next(accounts.connections_of(peer.key), shared.config.settings().connection.quic_streams_max());
+        let counted = accounts.count_connection(peer.key);
+        Ok(Self { shared: Arc::clone(shared), peer, identity: None, streams_max, counted })
+    }
+
+    pub(super) fn without_tls(
+        shared: &Arc<ServerShared>,
+        peer: Peer,
+        identity: Option<PeerIdentity>,
+    ) -> Result<Self, RpcError> {
+        if shared.config.settings().admits_without_tls(identity.as_ref()) {
+            return Self::new(shared, peer).map(|client| Self { identity, ..client });
+        }
+        let reason = match identity {
+            Some(identity) => format!("`with_allowed_clients` does not contain {identity}"),
+            None => format!("the server requires an identity, which this {} connection does not have", peer.carrier),
+        };
+        shared.host.accounts.refusals.count(Refusal::PermissionDenied);
+        shared.host.accounts.log(peer.addr, "client refused: ", &reason);
+        Err(RpcError::new(ErrorKind::PermissionDenied, Executed::No, format!("connection refused: {reason}")))
+    }
+
+    /// Serves the connection until either end closes it. Must run on an IO thread.
+    pub(super) async fn serve(self, socket: Socket) {
+        let Self { shared, peer, identity, streams_max, counted } = self;
+        let (addr, accounts) = (peer.addr, Arc::clone(&shared.host.accounts));
+        let (connected, mut driver) =
+            qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
+        let driver = tokio::spawn(async move {
+            if counted.in_turns(driver.run()).await {
+                accounts.log_lost(addr);
+            }
+        });
+        // The thread must not end before the client has read the close frame, or the time for stopping is over.
+        let closed = async {
+            tokio::select! {
+                _ = driver => {}
+                () = async { shared.life().stopped().await; sleep(stop_grace(shared.life())).await } => {}
+            }
+        };
+        // The future is boxed, so that the task of a handshake stays small.
+        tokio::join!(Box::pin(io_thread::serve(connected, identity, Arc::clone(&shared))), closed);
+    }
+
+    /// Serves the connection once `socket` is ready, unless that takes too long or the server stops.
+    #[cfg(feature = "websocket")]
+    pub(super) async fn serve_when(self, socket: impl Future<Output = Option<Socket>>) {
+        if let Some(socket) = in_time(&self.shared, socket).await {
+            self.serve(socket).await;
+        }
+    }
+}
+
+/// Accepts connections until the server stops, or another process has taken over the socket. A server that drains
+/// closes them at once.
+pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
+    let accept = async {
+        loop {
+            match listener.accept().await {
+                Ok((accepted, peer)) => assign(&shared, accepted, peer),
+                // The client has given up already.
+                Err(error)
+                    if matches!(error.kind(), io::ErrorKind::ConnectionAborted | io::ErrorKind::NotConnected) => {}
+                Err(error) => {
+                    shared.host.accounts.log(
+                        NO_ADDR,
+                        "cannot accept a connection; check the limit of open files: ",
+                        error,
+                    );
+                    sleep(RECHECK_INTERVAL).await;
+                }
+            }
+            // A flood of connections must not keep this thread from its calls.
+            tokio::task::yield_now().await;
+        }
+    };
+    let mut handed_over = shared.handed_over.subscribe();
+    tokio::select! {
+        biased;
+        () = shared.life().stopped() => {}
+        _ = handed_over.wait_for(|is_handed_over| *is_handed_over) => {}
+        () = accept => {}
+    }
+}
+
+/// Passes a new connection to an IO thread, or closes it.
+fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
+    let accounts = &shared.host.accounts;
+    match accepted {
+        Accepted::Tcp { stream, uses_tls } => {
+            if accounts.admits_connection(peer.key, peer.addr)
+                && let Some(slot) = accounts.admit_handshake(peer.key, peer.addr)
+            {
+                let server = Arc::clone(shared);
+                shared.io_threads.spawn(async move {
+                    let established =
+                        in_time(&server, slot.in_turns(Box::pin(handshake(&server, stream, uses_tls, peer)))).await;
+                    drop(slot);
+                    if let Some((client, socket)) = established {
+                        client.serve(socket).await;
+                    }
+                });
+            }
+        }
+        Accepted::Unix { stream, uid } => {
+            if let Ok(client) = Admitted::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")]))) {
+                shared.io_threads.spawn(async move {
+                    if let Ok(stream) = unix::register(stream) {
+                        client.serve(Box::pin(Buffered::new(stream))).await;
+                    }
+                });
+            }
+        }
+    }
+}
+
+async fn handshake(
+    shared: &Arc<ServerShared>,
+    stream: std::net::TcpStream,
+    uses_tls: bool,
+    mut peer: Peer,
+) -> Option<(Admitted, Socket)> {
+    let stream = TcpStream::from_std(stream).ok()?;
+    let (socket, is_qmux): (Socket, _) = match uses_tls {
+        true => tcp::tls::accept(stream, &shared.config, &shared.host.accounts, &mut peer).await?,
+        false => (Box::pin(tcp::prepare(stream)), false),
+    };
+    #[cfg(feature = "websocket")]
+    if !is_qmux {
+        return super::websocket::handshake(shared, socket, peer, uses_tls).await;
+    }
+    is_qmux.then(|| Admitted::new(shared, peer).ok()).flatten().map(|client| (client, socket))
+}
+
+/// Runs a handshake until its timeout, or until the server stops.
+async fn in_time<T>(shared: &ServerShared, handshake: impl Future<Output = Option<T>>) -> Option<T> {
+    tokio::select! {
+        ended = timeout(shared.config.settings().handshake_timeout, handshake) => ended.ok().flatten(),
+        () = shared.life().stopped() => None,
+    }
+}

@@ -1,0 +1,159 @@
+//! Answers the HTTP requests of WebSocket clients, on the server's own listeners and inside other HTTP servers.
+
+use std::{
+    convert::Infallible,
+    fmt,
+    future::{Ready, ready},
+    net::SocketAddr,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use hyper::{
+    Request, Response, StatusCode,
+    header::{CONNECTION, CONTENT_TYPE, HeaderValue, ORIGIN},
+    http::Extensions,
+    server::conn::http1,
+    service::service_fn,
+    upgrade::OnUpgrade,
+};
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+
+use super::{Server, ServerShared, streams::Admitted};
+use crate::{
+    Carrier, ErrorKind,
+    carrier::{
+        qmux::{PROTOCOL, Peer},
+        tcp::{Buffered, Socket, websocket},
+    },
+    limits::Refusal,
+    peer_text::printable,
+    target::NO_ADDR,
+};
+
+/// A tower service that accepts rpcnet's WebSocket clients inside an HTTP server, such as axum or hyper. Requires the
+/// feature `websocket`.
+///
+/// The HTTP server must support upgrades of HTTP/1.1, and should set `TCP_NODELAY`. Clients have no identity, so
+/// methods with `allow` refuse them. [`with_allowed_origins`](crate::ServerConfigBuilder::with_allowed_origins) and
+/// [`with_trusted_proxies`](crate::ServerConfigBuilder::with_trusted_proxies) apply. `examples/anywhere` shares a port
+/// with axum:
+///
+/// ```text
+/// let rpc = server.websocket_service().with_peer_addr(|request| Some(request.get::<ConnectInfo<SocketAddr>>()?.0));
+/// let app = Router::new().route("/", get(home)).route_service("/rpc", rpc);
+/// ```
+#[derive(Clone)]
+pub struct WebSocketService {
+    shared: Arc<ServerShared>,
+    peer_addr: fn(&Extensions) -> Option<SocketAddr>,
+}
+
+impl Server {
+    /// Returns a service that passes the WebSocket clients of an HTTP server to this server.
+    pub fn websocket_service(&self) -> WebSocketService {
+        WebSocketService { shared: Arc::clone(&self.shared), peer_addr: |extensions| extensions.get().copied() }
+    }
+
+    /// Returns the address of [`with_plaintext_websocket`](crate::ServerConfigBuilder::with_plaintext_websocket), with
+    /// the port that the system has assigned.
+    pub fn plaintext_websocket_addr(&self) -> Option<SocketAddr> {
+        self.plaintext_websocket_addr
+    }
+}
+
+impl WebSocketService {
+    /// Sets the function that finds the address of the HTTP server's peer in the extensions of a request (default: an
+    /// extension of the type `SocketAddr`). Clients without an address share the limits of one address.
+    #[must_use]
+    pub fn with_peer_addr(self, peer_addr: fn(&Extensions) -> Option<SocketAddr>) -> Self {
+        Self { peer_addr, ..self }
+    }
+}
+
+impl<B> tower_service::Service<Request<B>> for WebSocketService {
+    type Response = Response<String>;
+    type Error = Infallible;
+    type Future = Ready<Result<Response<String>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
+        ready(Ok(answer(&self.shared, request, &peer, false, |client, upgrade| {
+            let socket = async { Some(websocket::serve(Buffered::new(TokioIo::new(upgrade.await.ok()?)))) };
+            self.shared.io_threads.spawn(client.serve_when(socket));
+        })))
+    }
+}
+
+impl fmt::Debug for WebSocketService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WebSocketService").finish_non_exhaustive()
+    }
+}
+
+/// Answers the first request on one of the server's own listeners.
+pub(super) async fn handshake(
+    shared: &Arc<ServerShared>,
+    socket: Socket,
+    peer: Peer,
+    uses_tls: bool,
+) -> Option<(Admitted, Socket)> {
+    let accepted = Mutex::new(None);
+    let service = service_fn(|request| {
+        let mut response =
+            answer(shared, request, &peer, uses_tls, |client, upgrade| *accepted.lock() = Some((client, upgrade)));
+        response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
+        ready(Ok::<_, Infallible>(response))
+    });
+    let connection = http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).serve_connection(TokioIo::new(socket), service);
+    connection.with_upgrades().await.ok()?;
+    let (client, upgrade) = accepted.into_inner()?;
+    Some((client, websocket::serve(TokioIo::new(upgrade.await.ok()?))))
+}
+
+/// Returns the response to a request from `peer`. Calls `accept` if the client is admitted.
+fn answer<B>(
+    shared: &Arc<ServerShared>,
+    mut request: Request<B>,
+    peer: &Peer,
+    uses_tls: bool,
+    accept: impl FnOnce(Admitted, OnUpgrade),
+) -> Response<String> {
+    let (Some(response), Some(upgrade)) = (websocket::accept(&request), request.extensions_mut().remove()) else {
+        let text =
+            format!("this is an rpcnet server: connect with WebSocket over HTTP/1.1 and the subprotocol {PROTOCOL}");
+        return refusal(StatusCode::BAD_REQUEST, text);
+    };
+    let (web, accounts, headers) = (&shared.config.settings().listeners.web, &shared.host.accounts, request.headers());
+    let addr = web.client_addr(peer.addr, headers.get_all("x-forwarded-for").iter().map(HeaderValue::as_bytes));
+    if let Some(origin) = headers.get_all(ORIGIN).iter().find(|origin| !web.allows_origin(origin.as_bytes())) {
+        let origin = printable(&String::from_utf8_lossy(origin.as_bytes()));
+        accounts.refusals.count(Refusal::PermissionDenied);
+        accounts.log(addr, "client refused: `with_allowed_origins` does not contain ", origin);
+        return refusal(StatusCode::FORBIDDEN, "connection refused: this origin is not allowed".to_owned());
+    }
+    let peer = Peer { certificates: peer.certificates.clone(), ..Peer::new(Carrier::WebSocket, addr) };
+    match if uses_tls { Admitted::new(shared, peer) } else { Admitted::without_tls(shared, peer, None) } {
+        Ok(client) => {
+            accept(client, upgrade);
+            response
+        }
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => refusal(StatusCode::FORBIDDEN, error.to_string()),
+        Err(error) => refusal(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+    }
+}
+
+fn refusal(status: StatusCode, text: String) -> Response<String> {
+    let mut response = Response::new(text + "\n");
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+}
+
+/// The maximum size of a request's head, which may contain the cookies of a browser.
+const HEAD_BYTES_MAX: usize = 32 * 1024;

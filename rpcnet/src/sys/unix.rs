@@ -1,0 +1,65 @@
+//! Unix sockets.
+
+use std::{
+    fs, io,
+    os::{fd::OwnedFd, unix::fs::FileTypeExt},
+    path::Path,
+};
+
+use socket2::{Domain, SockAddr, Socket, Type};
+use tokio::net::{UnixListener, UnixStream};
+
+use super::sockets::BACKLOG;
+
+/// Listens on `path`. Replaces a socket file on which no process listens any more, and no other file.
+pub(crate) fn listen(path: &Path) -> io::Result<Socket> {
+    let addr = SockAddr::unix(path)?;
+    if let Ok(file) = fs::symlink_metadata(path) {
+        if !file.file_type().is_socket() {
+            return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket"));
+        }
+        match open()?.connect(&addr) {
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => fs::remove_file(path)?,
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            _ => return Err(io::Error::new(io::ErrorKind::AddrInUse, "another server listens there; stop it first")),
+        }
+    }
+    let socket = open()?;
+    socket.bind(&addr)?;
+    socket.listen(BACKLOG)?;
+    Ok(socket)
+}
+
+fn open() -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_nonblocking(true)?;
+    Ok(socket)
+}
+
+pub(crate) fn is_bound_to(socket: &Socket, path: &Path) -> bool {
+    socket.local_addr().is_ok_and(|addr| addr.as_pathname() == Some(path)) && path.exists()
+}
+
+pub(crate) async fn connect(path: &Path) -> io::Result<UnixStream> {
+    UnixStream::connect(path).await
+}
+
+/// Registers an accepted socket with the current runtime.
+pub(crate) fn register(socket: Socket) -> io::Result<UnixStream> {
+    UnixStream::from_std(OwnedFd::from(socket).into())
+}
+
+pub(crate) struct Listener(UnixListener);
+
+impl Listener {
+    pub(crate) fn new(socket: Socket) -> io::Result<Self> {
+        UnixListener::from_std(OwnedFd::from(socket).into()).map(Self)
+    }
+
+    /// Returns the next connection, which is not registered with a runtime, and the user id of its peer.
+    pub(crate) async fn accept(&self) -> io::Result<(Socket, u32)> {
+        let (stream, _) = self.0.accept().await?;
+        let uid = stream.peer_cred()?.uid();
+        Ok((OwnedFd::from(stream.into_std()?).into(), uid))
+    }
+}

@@ -1,0 +1,81 @@
+//! Targets without a network address.
+
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    io,
+    panic::AssertUnwindSafe,
+    path::PathBuf,
+    pin::Pin,
+    sync::Arc,
+};
+
+use futures::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{Inner, Route, Target};
+
+impl Target {
+    /// Creates the target of a Unix socket, like the text `unix:PATH`. Requires the feature `tcp`.
+    pub fn unix(path: impl Into<PathBuf>) -> Self {
+        let path = path.into();
+        Self { inner: Inner::Local(format!("unix:{}", path.display())), route: Route::Unix(path) }
+    }
+
+    /// Creates a target whose connections are the byte streams that `open` returns, such as named pipes or the channels
+    /// of a tunnel. Requires the feature `tcp`.
+    ///
+    /// The client calls `open` to connect, and to reconnect. rpcnet neither encrypts nor authenticates these streams.
+    /// `name` appears in errors and logs. See [`Server::serve_stream`](crate::Server::serve_stream) for an example.
+    pub fn from_streams<F, S>(name: impl Into<String>, open: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<S>> + Send + 'static,
+        S: AsyncRead + AsyncWrite + Send + 'static,
+    {
+        let open = move || -> Opening {
+            let opening = open();
+            Box::pin(async { Ok(Box::pin(opening.await?) as _) })
+        };
+        Self {
+            inner: Inner::Local(name.into()),
+            route: Route::Stream(Opener(Arc::new(AssertUnwindSafe(Box::new(open))))),
+        }
+    }
+}
+
+/// A function that opens byte streams. It equals only its clones.
+#[derive(Clone)]
+pub(crate) struct Opener(Arc<AssertUnwindSafe<Box<Open>>>);
+
+type Open = dyn Fn() -> Opening + Send + Sync;
+type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
+
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Send> ByteStream for S {}
+
+impl Opener {
+    pub(crate) fn call(&self) -> Opening {
+        (self.0.0)()
+    }
+}
+
+impl PartialEq for Opener {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Opener {}
+
+impl Hash for Opener {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        Arc::as_ptr(&self.0).hash(state);
+    }
+}
+
+impl fmt::Debug for Opener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}

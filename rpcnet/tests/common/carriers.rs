@@ -1,0 +1,171 @@
+//! Runs a test on each carrier that the features provide.
+
+use std::{cell::Cell, sync::Arc, thread};
+
+use rpcnet::{Carrier, Server, ServerConfigBuilder, Target};
+
+use super::proxy::Proxy;
+
+const ALL: &[Carrier] = &[
+    Carrier::Quic,
+    #[cfg(feature = "tcp")]
+    Carrier::Tcp,
+    #[cfg(feature = "websocket")]
+    Carrier::WebSocket,
+    #[cfg(all(feature = "tcp", unix))]
+    Carrier::Unix,
+    #[cfg(feature = "tcp")]
+    Carrier::Stream,
+];
+
+thread_local!(static CURRENT: Cell<Option<Carrier>> = const { Cell::new(None) });
+
+/// Runs `test` for all carriers at once, each on a thread that has the name of its carrier.
+pub fn on_each<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
+    thread::scope(|scope| {
+        for &carrier in ALL {
+            let test = &test;
+            let run = move || {
+                CURRENT.set(Some(carrier));
+                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(test());
+            };
+            thread::Builder::new().name(carrier.to_string()).spawn_scoped(scope, run).expect("a thread");
+        }
+    });
+}
+
+/// The way to one server over the carrier of the test.
+pub struct Way {
+    pub carrier: Carrier,
+    directory: tempfile::TempDir,
+}
+
+/// A path to a server that can start to drop everything.
+pub enum BlackHole {
+    Packets(Proxy),
+    Bytes(tokio::sync::watch::Sender<bool>),
+}
+
+impl BlackHole {
+    pub fn swallow(&self) {
+        match self {
+            Self::Packets(proxy) => proxy.swallow(true),
+            Self::Bytes(swallows) => drop(swallows.send_replace(true)),
+        }
+    }
+}
+
+impl Way {
+    pub fn new() -> Self {
+        Self {
+            carrier: CURRENT.get().expect("called by `on_each`"),
+            directory: tempfile::tempdir().expect("a directory"),
+        }
+    }
+
+    pub fn unix_socket(&self) -> std::path::PathBuf {
+        self.directory.path().join("server")
+    }
+
+    pub fn configure(&self, config: ServerConfigBuilder) -> ServerConfigBuilder {
+        match self.carrier {
+            #[cfg(feature = "tcp")]
+            Carrier::Tcp | Carrier::WebSocket => config.with_tcp_fallback(true),
+            #[cfg(feature = "tcp")]
+            Carrier::Unix => config.with_unix_socket(self.unix_socket()),
+            _ => config,
+        }
+    }
+
+    pub fn target(&self, server: &Arc<Server>) -> Target {
+        match self.carrier {
+            #[cfg(feature = "tcp")]
+            Carrier::Unix => Target::unix(self.unix_socket()),
+            #[cfg(feature = "tcp")]
+            Carrier::Stream => {
+                let server = Arc::downgrade(server);
+                Target::from_streams("pipe", move || std::future::ready(streams::pipe(&server)))
+            }
+            _ => self.target_at(server.local_addr()),
+        }
+    }
+
+    fn target_at(&self, addr: std::net::SocketAddr) -> Target {
+        match self.carrier {
+            Carrier::Tcp => format!("tcp://{addr}").into(),
+            Carrier::WebSocket => format!("wss://{addr}/rpc").into(),
+            _ => addr.into(),
+        }
+    }
+
+    /// Returns a target whose first connection passes a [`BlackHole`].
+    pub async fn target_with_black_hole(&self, server: &Arc<Server>) -> (Target, BlackHole) {
+        #[cfg(feature = "tcp")]
+        if self.carrier != Carrier::Quic {
+            return self.relayed(server).await;
+        }
+        let proxy = Proxy::to(server.local_addr());
+        (proxy.addr().into(), BlackHole::Packets(proxy))
+    }
+}
+
+#[cfg(feature = "tcp")]
+pub mod streams {
+    use std::{future::pending, io, sync::Weak};
+
+    use tokio::{
+        io::{AsyncRead, AsyncWrite, DuplexStream, copy_bidirectional, duplex},
+        net::{TcpListener, TcpStream},
+        sync::watch,
+    };
+
+    use super::*;
+
+    pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+    impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
+
+    pub fn pipe(server: &Weak<Server>) -> io::Result<DuplexStream> {
+        let (near, far) = duplex(64 * 1024);
+        server.upgrade().ok_or(io::ErrorKind::NotFound)?.serve_stream(far, None, None).map_err(io::Error::other)?;
+        Ok(near)
+    }
+
+    impl Way {
+        /// Opens a byte stream to the server, without any handshake.
+        pub async fn open(&self, server: &Arc<Server>) -> Box<dyn ByteStream> {
+            match self.carrier {
+                #[cfg(unix)]
+                Carrier::Unix => Box::new(tokio::net::UnixStream::connect(self.unix_socket()).await.expect("a server")),
+                Carrier::Stream => Box::new(pipe(&Arc::downgrade(server)).expect("a server")),
+                _ => {
+                    let stream = TcpStream::connect(server.local_addr()).await.expect("a server");
+                    stream.set_nodelay(true).expect("open");
+                    Box::new(stream)
+                }
+            }
+        }
+
+        pub(super) async fn relayed(&self, server: &Arc<Server>) -> (Target, BlackHole) {
+            let (mut back, (swallows, mut swallowing)) = (self.open(server).await, watch::channel(false));
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+            let addr = listener.local_addr().expect("bound");
+            tokio::spawn(async move {
+                let (mut front, _) = listener.accept().await.expect("a client");
+                front.set_nodelay(true).expect("open");
+                tokio::select! {
+                    biased;
+                    _ = swallowing.wait_for(|swallows| *swallows) => {}
+                    _ = copy_bidirectional(&mut front, &mut back) => {}
+                }
+                // The sockets stay open.
+                pending::<()>().await;
+            });
+            let target = match self.carrier {
+                Carrier::Tcp | Carrier::WebSocket => self.target_at(addr),
+                _ => Target::from_streams("relay", move || TcpStream::connect(addr)),
+            };
+            (target, BlackHole::Bytes(swallows))
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Calls through a real firewall and real proxies. `.ci/release networks` installs them, and runs these tests as root.
+
+use std::{
+    env, fs,
+    io::Write,
+    net::SocketAddr,
+    path::Path,
+    process::{Child, Command},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use rpcnet::{Carrier, ServerConfigBuilder, Target, prelude::*, stream};
+use tokio::task::JoinSet;
+
+use crate::{
+    common::{TEST_TIMEOUT, development, own_addr, until},
+    testing::{localhost, self_signed},
+};
+
+#[rpcnet::service]
+trait Shapes {
+    #[rpc(idempotent)]
+    async fn echo(&self, bytes: Bytes) -> Result<Bytes, String>;
+    async fn count(&self, to: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+    async fn sum(&self, numbers: Streaming<u32>) -> Result<u32, String>;
+    async fn double(&self, numbers: Streaming<u32>) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+}
+
+struct MyShapes;
+
+impl Shapes for MyShapes {
+    async fn echo(&self, bytes: Bytes) -> Result<Bytes, String> {
+        Ok(bytes)
+    }
+
+    async fn count(&self, to: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        Ok(stream::iter((1..=to).map(Ok)))
+    }
+
+    async fn sum(&self, numbers: Streaming<u32>) -> Result<u32, String> {
+        Ok(numbers.fold(0, async |sum, number| sum + number.expect("a number")).await)
+    }
+
+    async fn double(&self, numbers: Streaming<u32>) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        Ok(numbers.map(|number| Ok(2 * number.expect("a number"))))
+    }
+}
+
+async fn serve(config: ServerConfigBuilder) -> Server {
+    Server::builder(config.build().expect("valid")).service(ShapesServer::new(MyShapes)).start().await.expect("free")
+}
+
+/// A client that makes small and large idempotent calls without a pause.
+struct Load {
+    connection: Client,
+    calls: Arc<AtomicU64>,
+    callers: JoinSet<()>,
+}
+
+impl Load {
+    async fn start(target: impl Into<Target>) -> Self {
+        let config = ClientConfig::development().with_wait_for_ready(true).build().expect("valid");
+        let connection = Client::connect(target, config).await.expect("a server");
+        let (calls, mut callers) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
+        for size in [64; 15].into_iter().chain([200_000]) {
+            let (client, calls, bytes) =
+                (ShapesClient::new(connection.clone()), Arc::clone(&calls), Bytes::from(vec![7; size]));
+            callers.spawn(async move {
+                loop {
+                    assert!(client.echo(bytes.clone()).await.expect("no idempotent call fails") == bytes);
+                    calls.fetch_add(1, Ordering::Relaxed);
+                }
+            });
+        }
+        Self { connection, calls, callers }
+    }
+
+    /// Checks that calls of all shapes succeed, and that no call has failed so far.
+    async fn check(&mut self) {
+        let before = self.calls.load(Ordering::Relaxed);
+        until("more calls succeed", || self.calls.load(Ordering::Relaxed) > before + 1000).await;
+        let client = ShapesClient::new(self.connection.clone());
+        let items = |item: Result<u32, _>| item.expect("an item");
+        assert_eq!(client.count(3).await.expect("a stream").map(items).collect::<Vec<_>>().await, [1, 2, 3]);
+        assert_eq!(client.sum(stream::iter([1, 2])).await.expect("a sum"), 3);
+        assert_eq!(
+            client.double(stream::iter([1, 2])).await.expect("a stream").map(items).collect::<Vec<_>>().await,
+            [2, 4]
+        );
+        assert!(self.callers.try_join_next().is_none(), "a call has failed");
+    }
+}
+
+fn run(program: &str, arguments: &[&str]) {
+    assert!(Command::new(program).args(arguments).status().expect(program).success(), "{program} {arguments:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs root and nftables"]
+async fn calls_continue_while_udp_is_dropped() {
+    if env::var_os("IN_OWN_NAMESPACE").is_none() {
+        let this = env::current_exe().expect("a program");
+        let command = ["--net", "env", "IN_OWN_NAMESPACE=1", this.to_str().expect("UTF-8"), "--ignored", "--nocapture"];
+        return run("unshare", &[&command[..], &["networks::calls_continue_while_udp_is_dropped"]].concat());
+    }
+    run("ip", &["link", "set", "lo", "up"]);
+    let block = || {
+        run("nft", &["table inet test { chain input { type filter hook input priority 0; meta l4proto udp drop; }; }"])
+    };
+    let config = || development().with_bind_addr("127.0.0.1:7443").with_tcp_fallback(true);
+    let server = serve(config()).await;
+    let mut load = Load::start(server.local_addr()).await;
+    load.check().await;
+    assert_eq!(load.connection.carrier(), Carrier::Quic);
+
+    block();
+    until("the client uses TCP", || load.connection.carrier() == Carrier::Tcp).await;
+    load.check().await;
+    let start = Instant::now();
+    let client = ShapesClient::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
+    client.expect("TCP").echo(Bytes::new()).await.expect("a response");
+    writeln!(std::io::stderr(), "first call without UDP: {:?}", start.elapsed()).expect("printed");
+
+    run("nft", &["flush ruleset"]);
+    server.shutdown(TEST_TIMEOUT).await;
+    let _server = serve(config()).await;
+    until("the client uses QUIC", || load.connection.carrier() == Carrier::Quic).await;
+    load.check().await;
+}
+
+/// A proxy's master process, which ends its workers when it is dropped.
+struct Master(Child);
+
+impl Master {
+    fn signal(&self, name: &str) {
+        run("sh", &["-c", &format!("kill -{name} {}", self.0.id())]);
+    }
+}
+
+impl Drop for Master {
+    fn drop(&mut self) {
+        self.signal("TERM");
+        self.0.wait().expect("it ends");
+    }
+}
+
+/// Reloads a proxy three times. Its old worker closes the connection each time.
+async fn reload_under_load(proxy: Master, signal: &str, target: String, server: &Server) {
+    let (mut load, monitor) = (Load::start(target).await, server.monitor());
+    let current = || -> Vec<SocketAddr> { monitor.connections().iter().map(|connection| connection.address).collect() };
+    for _ in 0..3 {
+        load.check().await;
+        let before = current();
+        // HAProxy ignores a signal that arrives while it is still starting.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        proxy.signal(signal);
+        until("the client has reconnected", || current().iter().any(|addr| !before.contains(addr))).await;
+    }
+    load.check().await;
+}
+
+fn write(directory: &Path, name: &str, text: &str) -> String {
+    fs::write(directory.join(name), text).expect("written");
+    directory.join(name).display().to_string()
+}
+
+#[tokio::test]
+#[ignore = "needs nginx"]
+async fn websocket_calls_outlast_reloads_of_nginx() {
+    let server = serve(ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0")).await;
+    let (directory, pair, addr) = (tempfile::tempdir().expect("a directory"), self_signed(&localhost()), own_addr());
+    let (certificate, key) =
+        (write(directory.path(), "cert", &pair.certificate), write(directory.path(), "key", &pair.key));
+    let (home, upstream) = (directory.path().display(), server.plaintext_websocket_addr().expect("configured"));
+    let temporary =
+        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path {home};")).concat();
+    let config = format!(
+        "daemon off; pid {home}/pid; worker_shutdown_timeout 300ms; events {{}} http {{ access_log off; {temporary} server {{
+            listen {addr} ssl; ssl_protocols TLSv1.3; ssl_certificate {certificate}; ssl_certificate_key {key};
+            location /rpc {{
+                proxy_pass http://{upstream}; proxy_http_version 1.1;
+                proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade;
+            }}
+        }} }}"
+    );
+    let nginx = Command::new("nginx").args(["-e", "stderr", "-c", &write(directory.path(), "conf", &config)]).spawn();
+    reload_under_load(Master(nginx.expect("nginx")), "HUP", format!("wss://{addr}/rpc"), &server).await;
+}
+
+#[tokio::test]
+#[ignore = "needs HAProxy"]
+async fn tcp_calls_outlast_reloads_of_haproxy() {
+    let server = serve(development().with_tcp_fallback(true)).await;
+    let (directory, addr, upstream) = (tempfile::tempdir().expect("a directory"), own_addr(), server.local_addr());
+    let config = format!(
+        "global\n maxconn 100\n hard-stop-after 300ms\nlisten rpc\n mode tcp\n bind {addr}\n timeout connect 5s\n \
+         timeout client 60s\n timeout server 60s\n server one {upstream}\n"
+    );
+    let haproxy = Command::new("haproxy").args(["-W", "-q", "-f", &write(directory.path(), "conf", &config)]).spawn();
+    reload_under_load(Master(haproxy.expect("HAProxy")), "USR2", format!("tcp://{addr}"), &server).await;
+}
