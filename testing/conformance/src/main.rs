@@ -1,6 +1,7 @@
 //! Tests whether two versions or implementations of rpcnet work together. The README describes the service and the
 //! cases.
 
+mod carrier;
 mod cases;
 #[cfg(not(feature = "basic"))]
 mod changes;

@@ -9,7 +9,7 @@ use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
 
 #[cfg(not(feature = "basic"))]
 use crate::changes::received::{ChangesServer, Describer};
-use crate::{Outcome, handler::Handler, service::ConformanceServer};
+use crate::{Outcome, carrier, handler::Handler, service::ConformanceServer};
 
 /// Runs the role `server` until the process is ended.
 pub(crate) async fn run(address: &str) -> Outcome {
@@ -27,6 +27,10 @@ pub(crate) fn config() -> ServerConfigBuilder {
 }
 
 pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
+    carrier::start(config, |config| start_services(config, handler)).await
+}
+
+async fn start_services(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
     let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
     #[cfg(not(feature = "basic"))]
     let server = server.service(ChangesServer::new(Describer)).reflection();

@@ -40,7 +40,7 @@ pub(crate) fn client_config() -> ClientConfigBuilder {
 }
 
 async fn connection(server: SocketAddr) -> Outcome<Client> {
-    Ok(Client::connect(server, client_config().build()?).await?)
+    Ok(Client::connect(crate::carrier::target(server)?, client_config().build()?).await?)
 }
 
 pub(crate) async fn connect(server: SocketAddr) -> Outcome<ConformanceClient<Client>> {

@@ -29,7 +29,7 @@ async fn compression(server: SocketAddr) -> Outcome {
     let control = connect(server).await?;
     let port = control.start_server().await?;
     let config = client_config().with_mutual_compression(true).build()?;
-    let client = ConformanceClient::connect(SocketAddr::from(([127, 0, 0, 1], port)), config).await?;
+    let client = ConformanceClient::connect(crate::carrier::target(([127, 0, 0, 1], port).into())?, config).await?;
     equal(client.upload(pattern(SIZE)).await?, u64::from(SIZE))?;
     equal(client.download(SIZE).await?, pattern(SIZE))?;
     let (received, sent) = control.message_bytes(port).await?;

@@ -1,0 +1,32 @@
+//! Runs the cases on the carriers besides QUIC, which `testing/compatibility/protocol` covers.
+
+use std::{
+    io::{BufRead, BufReader},
+    process::{Command, Stdio},
+    thread,
+};
+
+#[test]
+fn all_cases_pass_on_each_carrier() {
+    thread::scope(|scope| {
+        for carrier in ["tcp", "wss"].into_iter().chain(cfg!(unix).then_some("unix")) {
+            scope.spawn(move || run_cases(carrier));
+        }
+    });
+}
+
+fn run_cases(carrier: &str) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let command = |role| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_conformance"));
+        command.arg(role).env("CARRIER", carrier).env("TMPDIR", directory.path());
+        command
+    };
+    let mut server = command("server").stdout(Stdio::piped()).spawn().expect("a process");
+    let address = BufReader::new(server.stdout.take().expect("piped")).lines().next().and_then(Result::ok);
+    let client = command("client").arg(address.unwrap_or_default()).output();
+    server.kill().and_then(|()| server.wait()).expect("it ends");
+    let client = client.expect("a process");
+    let [out, errors] = [&client.stdout, &client.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(client.status.success() && out.contains("pass go_away"), "{carrier}:\n{out}{errors}");
+}
