@@ -21,8 +21,8 @@ RUN ldd /image/bin/* | grep -o '/lib[^ ]*' | sort --unique | xargs cp --derefere
 FROM scratch
 COPY --from=build /image /
 USER 65532:65532
-# Calls and gossip. Both use UDP.
-EXPOSE 7443/udp 7444/udp
+# Calls, their fallback, and gossip.
+EXPOSE 7443/udp 7443/tcp 7444/udp
 # Metrics, health checks and the dashboard.
 EXPOSE 9464/tcp
 # Uses the certificates that the variables RPCNET_CLIENT_… name.

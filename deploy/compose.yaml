@@ -23,6 +23,7 @@ x-client: &client
 x-node: &node
   <<: *client
   RPCNET_SERVER_BIND_ADDR: 0.0.0.0:7443
+  RPCNET_SERVER_TCP_FALLBACK: "true"
   RPCNET_SERVER_CERT: /run/secrets/node.pem
   RPCNET_SERVER_KEY: /run/secrets/node-key.pem
   RPCNET_SERVER_CLIENT_CA_CERT: /run/secrets/ca.pem

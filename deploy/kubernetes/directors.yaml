@@ -8,6 +8,7 @@ spec:
   selector: { app.kubernetes.io/name: rpcnet, app.kubernetes.io/component: director }
   ports:
     - { name: calls, port: 7443, protocol: UDP }
+    - { name: calls-tcp, port: 7443, protocol: TCP }
 ---
 apiVersion: v1
 kind: Service
@@ -20,6 +21,7 @@ spec:
   selector: { app.kubernetes.io/name: rpcnet, app.kubernetes.io/component: director }
   ports:
     - { name: calls, port: 7443, protocol: UDP }
+    - { name: calls-tcp, port: 7443, protocol: TCP }
     - { name: gossip, port: 7444, protocol: UDP }
 ---
 apiVersion: apps/v1
@@ -63,6 +65,7 @@ spec:
             - { name: RPCNET_CLUSTER_TAGS, value: role=director }
           ports:
             - { name: calls, containerPort: 7443, protocol: UDP }
+            - { name: calls-tcp, containerPort: 7443, protocol: TCP }
             - { name: gossip, containerPort: 7444, protocol: UDP }
             - { name: admin, containerPort: 9464 }
           startupProbe:

@@ -12,12 +12,14 @@ spec:
         - podSelector: { matchLabels: { app.kubernetes.io/name: rpcnet } }
       ports:
         - { port: 7443, protocol: UDP }
+        - { port: 7443, protocol: TCP }
         - { port: 7444, protocol: UDP }
     - from:
         - namespaceSelector: {}
           podSelector: { matchLabels: { rpcnet-client: "true" } }
       ports:
         - { port: 7443, protocol: UDP }
+        - { port: 7443, protocol: TCP }
     - from:
         - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
       ports:

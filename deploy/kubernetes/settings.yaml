@@ -7,6 +7,7 @@ data:
   # `[::]` serves IPv4 and IPv6. On nodes whose kernel has no IPv6, use `0.0.0.0`.
   ADMIN_ADDR: "[::]:9464"
   RPCNET_SERVER_BIND_ADDR: "[::]:7443"
+  RPCNET_SERVER_TCP_FALLBACK: "true"
   # The same address. Without it, an IPv6 address of the pod cannot be advertised.
   RPCNET_CLUSTER_SERVER_ADDR: "[::]:7443"
   RPCNET_SERVER_CERT: /run/secrets/rpcnet/node.pem

@@ -10,6 +10,7 @@ spec:
   selector: { app.kubernetes.io/name: rpcnet, app.kubernetes.io/component: worker }
   ports:
     - { name: calls, port: 7443, protocol: UDP }
+    - { name: calls-tcp, port: 7443, protocol: TCP }
     - { name: gossip, port: 7444, protocol: UDP }
 ---
 apiVersion: apps/v1
@@ -52,6 +53,7 @@ spec:
             - { name: RPCNET_CLUSTER_TAGS, value: role=worker }
           ports:
             - { name: calls, containerPort: 7443, protocol: UDP }
+            - { name: calls-tcp, containerPort: 7443, protocol: TCP }
             - { name: gossip, containerPort: 7444, protocol: UDP }
             - { name: admin, containerPort: 9464 }
           startupProbe:

@@ -38,6 +38,7 @@ fn server(server: &ServerMonitor) -> Value {
     let client = |(client, identity): &(ConnectionLoad, Option<PeerIdentity>)| {
         json!({
             "address": client.address,
+            "carrier": client.carrier.as_str(),
             "name": identity.as_ref().and_then(|identity| identity.spiffe_id().or_else(|| identity.names().next())),
             "calls": client.calls_in_flight,
             "memory": client.memory_for_messages,

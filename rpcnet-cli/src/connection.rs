@@ -15,7 +15,7 @@ use crate::{duration, metadata::MetadataArgs};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConnectionArgs {
-    /// Address of the server, such as `localhost:7443`
+    /// Address of the server, such as `localhost:7443`, `tcp://host:7443`, `wss://host/rpc` or `unix:/run/rpc.sock`
     #[arg(value_name = "HOST:PORT")]
     target: String,
 

@@ -154,7 +154,7 @@ function showCluster({ cluster }) {
 function showServers({ servers }) {
   const cards = servers.flatMap(server => {
     const clients = server.clients.slice(0, 8).map(client => element("tr", {}, element("td", { title: client.address }, client.name ?? client.address),
-      element("td", { class: "n" }, client.calls), element("td", { class: "n" }, format.bytes(client.memory))));
+      element("td", { class: "n" }, client.carrier), element("td", { class: "n" }, client.calls), element("td", { class: "n" }, format.bytes(client.memory))));
     const refusals = Object.entries(server.refusals).filter(([, count]) => count).map(([reason, count]) =>
       element("tr", {}, element("td", {}, reason.replaceAll("_", " ")), element("td", { class: "n" }, format.count(count))));
     const table = (head, rows) => element("table", {},
@@ -163,7 +163,7 @@ function showServers({ servers }) {
     const more = server.connections > clients.length ? `the busiest ${clients.length} of ${server.connections}` : "";
     return [
       element("div", { class: "card" }, element("div", { class: "row" }, element("h2", {}, "Clients" + where), element("span", { class: "dim" }, more)),
-        table(["Client", "Calls in progress", "Memory"], clients)),
+        table(["Client", "Carrier", "Calls in progress", "Memory"], clients)),
       element("div", { class: "card" },
         element("div", { class: "row" }, element("h2", {}, "Refused calls and connections" + where), element("span", { class: "dim" }, refusals.length ? "" : "none")),
         refusals.length ? table(["Reason", "Since the start"], refusals) : null),

@@ -101,7 +101,7 @@ fn fill(template: &str, name: &str, dependency: &str) -> String {
     template
         .replace("hello_rpc", &name.replace('-', "_"))
         .replace("hello-rpc", name)
-        .replace(r#"{ path = "../rpcnet/rpcnet" }"#, dependency)
+        .replace(r#"{ path = "../rpcnet/rpcnet", features = ["tcp"] }"#, dependency)
 }
 
 /// Returns whether a parent of the folder is a Cargo workspace.

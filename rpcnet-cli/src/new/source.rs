@@ -57,11 +57,12 @@ impl Source {
 
     /// Returns the value of the dependency `rpcnet` in `Cargo.toml`.
     pub(super) fn dependency(&self) -> Result<String, String> {
-        match self {
-            Self::Workspace(folder) => path_dependency(&folder.join("rpcnet")),
-            Self::Packages(_) => Ok(quoted(&format!("={VERSION}"))),
-            Self::Git { url, rev } => Ok(format!("{{ git = {}, rev = {} }}", quoted(url), quoted(rev))),
-        }
+        let source = match self {
+            Self::Workspace(folder) => format!("path = {}", quoted(utf8(&folder.join("rpcnet"))?)),
+            Self::Packages(_) => format!("version = {}", quoted(&format!("={VERSION}"))),
+            Self::Git { url, rev } => format!("git = {}, rev = {}", quoted(url), quoted(rev)),
+        };
+        Ok(format!(r#"{{ {source}, features = ["tcp"] }}"#))
     }
 
     /// Returns the table `[patch.crates-io]` for `Cargo.toml`, or an empty string if the source needs no patches.

@@ -22,7 +22,7 @@ fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
     let manifest = fs::read_to_string(format!("{folder}/Cargo.toml"))?;
     assert!(manifest.contains("name = \"my-app\""), "{manifest}");
     let package = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../rpcnet"))?;
-    let dependency = &format!("rpcnet = {{ path = {package:?} }}");
+    let dependency = &format!(r#"rpcnet = {{ path = {package:?}, features = ["tcp"] }}"#);
     assert!(manifest.contains(dependency), "{manifest}");
     assert!(!manifest.contains("[workspace]"), "{manifest}");
     assert!(fs::read_to_string(format!("{folder}/src/bin/server.rs"))?.contains("use my_app::"));
@@ -62,7 +62,8 @@ fn a_command_from_a_git_url_pins_the_commit_and_omits_credentials() -> TestResul
     let command = Installed::from("git+https://ada:secret@example.com/rpcnet.git?branch=main#0123abcd")?;
     for (options, rev) in [(&[][..], "0123abcd"), (&["--rev", "1234abc"][..], "1234abc")] {
         let manifest = command.manifest(options)?;
-        let dependency = format!(r#"rpcnet = {{ git = "https://example.com/rpcnet.git", rev = "{rev}" }}"#);
+        let dependency =
+            format!(r#"rpcnet = {{ git = "https://example.com/rpcnet.git", rev = "{rev}", features = ["tcp"] }}"#);
         assert!(manifest.contains(&dependency) && !manifest.contains("secret"), "{manifest}");
     }
     Ok(())
@@ -74,13 +75,17 @@ fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> Test
     let command = Installed::from(&format!("path+file://{parent}/my%20clone/rpcnet-cli"))?;
 
     let manifest = command.manifest(&[])?;
-    assert!(manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/my clone/rpcnet" }}"#)), "{manifest}");
+    assert!(
+        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/my clone/rpcnet", features = ["tcp"] }}"#)),
+        "{manifest}"
+    );
     let error = command.error(&["--rev", "1234abc"])?;
     assert!(error.contains("my clone`, which is not a Git clone of rpcnet; omit `--rev`"), "{error}");
 
     fs::create_dir(format!("{parent}/my clone/.git"))?;
     let manifest = command.manifest(&["--rev", "1234abc"])?;
-    let dependency = format!(r#"rpcnet = {{ git = "file://{parent}/my%20clone", rev = "1234abc" }}"#);
+    let dependency =
+        format!(r#"rpcnet = {{ git = "file://{parent}/my%20clone", rev = "1234abc", features = ["tcp"] }}"#);
     assert!(manifest.contains(&dependency), "{manifest}");
     Ok(())
 }
@@ -92,7 +97,7 @@ fn a_command_from_unpacked_packages_patches_crates_io() -> TestResult {
     let command = Installed::from(&format!("path+file://{parent}/rpcnet-cli-{VERSION}"))?;
 
     let manifest = command.manifest(&[])?;
-    assert!(manifest.contains(&format!("rpcnet = \"={VERSION}\"")), "{manifest}");
+    assert!(manifest.contains(&format!(r#"rpcnet = {{ version = "={VERSION}", features = ["tcp"] }}"#)), "{manifest}");
     let patches = names.map(|name| format!("{name} = {{ path = \"{parent}/{name}-{VERSION}\" }}\n")).concat();
     assert!(manifest.contains(&format!("[patch.crates-io]\n{patches}")), "{manifest}");
     assert_eq!(command.manifest(&["--path", &parent])?, manifest);
@@ -112,7 +117,10 @@ fn a_command_whose_source_was_moved_needs_the_option_path() -> TestResult {
     assert!(error.contains(&format!("`{parent}/old`, which was moved or deleted")), "{error}");
     assert!(error.contains("pass its folder with `--path DIR`"), "{error}");
     let manifest = command.manifest(&["--path", &format!("{parent}/new")])?;
-    assert!(manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/new/rpcnet" }}"#)), "{manifest}");
+    assert!(
+        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/new/rpcnet", features = ["tcp"] }}"#)),
+        "{manifest}"
+    );
     Ok(())
 }
 

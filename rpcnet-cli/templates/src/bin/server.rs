@@ -18,7 +18,10 @@ impl Greeting for MyGreeting {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let addr = "127.0.0.1:7443";
-    let config = ServerConfig::development().with_bind_addr(addr).build()?;
+    let config = ServerConfig::development()
+        .with_bind_addr(addr)
+        .with_tcp_fallback(true)
+        .build()?;
     let service = GreetingServer::new(MyGreeting);
     let server = Server::builder(config).service(service).start().await?;
     println!("listening on {}", server.local_addr());
