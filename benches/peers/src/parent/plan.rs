@@ -275,10 +275,10 @@ fn grid(options: &Options, payload_bytes: usize, in_flight: usize) -> Comparison
 
 /// Measures typed messages.
 fn records(options: &Options) -> Vec<Comparison> {
-    use SystemName::{Rpcnet, Tarpc, Tonic};
+    use SystemName::{Tarpc, Tonic};
     let comparison = |&(work, records, in_flight)| {
         let supports =
-            |system: &SystemName| matches!(system, Rpcnet | Tonic) || *system == Tarpc && work != Work::Ticks;
+            |system: &SystemName| system.is_rpcnet() || *system == Tonic || *system == Tarpc && work != Work::Ticks;
         let cell = |system| Cell { work, records, ..Cell::echo(system, 0, in_flight) };
         let contenders = options.systems.iter().copied().filter(supports).map(cell).collect();
         Comparison { section: Section::Records, contenders }
@@ -392,7 +392,7 @@ fn large(options: &Options) -> Vec<Comparison> {
 
 /// Measures small calls with and without background traffic for each system, on separate cores and on all cores.
 fn mixed(options: &Options) -> Vec<Comparison> {
-    let with_flow = |system: &SystemName| matches!(system, SystemName::Rpcnet | SystemName::Tonic);
+    let with_flow = |system: &SystemName| system.is_rpcnet() || matches!(system, SystemName::Tonic);
     let mut systems: Vec<_> = streaming(options).filter(with_flow).collect();
     if options.quick {
         // A quick run only measures the reference system.
@@ -418,7 +418,7 @@ fn mixed(options: &Options) -> Vec<Comparison> {
 /// batch of responses. With only 64 calls, a little more work could exceed this time and split the batch, which costs
 /// more than the work itself.
 fn layers(options: &Options) -> Vec<Comparison> {
-    let has_layers = |system: &&SystemName| matches!(system, SystemName::Rpcnet | SystemName::Tonic);
+    let has_layers = |system: &&SystemName| system.is_rpcnet() || matches!(system, SystemName::Tonic);
     let comparison = |((in_flight, arrangement), system)| {
         let plain = Cell { arrangement: Some(arrangement), ..Cell::echo(system, 64, in_flight) };
         let with_layers = Layers::value_variants().iter().map(|&layers| Cell { layers: Some(layers), ..plain.clone() });

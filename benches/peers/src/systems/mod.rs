@@ -31,7 +31,7 @@ pub(crate) use self::connectrpc::Connectrpc;
 #[cfg(feature = "more-peers")]
 pub(crate) use self::irpc::Irpc;
 pub(crate) use self::quic::Quic;
-pub(crate) use self::rpcnet::Rpcnet;
+pub(crate) use self::rpcnet::{OverQuic, OverTcp, OverUnix, Rpcnet};
 pub(crate) use self::tarpc::Tarpc;
 pub(crate) use self::tonic::Tonic;
 pub(crate) use self::udp::Udp;
@@ -127,6 +127,12 @@ pub(crate) enum SystemName {
     /// rpcnet with busy polling on both sides.
     #[serde(rename = "rpcnet-busy")]
     RpcnetBusy,
+    /// rpcnet over TCP with TLS.
+    #[serde(rename = "rpcnet-tcp")]
+    RpcnetTcp,
+    /// rpcnet over a Unix socket.
+    #[serde(rename = "rpcnet-unix")]
+    RpcnetUnix,
     /// tonic, with gRPC over HTTP/2 and TLS.
     Tonic,
     /// tarpc, with bincode over TLS.
@@ -149,6 +155,11 @@ impl SystemName {
         !matches!(self, Self::Udp | Self::Quic)
     }
 
+    /// Returns whether the system is rpcnet, on any carrier.
+    pub(crate) fn is_rpcnet(self) -> bool {
+        matches!(self, Self::Rpcnet | Self::RpcnetTcp | Self::RpcnetUnix)
+    }
+
     /// Returns the frameworks. The first one is the reference.
     pub(crate) fn frameworks() -> Vec<Self> {
         vec![
@@ -168,12 +179,20 @@ macro_rules! with_system {
     ($name:expr, $S:ident => $body:expr) => {
         match $name {
             $crate::systems::SystemName::Rpcnet => {
-                type $S = $crate::systems::Rpcnet<0>;
+                type $S = $crate::systems::Rpcnet<$crate::systems::OverQuic<0>>;
                 $body
             }
             $crate::systems::SystemName::RpcnetBusy => {
                 // Polls for 200 us, which is longer than a call over loopback takes, even if the other side sleeps.
-                type $S = $crate::systems::Rpcnet<200>;
+                type $S = $crate::systems::Rpcnet<$crate::systems::OverQuic<200>>;
+                $body
+            }
+            $crate::systems::SystemName::RpcnetTcp => {
+                type $S = $crate::systems::Rpcnet<$crate::systems::OverTcp>;
+                $body
+            }
+            $crate::systems::SystemName::RpcnetUnix => {
+                type $S = $crate::systems::Rpcnet<$crate::systems::OverUnix>;
                 $body
             }
             $crate::systems::SystemName::Tonic => {

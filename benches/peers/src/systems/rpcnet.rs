@@ -1,13 +1,14 @@
 //! rpcnet, with the typed client and handler trait that its `service` macro generates.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, ensure};
 use rpcnet::interceptors::{Call, TraceCalls};
 use rpcnet::metrics::CallMetrics;
 use rpcnet::prelude::*;
-use rpcnet::{RpcError, stream};
+use rpcnet::{Carrier, RpcError, Target, stream};
 use rpcnet_admin::Metrics;
 use serde::{Deserialize, Serialize};
 
@@ -44,10 +45,39 @@ pub(crate) trait Echo {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum EchoError {}
 
-/// rpcnet as a measured system. Both sides poll for packets for up to `BUSY_MICROS` microseconds before they sleep.
-pub(crate) struct Rpcnet<const BUSY_MICROS: u64>;
+/// rpcnet as a measured system, on the carrier `C`.
+pub(crate) struct Rpcnet<C>(C);
 
-impl<const BUSY_MICROS: u64> System for Rpcnet<BUSY_MICROS> {
+/// A carrier and its settings.
+pub(crate) trait Over: 'static {
+    const CARRIER: Carrier;
+    /// How long both sides poll for packets before they sleep.
+    const BUSY_POLLING: Duration = Duration::ZERO;
+}
+
+pub(crate) struct OverQuic<const BUSY_MICROS: u64>;
+pub(crate) struct OverTcp;
+pub(crate) struct OverUnix;
+
+impl<const BUSY_MICROS: u64> Over for OverQuic<BUSY_MICROS> {
+    const CARRIER: Carrier = Carrier::Quic;
+    const BUSY_POLLING: Duration = Duration::from_micros(BUSY_MICROS);
+}
+
+impl Over for OverTcp {
+    const CARRIER: Carrier = Carrier::Tcp;
+}
+
+impl Over for OverUnix {
+    const CARRIER: Carrier = Carrier::Unix;
+}
+
+/// Returns the path of the Unix socket, in the directory of this run.
+fn socket_path(setup: &Setup) -> PathBuf {
+    setup.certificates.key.with_file_name("rpcnet.sock")
+}
+
+impl<C: Over> System for Rpcnet<C> {
     type Client = EchoClient;
 
     fn server_threads() -> Option<usize> {
@@ -59,7 +89,11 @@ impl<const BUSY_MICROS: u64> System for Rpcnet<BUSY_MICROS> {
         let mut config = ServerConfig::builder()
             .with_bind_addr(setup.local)
             .with_cert_and_key(files.certificate.as_path(), files.key.as_path())
-            .with_busy_polling(Duration::from_micros(BUSY_MICROS));
+            .with_busy_polling(C::BUSY_POLLING)
+            .with_tcp_fallback(C::CARRIER == Carrier::Tcp);
+        if C::CARRIER == Carrier::Unix {
+            config = config.with_unix_socket(socket_path(setup));
+        }
         if let Some(mtu) = setup.mtu {
             config = config.with_max_mtu(mtu);
         }
@@ -91,14 +125,19 @@ impl<const BUSY_MICROS: u64> System for Rpcnet<BUSY_MICROS> {
         let mut config = ClientConfig::builder()
             .with_ca_cert(setup.certificates.authority.as_path())
             .with_server_name(SERVER_NAME)
-            .with_busy_polling(Duration::from_micros(BUSY_MICROS));
+            .with_busy_polling(C::BUSY_POLLING);
         if let Some(mtu) = setup.mtu {
             config = config.with_max_mtu(mtu);
         }
         if let Some(bytes) = setup.max_payload_bytes {
             config = config.with_max_message_size(message_bytes_max(bytes)?);
         }
-        EchoClient::connect(server, config.build()?).await.context("connecting with rpcnet")
+        let target = match C::CARRIER {
+            Carrier::Tcp => Target::from(format!("tcp://{server}")),
+            Carrier::Unix => Target::unix(socket_path(setup)),
+            _ => Target::from(server),
+        };
+        EchoClient::connect(target, config.build()?).await.context("connecting with rpcnet")
     }
 }
 
