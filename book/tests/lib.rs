@@ -44,6 +44,7 @@ chapters! {
     getting_started: "getting-started.md",
     concepts: "concepts.md",
     services: "services.md",
+    carriers: "carriers.md",
     streaming: "streaming.md",
     errors: "errors.md",
     evolution: "evolution.md",

@@ -121,7 +121,8 @@ fn the_reference_and_the_example_have_the_same_settings() -> io::Result<()> {
     for (section, mut expected) in sections {
         let keys = example.split("\n[").find_map(|table| table.strip_prefix(&format!("{section}]")));
         let keys = keys.unwrap_or_default().lines().filter_map(|line| line.split_once(" = "));
-        let keys: BTreeSet<_> = keys.map(|(key, _)| key.to_owned()).filter(|key| key != "development").collect();
+        let keys: BTreeSet<_> =
+            keys.map(|(key, _)| key.to_owned()).filter(|key| key != "development" && key != "without_tls").collect();
         if expected.remove("cert_and_key") {
             expected.extend(["cert".to_owned(), "key".to_owned()]);
         }
