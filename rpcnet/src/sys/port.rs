@@ -80,6 +80,7 @@ const EARLY_PACKETS_MAX: usize = 10_000;
 
 #[cfg(test)]
 mod tests {
+    #[cfg(linux)]
     use std::collections::HashSet;
 
     use super::*;

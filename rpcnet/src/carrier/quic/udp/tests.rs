@@ -12,11 +12,12 @@ use s2n_quic_core::{
     path::Tuple,
 };
 
+#[cfg(linux)]
+use super::refusals::Refusals;
 use super::{
     super::event_loop::Receive,
     batch::Batch,
     receiver::Receiver,
-    refusals::Refusals,
     socket::{SLOTS, Socket},
 };
 
@@ -91,6 +92,8 @@ async fn receives_batched_packets_separately_with_ecn() {
     }
 }
 
+/// On other systems, only another system call tells that the socket is empty.
+#[cfg(linux)]
 #[tokio::test]
 async fn emptied_socket_is_idle_until_the_next_packet() {
     let (sender, socket) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
