@@ -11,11 +11,14 @@ use std::{
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use hdrhistogram::Histogram;
-use rpcnet::{CallError, ClientConfig, ErrorKind};
+use rpcnet::{CallError, ClientConfig, ErrorKind, Target};
 use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::server::{CERTIFICATES, VictimClient};
+use crate::{
+    cli::Carrier,
+    server::{CERTIFICATES, VictimClient},
+};
 
 /// Measurements since the last report.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -35,7 +38,11 @@ pub(crate) struct Report {
 }
 
 /// Calls the server until standard input is closed. Prints a report for each line of input.
-pub(crate) fn run(server: SocketAddr) -> Result<()> {
+pub(crate) fn run(server: SocketAddr, carrier: Carrier) -> Result<()> {
+    let server = match carrier {
+        Carrier::Quic => Target::from(server),
+        Carrier::Tcp => Target::from(format!("tcp://{server}")),
+    };
     let figures = Arc::new(Mutex::new(Figures::new()?));
     let asked = Arc::clone(&figures);
     std::thread::spawn(move || {
@@ -53,8 +60,8 @@ pub(crate) fn run(server: SocketAddr) -> Result<()> {
 /// Makes small calls at a constant rate, large ones every 250 ms, and opens a new connection once a second.
 ///
 /// No call waits for an earlier one, so that a slow server does not lower the rate.
-async fn call(server: SocketAddr, figures: Arc<Mutex<Figures>>) -> Result<()> {
-    let client = connect(server).await.context("connecting the well-behaved client")?;
+async fn call(server: Target, figures: Arc<Mutex<Figures>>) -> Result<()> {
+    let client = connect(server.clone()).await.context("connecting the well-behaved client")?;
     let mut ticks = interval(Duration::from_millis(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let (small, large) = (Bytes::from(vec![1; 64]), Bytes::from(vec![2; 64 * 1024]));
@@ -65,7 +72,7 @@ async fn call(server: SocketAddr, figures: Arc<Mutex<Figures>>) -> Result<()> {
             spawn(&figures, false, echo(client.clone(), large.clone()));
         }
         if tick % 1000 == 0 {
-            let small = small.clone();
+            let (server, small) = (server.clone(), small.clone());
             spawn(&figures, false, async move {
                 let newcomer = connect(server).await.map_err(|error| (false, format!("a new client: {error}")))?;
                 echo(newcomer, small).await
@@ -96,11 +103,12 @@ async fn echo(client: VictimClient, data: Bytes) -> Result<(), Failure> {
     }
 }
 
-async fn connect(server: SocketAddr) -> Result<VictimClient> {
+async fn connect(server: Target) -> Result<VictimClient> {
     let config = ClientConfig::builder()
         .with_ca_cert(format!("{CERTIFICATES}/ca.pem"))
         .with_connect_timeout(PATIENCE)
         .with_timeout(PATIENCE)
+        .with_tcp_fallback(false)
         .build()?;
     Ok(VictimClient::connect(server, config).await?)
 }

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// Attacks an rpcnet server on loopback and measures the effect on a well-behaved client.
 #[derive(Parser, Debug)]
@@ -19,6 +19,9 @@ pub(crate) struct Cli {
 pub(crate) struct Options {
     /// Attacks to run; all of them by default.
     pub(crate) attacks: Vec<String>,
+    /// The carrier of the attacker and of the well-behaved client.
+    #[arg(long, value_enum, default_value_t = Carrier::Quic)]
+    pub(crate) carrier: Carrier,
     /// Length of each attack in seconds. `many-connections` runs 1.5 times as long.
     #[arg(long, default_value_t = 10)]
     pub(crate) seconds: u64,
@@ -36,16 +39,32 @@ pub(crate) struct Options {
     pub(crate) list: bool,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Carrier {
+    Quic,
+    Tcp,
+}
+
+impl Carrier {
+    /// Returns the name on the command line.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Quic => "quic",
+            Self::Tcp => "tcp",
+        }
+    }
+}
+
 /// The child processes that the suite starts from its own binary.
 #[derive(Subcommand, Debug)]
 pub(crate) enum Role {
     /// Runs the server.
     #[command(hide = true)]
-    Serve,
+    Serve { carrier: Carrier },
     /// Runs the well-behaved client.
     #[command(hide = true)]
-    Bystander { server: SocketAddr },
+    Bystander { server: SocketAddr, carrier: Carrier },
     /// Runs one attack against a server.
     #[command(hide = true)]
-    Attack { name: String, server: SocketAddr, seconds: u64 },
+    Attack { name: String, server: SocketAddr, carrier: Carrier, seconds: u64 },
 }

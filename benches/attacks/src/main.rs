@@ -20,9 +20,11 @@ fn main() -> ExitCode {
     let cli = Cli::parse();
     let result = match cli.role {
         None => run::run(&cli.options),
-        Some(Role::Serve) => server::run().map(|()| true),
-        Some(Role::Bystander { server }) => bystander::run(server).map(|()| true),
-        Some(Role::Attack { name, server, seconds }) => attacks::run(&name, server, seconds).map(|()| true),
+        Some(Role::Serve { carrier }) => server::run(carrier).map(|()| true),
+        Some(Role::Bystander { server, carrier }) => bystander::run(server, carrier).map(|()| true),
+        Some(Role::Attack { name, server, carrier, seconds }) => {
+            attacks::run(&name, server, carrier, seconds).map(|()| true)
+        }
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,

@@ -8,6 +8,8 @@ use rpcnet::{prelude::*, stream};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 
+use crate::cli::Carrier;
+
 /// The message that a server process prints when it is ready.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Ready {
@@ -69,13 +71,14 @@ impl Victim for Handler {
 }
 
 /// Runs the server until the parent process stops it. Log lines go to standard output, panics to standard error.
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn run(carrier: Carrier) -> Result<()> {
     tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing_subscriber::filter::LevelFilter::INFO).init();
     crate::exit_with_parent();
     Runtime::new()?.block_on(async {
         let config = ServerConfig::builder()
             .with_bind_addr((Ipv4Addr::LOCALHOST, 0))
             .with_cert_and_key(format!("{CERTIFICATES}/server.pem"), format!("{CERTIFICATES}/server-key.pem"))
+            .with_tcp_fallback(carrier == Carrier::Tcp)
             .build()?;
         let server = Server::builder(config).service(VictimServer::new(Handler)).start().await?;
         crate::say(&Ready { port: server.local_addr().port() })?;

@@ -8,7 +8,7 @@ use futures::future::{join_all, try_join_all};
 
 use super::swarm;
 use crate::hostile::{
-    CALL, Hostile, Log, Peer, Request, Windows, arguments, binary, frame, kind, number, read_frame, status,
+    CALL, Hostile, Log, Peer, RecvStream, Request, Windows, arguments, binary, frame, kind, number, read_frame, status,
     tiny_arrays as arrays,
 };
 
@@ -55,7 +55,7 @@ pub(super) async fn high_ids(hostile: Hostile) {
 }
 
 /// Reads frames until a response arrives, and records its status.
-async fn read_answer(receive: &mut quinn::RecvStream, log: &Log) -> Result<()> {
+async fn read_answer(receive: &mut RecvStream, log: &Log) -> Result<()> {
     loop {
         let (kind, payload) = read_frame(receive).await?;
         if kind == kind::RESPONSE {
@@ -74,7 +74,7 @@ async fn repeat_batch(peer: &Peer, hostile: Hostile, calls: u32, request: impl F
     let batch = Bytes::from((0..calls).flat_map(request).collect::<Vec<_>>());
     let (mut send, mut receive) = peer.lane(&[]).await?;
     loop {
-        let write = async { anyhow::Ok(send.write_chunk(batch.clone()).await?) };
+        let write = send.write_chunk(batch.clone());
         let read = async {
             for _ in 0..calls {
                 read_answer(&mut receive, &hostile.log).await?;
@@ -178,7 +178,7 @@ pub(super) async fn stopped_answers(hostile: Hostile) {
     swarm(hostile, 1, Windows::OPEN, async |peer, hostile| {
         let stop = async {
             loop {
-                peer.quic.accept_uni().await?.stop(0_u32.into())?;
+                peer.link.accept_uni().await?.stop()?;
             }
         };
         let (mut send, mut receive) = peer.lane(&[]).await?;

@@ -6,7 +6,10 @@ use anyhow::Result;
 use futures::future::join_all;
 use tokio::time::{interval, sleep, timeout};
 
-use crate::hostile::{ATTACKER, CONTROL, Hostile, Peer, Request, Windows, arguments, binary, kind, read_frame};
+use crate::{
+    cli::Carrier,
+    hostile::{ATTACKER, CONTROL, Hostile, Peer, Request, Windows, arguments, binary, kind, read_frame},
+};
 
 pub(super) async fn many(hostile: Hostile) {
     let dialers = (0..DIALERS).map(async |_| {
@@ -28,14 +31,35 @@ pub(super) async fn many(hostile: Hostile) {
 pub(super) async fn abandoned(hostile: Hostile) {
     loop {
         // Abandons the handshake after sending the first packet.
-        if let Ok(connecting) = hostile.handshake(Windows::NARROW) {
-            let _ = timeout(Duration::from_micros(100), connecting).await;
-            hostile.log.done(1);
+        match hostile.carrier {
+            Carrier::Quic => drop(timeout(Duration::from_micros(100), hostile.handshake(Windows::NARROW)).await),
+            Carrier::Tcp => {
+                let _stream = hostile.tcp_client_hello().await;
+                sleep(Duration::from_micros(100)).await;
+            }
         }
+        hostile.log.done(1);
     }
 }
 
 pub(super) async fn pending_handshakes(hostile: Hostile) {
+    match hostile.carrier {
+        Carrier::Quic => pending_quic_handshakes(hostile).await,
+        Carrier::Tcp => pending_tcp_handshakes(hostile).await,
+    }
+}
+
+async fn pending_tcp_handshakes(hostile: Hostile) {
+    join_all((0..2000).map(async |_| {
+        loop {
+            let _stream = hostile.tcp_client_hello().await.inspect(|_| hostile.log.done(1));
+            sleep(Duration::from_secs(2)).await;
+        }
+    }))
+    .await;
+}
+
+async fn pending_quic_handshakes(hostile: Hostile) {
     // The handshakes pass through a relay that drops the server's packets, so they stay pending on the server.
     let Ok(relay) = tokio::net::UdpSocket::bind((ATTACKER, 0)).await else { return };
     let Ok(address) = relay.local_addr() else { return };
@@ -50,7 +74,7 @@ pub(super) async fn pending_handshakes(hostile: Hostile) {
     let mut relayed = hostile.clone();
     relayed.server = address;
     let dialers = join_all((0..2000).map(async |_| {
-        while let Ok(connecting) = relayed.handshake(Windows::NARROW) {
+        while let Ok(connecting) = relayed.quic_handshake(Windows::NARROW) {
             let _ = timeout(Duration::from_secs(2), connecting).await;
         }
     }));
@@ -78,10 +102,9 @@ pub(super) async fn slow_hellos(hostile: Hostile) {
     join_all((0..1000).map(async |index: u64| {
         sleep(Duration::from_millis(index)).await;
         loop {
-            let Ok(connecting) = hostile.handshake(Windows::NARROW) else { continue };
-            match connecting.await {
-                Ok(quic) => {
-                    if let Ok((mut send, _receive)) = quic.open_bi().await {
+            match hostile.handshake(Windows::NARROW).await {
+                Ok(link) => {
+                    if let Ok((mut send, _receive)) = link.open_bi().await {
                         for byte in hello.iter().chain(std::iter::repeat(&0)) {
                             if send.write_all(&[*byte]).await.is_err() {
                                 break;
@@ -89,9 +112,7 @@ pub(super) async fn slow_hellos(hostile: Hostile) {
                             sleep(Duration::from_secs(1)).await;
                         }
                     }
-                    if let Some(reason) = quic.close_reason() {
-                        hostile.log.ended(&reason);
-                    }
+                    hostile.log_end(&link);
                 }
                 Err(_) => {
                     hostile.log.refused();

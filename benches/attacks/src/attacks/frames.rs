@@ -3,10 +3,11 @@
 use anyhow::Result;
 use bytes::Bytes;
 use futures::future::try_join_all;
-use quinn::SendStream;
 
 use super::swarm;
-use crate::hostile::{CALL, Hostile, Request, STREAMING, Windows, arguments, binary, frame, kind, number, read_frame};
+use crate::hostile::{
+    CALL, Hostile, Request, STREAMING, SendStream, Windows, arguments, binary, frame, kind, number, read_frame,
+};
 
 /// Writes the same frames repeatedly.
 async fn flood(send: &mut SendStream, hostile: &Hostile, frames: &[u8]) -> Result<()> {
@@ -22,7 +23,7 @@ pub(super) async fn pings(hostile: Hostile) {
         let (mut send, mut receive) = peer.control;
         let ping = frame(kind::PING, b"attacker");
         let read = async {
-            while receive.read_chunk(usize::MAX, true).await?.is_some() {}
+            while receive.read_chunk(usize::MAX).await?.is_some() {}
             anyhow::Ok(())
         };
         tokio::try_join!(flood(&mut send, &hostile, &ping), read).map(|_| ())
@@ -80,7 +81,7 @@ pub(super) async fn tiny_packets(hostile: Hostile) {
         loop {
             for byte in &request {
                 send.write_all(&[*byte]).await?;
-                // Lets quinn send this byte before the next one is written, so that each byte gets its own packet.
+                // Lets the connection send this byte before the next one is written, so that each byte gets its own packet.
                 tokio::task::yield_now().await;
             }
             read_frame(&mut receive).await?;
@@ -96,7 +97,7 @@ pub(super) async fn tiny_windows(hostile: Hostile) {
     swarm(hostile, 1, Windows::NARROW, async |peer, hostile| {
         let streams = (0..64).map(async |_| {
             let (_send, mut receive) = peer.open(STREAMING, &call).await?;
-            while receive.read_chunk(16, true).await?.is_some() {
+            while receive.read_chunk(16).await?.is_some() {
                 hostile.log.done(1);
             }
             anyhow::Ok(())

@@ -22,7 +22,7 @@ pub(super) async fn slow_readers(hostile: Hostile) {
     let requests = downloads(15, LARGE.into());
     swarm(hostile, 9, Windows { stream: 64 << 10, connection: 1 << 20 }, async |peer, _| {
         let _lane = peer.lane(&requests).await?;
-        let mut answer = peer.quic.accept_uni().await?;
+        let mut answer = peer.link.accept_uni().await?;
         // Reads one response slowly, which the server counts as progress on the whole connection.
         while answer.read_exact(&mut [0; 16 << 10]).await.is_ok() {
             sleep(Duration::from_secs(1)).await;
@@ -66,9 +66,9 @@ pub(super) async fn answers_at_once(hostile: Hostile) {
 
 /// Reads the next large response at full speed.
 async fn read_download(peer: &Peer) -> Result<()> {
-    let (mut answer, mut bytes) = (peer.quic.accept_uni().await?, 0);
-    while let Some(chunk) = answer.read_chunk(usize::MAX, true).await? {
-        bytes += chunk.bytes.len();
+    let (mut answer, mut bytes) = (peer.link.accept_uni().await?, 0);
+    while let Some(chunk) = answer.read_chunk(usize::MAX).await? {
+        bytes += chunk.len();
     }
     ensure!(bytes > LARGE as usize, "a response has only {bytes} bytes");
     Ok(())

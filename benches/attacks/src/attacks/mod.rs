@@ -12,7 +12,10 @@ use anyhow::{Context, Result};
 use futures::future::{LocalBoxFuture, join_all};
 use tokio::time::timeout;
 
-use crate::hostile::{Hostile, Log, Peer, Windows};
+use crate::{
+    cli::Carrier,
+    hostile::{Hostile, Log, Peer, Windows},
+};
 
 /// One attack.
 pub(crate) struct Attack {
@@ -102,6 +105,11 @@ impl Attack {
         ATTACKS.iter().find(|attack| attack.name == name).with_context(|| format!("no attack `{name}`; see --list"))
     }
 
+    /// Returns whether the attack is possible on a carrier.
+    pub(crate) fn applies_to(&self, carrier: Carrier) -> bool {
+        carrier == Carrier::Quic || !["unknown-connections", "address-changes", "address-flood"].contains(&self.name)
+    }
+
     /// Returns how long the attack runs if the user has asked for `seconds`.
     pub(crate) fn length(&self, seconds: u64) -> Duration {
         // Handshakes are slow, so this attack needs more time to reach the server's limit for an address.
@@ -110,13 +118,13 @@ impl Attack {
 }
 
 /// Runs an attack and prints the attacker's observations.
-pub(crate) fn run(name: &str, server: SocketAddr, seconds: u64) -> Result<()> {
+pub(crate) fn run(name: &str, server: SocketAddr, carrier: Carrier, seconds: u64) -> Result<()> {
     crate::exit_with_parent();
     let attack = Attack::find(name)?;
     // Uses a single thread, so that the attacker does not occupy all cores.
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let log = Arc::new(Log::new());
-        let hostile = Hostile::new(server, Arc::clone(&log))?;
+        let hostile = Hostile::new(server, carrier, Arc::clone(&log))?;
         let endpoint = hostile.endpoint.clone();
         // Attacks run until the timeout.
         let _ = timeout(Duration::from_secs(seconds), (attack.run)(hostile)).await;

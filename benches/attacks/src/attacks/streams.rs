@@ -61,7 +61,7 @@ pub(super) async fn silent(hostile: Hostile) {
         let mut streams = Vec::new();
         // The server permits fewer streams on later connections of an address.
         while streams.len() <= 250
-            && let Some(stream) = peer.quic.open_bi().now_or_never()
+            && let Some(stream) = peer.link.open_bi().now_or_never()
         {
             streams.push(stream?);
         }
@@ -101,15 +101,15 @@ async fn reset(peer: &Peer, hostile: &Hostile, first: &[u8]) -> Result<()> {
     let mut streams = Vec::new();
     loop {
         for _ in 0..BATCH {
-            let (mut send, receive) = peer.quic.open_bi().await?;
+            let (mut send, receive) = peer.link.open_bi().await?;
             send.write_all(first).await?;
             streams.push((send, receive));
         }
-        // Lets quinn send the data. A reset discards data that is still queued.
+        // Lets the connection send the data. A reset discards data that is still queued.
         tokio::task::yield_now().await;
-        for (mut send, mut receive) in streams.drain(..) {
-            send.reset(0_u32.into())?;
-            receive.stop(0_u32.into())?;
+        for (send, receive) in streams.drain(..) {
+            send.reset()?;
+            receive.stop()?;
         }
         hostile.log.done(BATCH);
     }

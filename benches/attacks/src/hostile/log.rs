@@ -7,6 +7,8 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
+use super::link::End;
+
 /// The log of an attack, shared by all of its tasks.
 pub(crate) struct Log {
     start: Instant,
@@ -64,19 +66,14 @@ impl Log {
         observations.first_refused.get_or_insert(after);
     }
 
-    /// Records the end of a connection if the server has closed it.
-    pub(crate) fn ended(&self, reason: &quinn::ConnectionError) {
-        use quinn::ConnectionError::{ApplicationClosed, ConnectionClosed, Reset, TimedOut};
-        if !matches!(reason, ApplicationClosed(_) | ConnectionClosed(_) | Reset | TimedOut) {
-            return;
-        }
+    /// Records that the server has closed a connection.
+    pub(crate) fn ended(&self, end: End) {
         let after = self.seconds();
         let mut observations = self.lock();
         observations.closed += 1;
         observations.first_closed.get_or_insert(after);
-        observations.invalid +=
-            u64::from(matches!(reason, ApplicationClosed(close) if close.error_code == 1_u32.into()));
-        observations.reason.get_or_insert_with(|| reason.to_string());
+        observations.invalid += u64::from(end.is_violation);
+        observations.reason.get_or_insert(end.reason);
     }
 
     /// Records a legitimate call that got no response.

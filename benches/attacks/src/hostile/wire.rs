@@ -1,7 +1,8 @@
 //! Encodes and decodes the frames of the wire protocol.
 
 use anyhow::{Context, Result};
-use quinn::RecvStream;
+
+use super::RecvStream;
 
 /// The first byte of a stream, which identifies its kind.
 pub(crate) const CONTROL: u8 = 0x01;

@@ -14,7 +14,12 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use serde::de::DeserializeOwned;
 
-use crate::{bystander, cli::Options, hostile::Observations, server::Ready};
+use crate::{
+    bystander,
+    cli::{Carrier, Options},
+    hostile::Observations,
+    server::Ready,
+};
 
 /// A child process with pipes for its input and output.
 struct Process {
@@ -53,10 +58,10 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn start() -> Result<Self> {
+    pub(super) fn start(carrier: Carrier) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         // Enables backtraces, as in production. Panic messages go to stderr and do not count as log lines.
-        command.arg("serve").env("RUST_BACKTRACE", "1").stderr(Stdio::null());
+        command.args(["serve", carrier.name()]).env("RUST_BACKTRACE", "1").stderr(Stdio::null());
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().context("starting the server")?;
         let mut output = BufReader::new(process.stdout.take().context("the server has no standard output")?);
@@ -94,9 +99,9 @@ impl Drop for Server {
 pub(super) struct Bystander(Process);
 
 impl Bystander {
-    pub(super) fn start(server: SocketAddr) -> Result<Self> {
+    pub(super) fn start(server: SocketAddr, carrier: Carrier) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("bystander").arg(server.to_string());
+        command.args(["bystander", &server.to_string(), carrier.name()]);
         Ok(Self(Process::start(command)?))
     }
 
@@ -115,7 +120,7 @@ impl Attacker {
         // Uses a lower priority, because the attacker would otherwise slow down the other processes.
         let mut command = Command::new("nice");
         command.arg("-n").arg(options.nice.to_string()).arg(std::env::current_exe()?);
-        command.args(["attack", attack]).arg(server.to_string()).arg(length.as_secs().to_string());
+        command.args(["attack", attack, &server.to_string(), options.carrier.name()]).arg(length.as_secs().to_string());
         Ok(Self(Process::start(command)?))
     }
 

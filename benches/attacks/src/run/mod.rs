@@ -6,7 +6,7 @@ mod report;
 
 use std::{fs::File, thread::sleep, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use self::{
     children::{Attacker, Bystander, Server},
@@ -15,19 +15,26 @@ use self::{
 };
 use crate::{
     attacks::{ATTACKS, Attack},
-    cli::Options,
+    cli::{Carrier, Options},
 };
 
 /// Runs the selected attacks. Returns whether the server stayed within all limits.
 pub(crate) fn run(options: &Options) -> Result<bool> {
+    let possible = ATTACKS.iter().filter(|attack| attack.applies_to(options.carrier));
     if options.list {
-        ATTACKS.iter().for_each(|attack| println!("{:<22} {}", attack.name, attack.about));
+        possible.for_each(|attack| println!("{:<22} {}", attack.name, attack.about));
         return Ok(true);
     }
     let chosen = match options.attacks.is_empty() {
-        true => ATTACKS.iter().collect(),
+        true => possible.collect(),
         false => options.attacks.iter().map(|name| Attack::find(name)).collect::<Result<Vec<_>>>()?,
     };
+    for attack in &chosen {
+        ensure!(attack.applies_to(options.carrier), "the attack `{}` needs UDP; use --carrier quic", attack.name);
+    }
+    // Each TCP connection takes a file descriptor. The child processes inherit the limit.
+    let files_max = rlimit::increase_nofile_limit(FILES_MIN)?;
+    ensure!(options.carrier == Carrier::Quic || files_max >= FILES_MIN, "raise `ulimit -Hn` to {FILES_MIN}");
     let mut outcomes = Vec::new();
     for attack in chosen {
         eprintln!("{}: {}", attack.name, attack.about);
@@ -44,8 +51,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
 /// Runs one attack against a new server.
 fn measure(attack: &'static Attack, options: &Options) -> Result<Outcome> {
-    let server = Server::start()?;
-    let mut bystander = Bystander::start(server.address)?;
+    let server = Server::start(options.carrier)?;
+    let mut bystander = Bystander::start(server.address, options.carrier)?;
     // The first second warms up caches and connections.
     sleep(Duration::from_secs(1));
     bystander.report()?;
@@ -68,3 +75,6 @@ fn measure(attack: &'static Attack, options: &Options) -> Result<Outcome> {
 
 /// The pause after an attack before the memory is measured again.
 const RECOVERY: Duration = Duration::from_secs(2);
+
+/// The number of open files that `many-connections` needs.
+const FILES_MIN: u64 = 13_000;
