@@ -8,8 +8,9 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::sleep;
 
 use super::swarm;
-use crate::hostile::{
-    CALL, Hostile, Peer, Request, STREAMING, Windows, arguments, binary, frame, kind, number, read_frame,
+use crate::{
+    cli::Carrier,
+    hostile::{CALL, Hostile, Peer, Request, STREAMING, Windows, arguments, binary, frame, kind, number, read_frame},
 };
 
 /// Encodes requests whose responses have the given size.
@@ -130,7 +131,9 @@ pub(super) async fn void_bursts(hostile: Hostile) {
 
 pub(super) async fn unread_uploads(hostile: Hostile) {
     let message = Bytes::from(frame(kind::MESSAGE, &binary(60_000)));
-    swarm(hostile, 9, Windows::OPEN, async |peer, hostile| {
+    // A connection of `qmux` stops sending when some of its streams are blocked, before its own window is full.
+    let connections = if hostile.carrier == Carrier::Tcp { 12 } else { 9 };
+    swarm(hostile, connections, Windows::OPEN, async |peer, hostile| {
         let call = [Request::new("ignore", &[]).frame(), frame(kind::MESSAGE, &arguments(None))].concat();
         let streams = (0..32).map(async |_| {
             let (mut send, _receive) = peer.open(STREAMING, &call).await?;

@@ -65,7 +65,7 @@ attacks! {
     "unread-lanes" Stop memory::unread_lanes, "32 connections with 16 streams for small calls, responses never read";
     "many-lanes" Stop memory::many_lanes, "600 connections with 16 streams, each with an unread response of 15 KB";
     "void-bursts" Endure memory::void_bursts, "230 connections with 16 streams, each with one ignored frame of 80 KB";
-    "unread-uploads" Stop memory::unread_uploads, "nine connections with 32 uploads that the handler never reads";
+    "unread-uploads" Stop memory::unread_uploads, "9 or 12 connections with 32 uploads that the handler never reads";
     "pending-calls" Stop calls::pending_calls, "69,632 pending calls without a deadline";
     "pending-calls-4" Stop calls::pending_calls_of_four, "69,632 pending calls from each of four addresses";
     "pending-metadata" Stop calls::pending_metadata, "69,632 pending calls with 64 metadata entries each";
