@@ -157,7 +157,8 @@ impl Accounts {
             return Some(self.count(account, Resource::Handshakes));
         }
         self.refusals.count(Refusal::TooManyConnections);
-        self.log(addr, "client refused: too many handshakes, in total or from its address", "");
+        // As with QUIC, this is no warning: a burst of clients reaches the limit for a moment.
+        tracing::debug!(peer = %addr, "client refused: too many handshakes, in total or from its address");
         None
     }
 
