@@ -50,7 +50,6 @@ enum Inner {
     Named(SocketAddr, String),
     Host(String, u16),
     /// The name of a target without an address.
-    #[cfg_attr(not(feature = "tcp"), expect(dead_code))]
     Local(String),
     /// Invalid text and the reason, which are reported when the client connects.
     Invalid(String, &'static str),
@@ -219,9 +218,7 @@ impl From<&str> for Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.route {
-            #[cfg(feature = "tcp")]
             Route::Tcp => f.write_str("tcp://")?,
-            #[cfg(feature = "websocket")]
             Route::WebSocket { is_secure, host, path } => {
                 return write!(f, "{}://{host}{path:?}", if *is_secure { "wss" } else { "ws" });
             }

@@ -34,15 +34,14 @@ pub(crate) struct Path {
     /// The number of stream bytes sent, without retransmissions.
     stream_bytes: AtomicUsize,
     unanswered: Notify,
-    /// The shortest time after which lost data is sent again, if the round-trip time does not determine it.
-    probe_timeout_min: Duration,
+    /// Whether the streams share one byte stream, which a layer below makes reliable.
+    pub(crate) is_byte_stream: bool,
 }
 
 #[cfg(feature = "tcp")]
 impl Path {
-    /// Creates the path of a byte stream. TCP on Linux waits at least 200 ms before it sends a lost segment again.
     pub(crate) fn of_byte_stream() -> Self {
-        Self { probe_timeout_min: Duration::from_millis(200), ..Self::default() }
+        Self { is_byte_stream: true, ..Self::default() }
     }
 
     /// Records the duration of a ping (RFC 9002, section 5).
@@ -173,7 +172,8 @@ impl Path {
     /// an eighth of the smoothed round-trip time.
     pub(crate) fn probe_timeout(&self) -> Duration {
         let smoothed_rtt = self.smoothed_rtt();
-        (smoothed_rtt + smoothed_rtt / 2 + PEERS_DELAY).max(self.probe_timeout_min)
+        let timeout = smoothed_rtt + smoothed_rtt / 2 + PEERS_DELAY;
+        if self.is_byte_stream { timeout.max(TCP_TIMEOUT_MIN) } else { timeout }
     }
 
     /// Returns the shortest round-trip time so far. It is the one least affected by processing delays at the endpoints.
@@ -200,6 +200,9 @@ pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(100);
 /// The round-trip time below which a path counts as local, as within a data center. Timers and scheduling then take
 /// longer than the delivery of a packet, so neither pacing nor further lanes help. s2n-quic uses the same value.
 pub(crate) const LOCAL_RTT_MAX: Duration = Duration::from_millis(2);
+
+/// The shortest time after which TCP on Linux sends a lost segment again.
+const TCP_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
 /// The maximum time by which peers delay acknowledgements: the default of `max_ack_delay` (RFC 9000, section 18.2).
 const PEERS_DELAY: Duration = Duration::from_millis(25);

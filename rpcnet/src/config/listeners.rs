@@ -1,37 +1,28 @@
 //! The sockets on which a server listens besides its QUIC port.
 
-#[cfg(feature = "websocket")]
-use std::net::SocketAddr;
-#[cfg(feature = "tcp")]
-use std::path::PathBuf;
+#![cfg_attr(not(feature = "websocket"), allow(dead_code))]
 
-#[cfg(feature = "websocket")]
-use super::web::{WebDraft, WebSettings};
+use std::{net::SocketAddr, path::PathBuf};
+
 use super::{ConfigError, ServerConfigBuilder};
-#[cfg(feature = "tcp")]
-use super::{ServerConfig, macros::setters};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listeners {
     /// Whether the server has no certificate, and so no QUIC port.
     is_without_tls: bool,
-    #[cfg(feature = "tcp")]
     has_tcp_fallback: bool,
-    #[cfg(feature = "tcp")]
     unix_socket: Option<PathBuf>,
     #[cfg(feature = "websocket")]
-    pub(super) web_draft: WebDraft,
+    pub(super) web_draft: super::web::WebDraft,
     /// The validated form of `web_draft`.
     #[cfg(feature = "websocket")]
-    pub(crate) web: WebSettings,
+    pub(crate) web: super::web::WebSettings,
 }
 
 /// A socket that listens for byte streams.
-#[cfg(feature = "tcp")]
 pub(crate) enum ListenAddr {
     /// TCP with TLS, at the address of the QUIC port.
     Tls,
-    #[cfg(feature = "websocket")]
     WebSocket(SocketAddr),
     Unix(PathBuf),
 }
@@ -41,7 +32,6 @@ impl Listeners {
         !self.is_without_tls
     }
 
-    #[cfg(feature = "tcp")]
     pub(crate) fn addrs(&self) -> impl Iterator<Item = ListenAddr> {
         let addrs = [
             self.has_tcp_fallback.then_some(ListenAddr::Tls),
@@ -55,7 +45,7 @@ impl Listeners {
 }
 
 #[cfg(feature = "tcp")]
-impl ServerConfig {
+impl super::ServerConfig {
     /// Returns a builder for a server without a certificate, and so without a QUIC port. Requires the feature `tcp`.
     ///
     /// Its clients arrive through a [Unix socket](ServerConfigBuilder::with_unix_socket), a proxy or an HTTP server
@@ -70,7 +60,7 @@ impl ServerConfig {
 
 impl ServerConfigBuilder {
     #[cfg(feature = "tcp")]
-    setters! {
+    super::macros::setters! {
         /// Sets whether the server also listens for TCP, at the same address and port number (default: `false`).
         ///
         /// Clients use this port if QUIC does not get through, and for `tcp://` targets. With the feature `websocket`,
@@ -84,7 +74,7 @@ impl ServerConfigBuilder {
         /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
         ///
         /// The file remains when the server stops. The next server replaces it, unless a process still listens on it.
-        /// For a server without a certificate, start with [`ServerConfig::without_tls`].
+        /// For a server without a certificate, start with [`ServerConfig::without_tls`](crate::ServerConfig::without_tls).
         ///
         /// ```no_run
         /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -103,7 +93,6 @@ impl ServerConfigBuilder {
         {
             self.listeners.web = self.check_web()?;
         }
-        #[cfg(feature = "tcp")]
         if self.listeners.is_without_tls {
             let needs_tls = [
                 ("with_tcp_fallback", self.listeners.has_tcp_fallback),

@@ -13,7 +13,7 @@ use crate::{
     Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
     carrier::{
         qmux::{self, Peer, Role},
-        tcp::{self, Accepted, Buffered, Listener, Socket},
+        tcp::{self, Accepted, Listener, Socket, buffered},
     },
     limits::{CountedConnection, Refusal, streams_of_next},
     session::serving::stop_grace,
@@ -59,7 +59,7 @@ impl Server {
     ) -> Result<(), RpcError> {
         let client =
             Admitted::without_tls(&self.shared, Peer::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
-        self.shared.io_threads.spawn(client.serve(Box::pin(Buffered::new(Box::pin(stream)))));
+        self.shared.io_threads.spawn(client.serve(buffered(stream)));
         Ok(())
     }
 }
@@ -194,7 +194,7 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
             if let Ok(client) = Admitted::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")]))) {
                 shared.io_threads.spawn(async move {
                     if let Ok(stream) = unix::register(stream) {
-                        client.serve(Box::pin(Buffered::new(stream))).await;
+                        client.serve(buffered(stream)).await;
                     }
                 });
             }
@@ -209,9 +209,9 @@ async fn handshake(
     mut peer: Peer,
 ) -> Option<(Admitted, Socket)> {
     let stream = TcpStream::from_std(stream).ok()?;
-    let (socket, is_qmux): (Socket, _) = match uses_tls {
+    let (socket, is_qmux) = match uses_tls {
         true => tcp::tls::accept(stream, &shared.config, &shared.host.accounts, &mut peer).await?,
-        false => (Box::pin(tcp::prepare(stream)), false),
+        false => (tcp::prepare(stream), false),
     };
     #[cfg(feature = "websocket")]
     if !is_qmux {

@@ -25,7 +25,7 @@ use crate::{
     Carrier, ErrorKind,
     carrier::{
         qmux::{PROTOCOL, Peer},
-        tcp::{Buffered, Socket, websocket},
+        tcp::{Socket, buffered, websocket},
     },
     limits::Refusal,
     peer_text::printable,
@@ -84,7 +84,7 @@ impl<B> tower_service::Service<Request<B>> for WebSocketService {
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
         ready(Ok(answer(&self.shared, request, &peer, false, |client, upgrade| {
-            let socket = async { Some(websocket::serve(Buffered::new(TokioIo::new(upgrade.await.ok()?)))) };
+            let socket = async { Some(websocket::serve(buffered(TokioIo::new(upgrade.await.ok()?)))) };
             self.shared.io_threads.spawn(client.serve_when(socket));
         })))
     }

@@ -1,11 +1,10 @@
 //! The scheme of a target, which chooses the carrier.
 
-#[cfg(feature = "tcp")]
-use std::path::PathBuf;
+#![cfg_attr(not(feature = "websocket"), allow(dead_code))]
 
-use super::Target;
-#[cfg(feature = "tcp")]
-use super::{Carrier, streams::Opener};
+use std::{fmt, path::PathBuf};
+
+use super::{Carrier, Inner, Target};
 
 /// The way to a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -13,39 +12,37 @@ pub(crate) enum Route {
     /// QUIC, or TCP if that fails.
     #[default]
     Any,
-    #[cfg(feature = "tcp")]
     Tcp,
     /// `host` is the value of the header `Host`. `path` includes the query, which may contain a secret.
-    #[cfg(feature = "websocket")]
-    WebSocket { is_secure: bool, host: String, path: Path },
-    #[cfg(feature = "tcp")]
+    WebSocket {
+        is_secure: bool,
+        host: String,
+        path: Path,
+    },
     Unix(PathBuf),
     #[cfg(feature = "tcp")]
-    Stream(Opener),
+    Stream(super::streams::Opener),
 }
 
-#[cfg(feature = "tcp")]
 impl Route {
     /// Returns the carrier of the route's byte stream.
     pub(crate) fn carrier(&self) -> Carrier {
         match self {
             Self::Any | Self::Tcp => Carrier::Tcp,
-            #[cfg(feature = "websocket")]
             Self::WebSocket { .. } => Carrier::WebSocket,
             Self::Unix(_) => Carrier::Unix,
+            #[cfg(feature = "tcp")]
             Self::Stream(_) => Carrier::Stream,
         }
     }
 }
 
 /// The path and the query of a URL. Only the path is printed.
-#[cfg(feature = "websocket")]
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Path(pub(crate) String);
 
-#[cfg(feature = "websocket")]
-impl std::fmt::Debug for Path {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for Path {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.split('?').next().unwrap_or_default())
     }
 }
@@ -56,7 +53,13 @@ pub(super) fn parse(text: &str) -> Option<Target> {
     let parsed = match (&*scheme.to_ascii_lowercase(), rest.strip_prefix("//")) {
         // `unix:7443` is a host with a port.
         ("unix", _) if rest.parse::<u16>().is_ok() => return None,
-        ("unix", path) => unix(path.unwrap_or(rest)),
+        ("unix", _) | ("tcp", Some(_)) if !cfg!(feature = "tcp") => {
+            Err("needs the feature `tcp` of the crate `rpcnet`")
+        }
+        ("ws" | "wss", Some(_)) if !cfg!(feature = "websocket") => {
+            Err("needs the feature `websocket` of the crate `rpcnet`")
+        }
+        ("unix", path) => Some(path.unwrap_or(rest)).filter(|path| !path.is_empty()).map(unix).ok_or("has no path"),
         (_, None) => return None,
         (_, Some(rest)) if rest.split(['/', '?']).next().is_some_and(|host| host.contains('@')) => {
             Err("contains credentials, which belong in the metadata of calls")
@@ -69,25 +72,15 @@ pub(super) fn parse(text: &str) -> Option<Target> {
     Some(parsed.unwrap_or_else(|reason| Target::invalid(text, reason)))
 }
 
-#[cfg(feature = "tcp")]
-fn unix(path: &str) -> Result<Target, &'static str> {
-    if path.is_empty() { Err("has no path") } else { Ok(Target::unix(path)) }
+pub(super) fn unix(path: impl Into<PathBuf>) -> Target {
+    let path = path.into();
+    Target { inner: Inner::Local(format!("unix:{}", path.display())), route: Route::Unix(path) }
 }
 
-#[cfg(feature = "tcp")]
 fn tcp(host_and_port: &str) -> Result<Target, &'static str> {
     Ok(Target { route: Route::Tcp, ..super::split_host_and_port(host_and_port)?.into() })
 }
 
-#[cfg(not(feature = "tcp"))]
-fn tcp(_: &str) -> Result<Target, &'static str> {
-    Err("needs the feature `tcp` of the crate `rpcnet`")
-}
-
-#[cfg(not(feature = "tcp"))]
-use tcp as unix;
-
-#[cfg(feature = "websocket")]
 fn websocket(rest: &str, is_secure: bool) -> Result<Target, &'static str> {
     let rest = rest.split('#').next().unwrap_or_default();
     let (host, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
@@ -99,11 +92,6 @@ fn websocket(rest: &str, is_secure: bool) -> Result<Target, &'static str> {
     let path = Path(format!("/{}", path.strip_prefix('/').unwrap_or(path)));
     let route = Route::WebSocket { is_secure, host: host.to_owned(), path };
     Ok(Target { route, ..super::split_host_and_port(&with_port)?.into() })
-}
-
-#[cfg(not(feature = "websocket"))]
-fn websocket(_: &str, _: bool) -> Result<Target, &'static str> {
-    Err("needs the feature `websocket` of the crate `rpcnet`")
 }
 
 #[cfg(all(test, feature = "websocket"))]

@@ -6,7 +6,6 @@ use std::{
     io,
     panic::AssertUnwindSafe,
     path::PathBuf,
-    pin::Pin,
     sync::Arc,
 };
 
@@ -14,12 +13,12 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Inner, Route, Target};
+use crate::carrier::tcp::{Socket, buffered};
 
 impl Target {
     /// Creates the target of a Unix socket, like the text `unix:PATH`. Requires the feature `tcp`.
     pub fn unix(path: impl Into<PathBuf>) -> Self {
-        let path = path.into();
-        Self { inner: Inner::Local(format!("unix:{}", path.display())), route: Route::Unix(path) }
+        super::route::unix(path)
     }
 
     /// Creates a target whose connections are the byte streams that `open` returns, such as named pipes or the channels
@@ -34,7 +33,7 @@ impl Target {
     {
         let open = move || -> Opening {
             let opening = open();
-            Box::pin(async { Ok(Box::pin(opening.await?) as _) })
+            Box::pin(async { opening.await.map(buffered) })
         };
         Self {
             inner: Inner::Local(name.into()),
@@ -48,11 +47,7 @@ impl Target {
 pub(crate) struct Opener(Arc<AssertUnwindSafe<Box<Open>>>);
 
 type Open = dyn Fn() -> Opening + Send + Sync;
-type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
-
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Send> ByteStream for S {}
+type Opening = BoxFuture<'static, io::Result<Socket>>;
 
 impl Opener {
     pub(crate) fn call(&self) -> Opening {

@@ -13,7 +13,7 @@ use super::{
     record::{Batch, RECORD_BYTES},
     *,
 };
-use crate::{ErrorKind, Executed, carrier::tcp::Buffered, limits::Link, target::NO_ADDR};
+use crate::{ErrorKind, Executed, carrier::tcp::buffered, limits::Link, target::NO_ADDR};
 
 const SMALL: Parameters =
     Parameters { idle_timeout_ms: 0, connection_window: 150, stream_windows: [100; 3], streams_max: [2, 0] };
@@ -137,8 +137,7 @@ fn data_before_the_end_of_a_stream_or_connection_is_delivered() {
 
 fn end(socket: DuplexStream, role: Role, keep_alive_interval: Option<Duration>) -> Connected {
     let settings = ConnectionSettings { keep_alive_interval, ..ConnectionSettings::default() };
-    let (connected, mut driver) =
-        start(Box::pin(Buffered::new(socket)), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
+    let (connected, mut driver) = start(buffered(socket), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
     tokio::spawn(async move { driver.run().await });
     connected
 }

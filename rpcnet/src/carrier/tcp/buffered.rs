@@ -3,17 +3,18 @@
 //! rustls reads only 4 KiB at a time, so a large message would otherwise take hundreds of system calls.
 
 use std::{
-    io::{self, IoSlice},
-    mem,
+    io, mem,
     pin::{Pin, pin},
     task::{Context, Poll, ready},
 };
 
-use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, join, split};
+
+use super::Socket;
 
 /// A stream that borrows the [`spare`] buffer of its thread while it has data. It yields to other tasks after each
 /// [`BUFFER_BYTES`], so a reader can simply read until it gets `Pending`.
-pub(crate) struct Buffered<S> {
+struct Buffered<S> {
     stream: S,
     buffer: Vec<u8>,
     position: usize,
@@ -21,10 +22,10 @@ pub(crate) struct Buffered<S> {
     in_turn: usize,
 }
 
-impl<S> Buffered<S> {
-    pub(crate) fn new(stream: S) -> Self {
-        Self { stream, buffer: Vec::new(), position: 0, in_turn: 0 }
-    }
+/// Adds a buffer to the reading direction of a stream.
+pub(crate) fn buffered(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Socket {
+    let (stream, writer) = split(stream);
+    Box::pin(join(Buffered { stream, buffer: Vec::new(), position: 0, in_turn: 0 }, writer))
 }
 
 impl<S: AsyncRead + Unpin> AsyncBufRead for Buffered<S> {
@@ -73,32 +74,6 @@ pub(super) fn read_buffered(
     out.put_slice(&bytes[..length]);
     stream.consume(length);
     Poll::Ready(Ok(()))
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Buffered<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        parts: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
-    }
 }
 
 /// A buffer for each thread, which its connections use in turn.

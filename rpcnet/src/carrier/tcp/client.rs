@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr};
 use socket2::Type;
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::{Buffered, Socket, tls};
+use super::{buffered, tls};
 use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
@@ -24,23 +24,21 @@ pub(in crate::carrier) async fn connect(
     config: &ClientConfig,
 ) -> Result<Connected, RpcError> {
     let peer = &mut Peer::new(route.carrier(), addr);
-    let socket: Socket = match route {
+    let socket = match route {
         Route::Any | Route::Tcp => tls::connect(open(addr, config).await?, PROTOCOL, server_name, config, peer).await?,
         #[cfg(feature = "websocket")]
         Route::WebSocket { is_secure, host, path } => {
             let stream = open(addr, config).await?;
             let socket = match is_secure {
                 true => tls::connect(stream, super::websocket::HTTP, server_name, config, peer).await?,
-                false => Box::pin(super::prepare(stream)),
+                false => super::prepare(stream),
             };
             super::websocket::connect(socket, host, &path.0).await?
         }
-        Route::Unix(path) => {
-            Box::pin(Buffered::new(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?))
-        }
-        Route::Stream(open) => {
-            Box::pin(Buffered::new(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?))
-        }
+        #[cfg(not(feature = "websocket"))]
+        Route::WebSocket { .. } => return Err(not_opened(Carrier::WebSocket, io::ErrorKind::Unsupported.into())),
+        Route::Unix(path) => buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?),
+        Route::Stream(open) => open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?,
     };
     let (connected, mut driver) = qmux::start(socket, peer.clone(), Role::Client, &config.settings().connection);
     tokio::spawn(async move { driver.run().await });

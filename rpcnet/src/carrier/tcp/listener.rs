@@ -22,7 +22,6 @@ pub(crate) fn bind(
 ) -> Result<ListeningSocket, RpcError> {
     let (kind, ip_addr) = match addr {
         ListenAddr::Tls => (TLS, port),
-        #[cfg(feature = "websocket")]
         ListenAddr::WebSocket(addr) => (WEBSOCKET, *addr),
         ListenAddr::Unix(_) => (UNIX, NO_ADDR),
     };
@@ -89,6 +88,5 @@ impl ListeningSocket {
 
 // The kinds of sockets. They are part of the messages of a hand-over.
 const TLS: u8 = 1;
-#[cfg(feature = "websocket")]
 const WEBSOCKET: u8 = 2;
 const UNIX: u8 = 3;

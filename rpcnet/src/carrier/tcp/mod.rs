@@ -14,7 +14,7 @@ use tokio::{
     net::TcpStream,
 };
 
-pub(crate) use buffered::Buffered;
+pub(crate) use buffered::buffered;
 pub(super) use buffered::{BUFFER_BYTES, spare};
 pub(super) use client::connect;
 pub(crate) use listener::{Accepted, Listener, bind};
@@ -30,17 +30,17 @@ pub(crate) trait BufferedStream: AsyncBufRead + AsyncWrite + Send {}
 impl<S: AsyncBufRead + AsyncWrite + Send> BufferedStream for S {}
 
 /// Prepares a TCP connection for small calls next to large ones.
-pub(crate) fn prepare(stream: TcpStream) -> Buffered<TcpStream> {
+pub(crate) fn prepare(stream: TcpStream) -> Socket {
     // This fails if the peer has reset the connection, which the first read reports.
     let _ = stream.set_nodelay(true);
     // The kernel would otherwise take megabytes of a large message, and later calls would wait behind them.
     limit_unsent(&stream, BUFFER_BYTES as u32);
-    Buffered::new(stream)
+    buffered(stream)
 }
 
 /// Ends the sending direction, and reads until the peer has closed its own. Closing a socket with unread data resets
 /// the connection, which can discard data that the peer has not read yet.
-pub(super) async fn linger(socket: &mut (impl AsyncBufRead + AsyncWrite + Unpin)) -> io::Result<()> {
+pub(super) async fn linger(socket: &mut Socket) -> io::Result<()> {
     socket.shutdown().await?;
     while let length @ 1.. = socket.fill_buf().await?.len() {
         socket.consume(length);

@@ -5,8 +5,8 @@ use std::{future::Future, io, pin::pin, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::RaceFailures;
-use crate::{ErrorKind, RpcError};
+use super::{RaceFailures, is_permanent};
+use crate::RpcError;
 
 /// Returns the first connection that is ready. TCP starts after [`HEAD_START`], or when QUIC has failed.
 ///
@@ -19,7 +19,7 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
 ) -> Result<T, RpcError> {
     let (mut attempt, mut tcp) = (Box::pin(quic()), Box::pin(tcp));
     let mut failed = match timeout(HEAD_START, &mut attempt).await {
-        Ok(Err(error)) if !is_final(&error) => Some(error),
+        Ok(Err(error)) if !is_permanent(&error) => Some(error),
         Ok(ended) => return ended,
         Err(_) => None,
     };
@@ -33,7 +33,7 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
                     attempt.set(quic());
                 }
                 match attempt.as_mut().await {
-                    Err(error) if !is_final(&error) => failed = Some(error),
+                    Err(error) if !is_permanent(&error) => failed = Some(error),
                     ended => return ended,
                 }
             }
@@ -54,11 +54,6 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
     }
 }
 
-/// Returns whether an error of QUIC would be the same over TCP.
-fn is_final(error: &RpcError) -> bool {
-    matches!(error.kind(), ErrorKind::Tls | ErrorKind::Configuration | ErrorKind::Protocol)
-}
-
 /// The time for which QUIC tries alone. TCP needs two round trips more, so QUIC also wins on long paths.
 const HEAD_START: Duration = Duration::from_millis(200);
 
@@ -69,7 +64,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::Executed;
+    use crate::{ErrorKind, Executed};
 
     /// The milliseconds that an attempt takes, and its result. `None` never ends.
     type Attempt = Option<(u64, Result<&'static str, ErrorKind>)>;

@@ -76,6 +76,11 @@ pub(super) async fn connect(
     Ok((connection, started.elapsed()))
 }
 
+/// Returns whether another attempt to connect would fail with the same error, also on another carrier.
+pub(super) fn is_permanent(error: &RpcError) -> bool {
+    matches!(error.kind(), ErrorKind::Tls | ErrorKind::Configuration | ErrorKind::Protocol)
+}
+
 /// Returns the error of attempts that have timed out.
 pub(super) fn timed_out(target: &Target, limit: Duration) -> RpcError {
     all_failed(target, &[], Some(&no_response(target, limit)))

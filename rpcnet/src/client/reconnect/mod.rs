@@ -36,18 +36,13 @@ pub(super) async fn connect_first(
         loop {
             sleep(backoff.next(started.elapsed(), rand::random()).wanted).await;
             match connect_hedged(target, config, &load_reports, Duration::ZERO, usize::MAX).await {
-                Err(error) if !is_permanent(&error) => last = Some(error),
+                Err(error) if !super::connect::is_permanent(&error) => last = Some(error),
                 ended => return ended,
             }
         }
     };
     let connected = timeout(settings.connect_timeout, attempts).await;
     connected.unwrap_or_else(|_| Err(last.unwrap_or_else(|| timed_out(target, settings.connect_timeout))))
-}
-
-/// Returns whether another attempt to connect would fail with the same error.
-fn is_permanent(error: &RpcError) -> bool {
-    matches!(error.kind(), ErrorKind::Tls | ErrorKind::Configuration | ErrorKind::Protocol)
 }
 
 /// The task that opens new connections for a client.

@@ -149,7 +149,7 @@ impl Shared {
     async fn open_lanes(self: &Arc<Self>, count: Option<usize>) -> Result<Infallible, RpcError> {
         self.lanes.wait_overlap().await;
         let mut others = Vec::new();
-        for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.carrier(), self.carrier.path().min_rtt())) {
+        for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.path())) {
             let (lane, driver) = open_lane(&self.carrier, &self.permits, &self.load_reports).await?;
             self.spawn_lane(driver);
             others.push(lane);

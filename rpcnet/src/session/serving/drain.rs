@@ -26,7 +26,7 @@ use tokio::{
 
 use super::{Session, response_queue::ResponseQueue};
 use crate::{
-    Carrier, Context,
+    Context,
     carrier::path::PING_INTERVAL,
     lifecycle::Lifecycle,
     limits::Resource,
@@ -122,8 +122,7 @@ impl Session {
         let path = self.carrier.path();
         // A client with calls in flight gets more time, because a disconnect makes these calls fail. On a byte
         // stream, responses that count as acknowledged may still be on their way.
-        let silence_max =
-            || if self.has_calls() || self.share.link.carrier() != Carrier::Quic { GRACE } else { SHORT_GRACE };
+        let silence_max = || if self.has_calls() || path.is_byte_stream { GRACE } else { SHORT_GRACE };
         let (mut heard, mut unanswered, mut limit) = (path.heard(), 0, silence_max());
         // The shortest round-trip time is used, because measurements on a busy machine may be far too high.
         while unanswered * PING_INTERVAL < limit + 2 * path.min_rtt() {

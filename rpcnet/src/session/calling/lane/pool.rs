@@ -10,13 +10,15 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
 use tokio::sync::Notify;
 
 use super::Lane;
-use crate::{Carrier, RpcError, carrier::path::LOCAL_RTT_MAX};
+use crate::{
+    RpcError,
+    carrier::{Path, path::LOCAL_RTT_MAX},
+};
 
 /// The lanes of a connection. It has one lane at first, and opens the others when calls overlap for the first time,
 /// because this reduces the memory of an idle connection to a quarter.
@@ -88,11 +90,11 @@ impl LanePool {
     }
 }
 
-/// Returns how many lanes a connection with this round-trip time uses. On a local path, the delay after a loss
+/// Returns how many lanes a connection with this path uses. On a local path, the delay after a loss
 /// consists mostly of QUIC's timers, which do not depend on the number of lanes. On a byte stream, a loss delays all
 /// lanes alike.
-pub(crate) fn lane_count(carrier: Carrier, rtt: Duration) -> usize {
-    if rtt < LOCAL_RTT_MAX || carrier != Carrier::Quic { 1 } else { LANES_FOR_LONG_RTT }
+pub(crate) fn lane_count(path: &Path) -> usize {
+    if path.min_rtt() < LOCAL_RTT_MAX || path.is_byte_stream { 1 } else { LANES_FOR_LONG_RTT }
 }
 
 /// The number of lanes of a connection with a long round-trip time. With 1% loss and a round trip of 4 ms, four lanes
@@ -103,6 +105,8 @@ const LANES_FOR_LONG_RTT: usize = 4;
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::session::calling::permits::CallPermits;
 
@@ -117,7 +121,9 @@ mod tests {
     #[test]
     fn only_connections_with_a_long_round_trip_time_get_several_lanes() {
         for (rtt_us, expected) in [(0, 1), (300, 1), (1_999, 1), (2_000, 4), (200_000, 4)] {
-            assert_eq!(lane_count(Carrier::Quic, Duration::from_micros(rtt_us)), expected, "{rtt_us} us");
+            let (path, rtt) = (Path::default(), Duration::from_micros(rtt_us));
+            path.record(0, rtt, rtt);
+            assert_eq!(lane_count(&path), expected, "{rtt_us} us");
         }
     }
 
