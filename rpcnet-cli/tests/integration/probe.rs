@@ -31,6 +31,25 @@ async fn reports_whether_a_server_is_alive_and_ready() -> TestResult {
     check(&[&addr], 0, "alive")
 }
 
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn reaches_a_server_with_each_scheme() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let socket = folder.path().join("my server");
+    let config = ServerConfig::development().with_tcp_fallback(true).with_unix_socket(&socket);
+    let server = start(config.with_plaintext_websocket("127.0.0.1:0")).await?;
+    let (addr, plaintext) = (server.local_addr(), server.plaintext_websocket_addr().ok_or("no listener")?);
+    for target in [
+        format!("tcp://{addr}"),
+        format!("wss://{addr}/rpc"),
+        format!("ws://{plaintext}"),
+        format!("unix:{}", socket.display()),
+    ] {
+        check(&[&target], 0, "alive")?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_server_is_alive() -> TestResult {
     let server = start(ServerConfig::development().with_max_connections(1)).await?;

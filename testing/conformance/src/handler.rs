@@ -140,7 +140,7 @@ impl Conformance for Handler {
     async fn start_server(&self) -> Result<u16, Failure> {
         let server = server::start(server::config(), self.clone()).await.map_err(Failure::unexpected)?;
         let port = server.local_addr().port();
-        self.servers.lock().insert(port, Arc::new(server));
+        self.servers.lock().insert(port, server);
         Ok(port)
     }
 

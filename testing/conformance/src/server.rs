@@ -3,6 +3,7 @@
 use std::{
     future::pending,
     io::{Write, stdout},
+    sync::Arc,
 };
 
 use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
@@ -26,7 +27,7 @@ pub(crate) fn config() -> ServerConfigBuilder {
     config
 }
 
-pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
+pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Arc<Server>> {
     carrier::start(config, |config| start_services(config, handler)).await
 }
 

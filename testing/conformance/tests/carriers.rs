@@ -9,7 +9,7 @@ use std::{
 #[test]
 fn all_cases_pass_on_each_carrier() {
     thread::scope(|scope| {
-        for carrier in ["tcp", "wss"].into_iter().chain(cfg!(unix).then_some("unix")) {
+        for carrier in ["tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
             scope.spawn(move || run_cases(carrier));
         }
     });

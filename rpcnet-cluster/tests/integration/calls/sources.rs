@@ -1,8 +1,10 @@
 //! Tests of worker sources: gossip, static lists, DNS and custom ones, and of the connections to their workers.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use super::workers::{EventCounter, WorkClient, Worker, client_config, connected, join, rpc, serve_at, serve_plain};
+use super::workers::{
+    EventCounter, WorkClient, WorkServer, Worker, client_config, connected, join, rpc, serve_at, serve_plain,
+};
 use crate::common::{config, reserved_addr, sees, start, until, within};
 use rpcnet::{ErrorKind, Executed, Server, prelude::*};
 use rpcnet_cluster::{
@@ -10,6 +12,8 @@ use rpcnet_cluster::{
     WorkerSink, WorkerSource, balance::CallOutcome, membership::Time,
 };
 use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream, UdpSocket},
     sync::watch,
     time::{Instant, timeout},
 };
@@ -127,6 +131,37 @@ async fn workers_are_found_by_dns_name() {
     assert_eq!(client.name().await.expect("a response"), "one");
     let found = cluster.all_workers();
     assert!(found.iter().any(|worker| worker.addr() == server.local_addr()), "{found:?}");
+}
+
+/// Starts a worker behind a proxy that forwards TCP and drops UDP. Returns the proxy's address.
+async fn serve_behind_tcp_proxy(worker: &Worker) -> (Server, SocketAddr) {
+    let config = ServerConfig::development().with_tcp_fallback(true).build().expect("valid");
+    let server = Server::builder(config).service(WorkServer::new(worker.clone())).start().await.expect("a free port");
+    let (addr, upstream) = (reserved_addr(), server.local_addr());
+    let (listener, udp) = (TcpListener::bind(addr).await.expect("free"), UdpSocket::bind(addr).await.expect("free"));
+    tokio::spawn(async move {
+        let _never_read = udp;
+        while let (Ok((mut front, _)), Ok(mut back)) = (listener.accept().await, TcpStream::connect(upstream).await) {
+            tokio::spawn(async move { copy_bidirectional(&mut front, &mut back).await });
+        }
+    });
+    (server, addr)
+}
+
+#[tokio::test]
+async fn workers_without_udp_get_calls_over_tcp_and_fail_over() {
+    let workers = ["one", "two"].map(Worker::new);
+    let ((first, first_addr), (_second, second_addr)) =
+        (serve_behind_tcp_proxy(&workers[0]).await, serve_behind_tcp_proxy(&workers[1]).await);
+    let by_name = ClusterClient::new(DnsWorkers::new(&first_addr.to_string()).expect("an address"), client_config());
+    assert_eq!(connected(&by_name, "", 1).await.name().await.expect("a response"), "one");
+
+    let cluster = ClusterClient::new([first_addr, second_addr].into_iter().collect::<StaticWorkers>(), client_config());
+    let client = connected(&cluster, "", 2).await;
+    within("the server to stop", first.shutdown_now()).await;
+    for _ in 0..20 {
+        assert_eq!(client.name().await.expect("a response"), "two");
+    }
 }
 
 /// A source whose workers are set by the test.

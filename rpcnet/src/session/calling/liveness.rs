@@ -237,6 +237,17 @@ mod tests {
         assert_eq!(start.elapsed().as_millis(), 400);
     }
 
+    #[cfg(feature = "tcp")]
+    #[tokio::test(start_paused = true)]
+    async fn leaves_a_byte_stream_time_for_retransmissions() {
+        let (permits, path) = (CallPermits::new(1), Path::of_byte_stream());
+        path.record_round_trip(RTT);
+        let (_call, start) = (permits.try_acquire(), Instant::now());
+        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {});
+        tokio::time::timeout(Duration::from_secs(60), watching).await.expect("the path is dead");
+        assert_eq!(start.elapsed().as_millis(), 1600);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn sends_a_ping_before_a_path_counts_as_dead() {
         let (permits, path) = (CallPermits::new(1), Path::default());
