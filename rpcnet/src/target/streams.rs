@@ -6,6 +6,7 @@ use std::{
     io,
     panic::AssertUnwindSafe,
     path::PathBuf,
+    pin::Pin,
     sync::Arc,
 };
 
@@ -13,7 +14,6 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Inner, Route, Target};
-use crate::carrier::tcp::{Socket, buffered};
 
 impl Target {
     /// Creates the target of a Unix socket, like the text `unix:PATH`. Requires the feature `tcp`.
@@ -33,7 +33,7 @@ impl Target {
     {
         let open = move || -> Opening {
             let opening = open();
-            Box::pin(async { opening.await.map(buffered) })
+            Box::pin(async { Ok(Box::pin(opening.await?) as _) })
         };
         Self {
             inner: Inner::Local(name.into()),
@@ -47,7 +47,11 @@ impl Target {
 pub(crate) struct Opener(Arc<AssertUnwindSafe<Box<Open>>>);
 
 type Open = dyn Fn() -> Opening + Send + Sync;
-type Opening = BoxFuture<'static, io::Result<Socket>>;
+type Opening = BoxFuture<'static, io::Result<Pin<Box<dyn ByteStream>>>>;
+
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Send> ByteStream for S {}
 
 impl Opener {
     pub(crate) fn call(&self) -> Opening {

@@ -38,7 +38,7 @@ pub(in crate::carrier) async fn connect(
         #[cfg(not(feature = "websocket"))]
         Route::WebSocket { .. } => return Err(not_opened(Carrier::WebSocket, io::ErrorKind::Unsupported.into())),
         Route::Unix(path) => buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?),
-        Route::Stream(open) => open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?,
+        Route::Stream(open) => buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?),
     };
     let (connected, mut driver) = qmux::start(socket, peer.clone(), Role::Client, &config.settings().connection);
     tokio::spawn(async move { driver.run().await });
