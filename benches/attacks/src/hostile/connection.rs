@@ -81,7 +81,7 @@ impl Hostile {
     pub(crate) async fn handshake(&self, windows: Windows) -> Result<Link> {
         Ok(match self.carrier {
             Carrier::Quic => Link::Quic(self.quic_handshake(windows)?.await?),
-            Carrier::Tcp => Link::Tcp(self.tcp_handshake(windows).await?),
+            Carrier::Tcp => Link::Tcp(self.tcp_handshake(windows).await?.into()),
         })
     }
 

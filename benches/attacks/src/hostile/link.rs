@@ -8,7 +8,7 @@ use web_transport_trait::{RecvStream as _, SendStream as _, Session as _};
 #[derive(Clone)]
 pub(crate) enum Link {
     Quic(quinn::Connection),
-    Tcp(qmux::Session),
+    Tcp(Box<qmux::Session>),
 }
 
 pub(crate) enum SendStream {
