@@ -3,12 +3,13 @@
 use std::{future::Future, io, pin::pin, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{RaceFailures, is_permanent};
 use crate::RpcError;
 
-/// Returns the first connection that is ready. TCP starts after [`HEAD_START`], or when QUIC has failed.
+/// Returns the first connection that is ready. TCP starts after [`HEAD_START`], or when QUIC has failed. If TCP
+/// wins, QUIC gets a last attempt, because the earlier ones may have arrived while the server was restarting.
 ///
 /// If both fail, returns the error of QUIC, because the TCP port may belong to another program. Errors are stored in
 /// `failures` at once, because the race may be cancelled by a timeout.
@@ -23,6 +24,7 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
         Ok(ended) => return ended,
         Err(_) => None,
     };
+    let tcp_started = Instant::now();
     let over_tcp = {
         // QUIC is repeated, because a firewall may drop TCP silently while the server restarts.
         let over_quic = pin!(async {
@@ -44,7 +46,11 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
             ended = &mut tcp => ended,
         }
     };
-    let Err(error) = over_tcp else { return over_tcp };
+    let Err(error) = over_tcp else {
+        attempt.set(quic());
+        let last = timeout(tcp_started.elapsed().max(LAST_ATTEMPT_MIN), attempt).await;
+        return last.ok().filter(Result::is_ok).unwrap_or(over_tcp);
+    };
     if error.io_kind().is_none_or(|kind| kind == io::ErrorKind::PermissionDenied) {
         failures.lock().tcp = Some(error);
     }
@@ -57,11 +63,12 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
 /// The time for which QUIC tries alone. TCP needs two round trips more, so QUIC also wins on long paths.
 const HEAD_START: Duration = Duration::from_millis(200);
 
+/// The minimum time for the last attempt of QUIC. It gets as long as TCP has needed, if that is longer.
+const LAST_ATTEMPT_MIN: Duration = Duration::from_millis(50);
+
 #[cfg(test)]
 mod tests {
     use std::{cell::Cell, future::pending};
-
-    use tokio::time::Instant;
 
     use super::*;
     use crate::{ErrorKind, Executed};
@@ -88,8 +95,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn tcp_starts_after_the_head_start_or_a_failure() {
         assert_eq!(run(&[Some((205, Ok("quic")))], TCP).await, (205, Ok("quic")));
-        assert_eq!(run(&[None], TCP).await, (210, Ok("tcp")));
-        assert_eq!(run(&[REFUSED], TCP).await, (11, Ok("tcp")));
+        assert_eq!(run(&[None, None], TCP).await, (260, Ok("tcp")));
+        assert_eq!(run(&[REFUSED, REFUSED], TCP).await, (12, Ok("tcp")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn quic_is_used_if_the_server_starts_during_the_race() {
+        let quic = Some((20, Ok("quic")));
+        assert_eq!(run(&[None, quic], TCP).await, (230, Ok("quic")));
+        assert_eq!(run(&[REFUSED, quic], TCP).await, (31, Ok("quic")));
     }
 
     #[tokio::test(start_paused = true)]
