@@ -271,8 +271,8 @@ impl ClientConfigBuilder {
 
         /// Sets whether the client also tries TCP if a target has no scheme (default: `true`).
         ///
-        /// QUIC starts first. TCP follows on the same port number after 200 ms, or when QUIC has failed, and the first
-        /// connection that is ready is used. Each reconnection starts with QUIC again. The server needs
+        /// QUIC starts first. TCP follows on the same port number after a short delay, or when QUIC has failed, and is
+        /// used unless QUIC connects about as fast. Each reconnection starts with QUIC again. The server needs
         /// [`with_tcp_fallback`](crate::ServerConfigBuilder::with_tcp_fallback). Requires the feature `tcp`.
         #[cfg(feature = "tcp")]
         pub fn with_tcp_fallback(enabled: bool) => has_tcp_fallback = enabled;
