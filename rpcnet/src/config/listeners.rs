@@ -74,7 +74,7 @@ impl ServerConfigBuilder {
         /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
         ///
         /// The file remains when the server stops. The next server replaces it, unless a process still listens on it.
-        /// For a server without a certificate, start with [`ServerConfig::without_tls`](crate::ServerConfig::without_tls).
+        /// For a server without a certificate, start with [`without_tls`](crate::ServerConfig::without_tls).
         ///
         /// ```no_run
         /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {

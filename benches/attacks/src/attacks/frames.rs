@@ -81,7 +81,7 @@ pub(super) async fn tiny_packets(hostile: Hostile) {
         loop {
             for byte in &request {
                 send.write_all(&[*byte]).await?;
-                // Lets the connection send this byte before the next one is written, so that each byte gets its own packet.
+                // Lets the connection send this byte before the next is written, so that it gets its own packet.
                 tokio::task::yield_now().await;
             }
             read_frame(&mut receive).await?;
