@@ -207,7 +207,7 @@ pub use proto::ErrorClass;
 pub use rpcnet_macros::service;
 #[cfg(feature = "websocket")]
 pub use server::WebSocketService;
-pub use server::{ConnectionLoad, NotReady, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome};
+pub use server::{ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome};
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
 pub use target::{Carrier, Target};
 

@@ -35,6 +35,8 @@ pub(crate) struct Lifecycle {
     /// load.
     draining: AtomicBool,
     connections: AtomicUsize,
+    /// The part of `connections` that only stay open for this server's own calls.
+    outgoing_only: AtomicUsize,
     /// The number of [`Lifecycle::wait_for`] calls in progress. If there are none, the end of a call or connection
     /// sends no notification.
     waiting: AtomicUsize,
@@ -112,6 +114,18 @@ impl Lifecycle {
 
     pub(crate) fn connections(&self) -> usize {
         self.connections.load(Ordering::SeqCst)
+    }
+
+    /// Records that a connection only stays open for this server's own calls, until the guard is dropped.
+    pub(crate) fn count_outgoing_only(&self) -> CountGuard<'_> {
+        let counted = CountGuard::begin(&self.outgoing_only);
+        self.notify_ended();
+        counted
+    }
+
+    /// Returns whether calls can still arrive on any connection.
+    pub(crate) fn has_callers(&self) -> bool {
+        self.connections() > self.outgoing_only.load(Ordering::SeqCst)
     }
 
     /// Waits until `condition` is true. Checks it whenever a connection ends, and when no calls are left in flight.

@@ -89,17 +89,22 @@ impl Target {
         matches!(self.inner, Inner::Local(_))
     }
 
+    /// Returns an error if the target was created from invalid text.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), RpcError> {
+        let Inner::Invalid(text, reason) = &self.inner else { return Ok(()) };
+        let advice = if reason.starts_with("needs") { "" } else { "; write `host:port`, or `[::1]:port`" };
+        let message = format!("invalid address `{text}`: it {reason}{advice}");
+        Err(RpcError::new(ErrorKind::Configuration, Executed::No, message))
+    }
+
     /// Returns the addresses to connect to, in the order in which the resolver returned them.
     pub(crate) async fn resolve(&self) -> Result<Vec<SocketAddr>, RpcError> {
         let (host, port) = match &self.inner {
             Inner::Address(addr) | Inner::Named(addr, _) => return Ok(connectable(*addr)),
             Inner::Host(host, port) => (host.as_str(), *port),
             Inner::Local(_) => return Ok(vec![NO_ADDR]),
-            Inner::Invalid(text, reason) => {
-                let advice = if reason.starts_with("needs") { "" } else { "; write `host:port`, or `[::1]:port`" };
-                let message = format!("invalid address `{text}`: it {reason}{advice}");
-                return Err(RpcError::new(ErrorKind::Configuration, Executed::No, message));
-            }
+            Inner::Invalid(..) => return self.check().map(|()| Vec::new()),
         };
         let unresolved = |reason: String| {
             let message = format!("host `{host}` can't be resolved: {reason}");

@@ -1,6 +1,7 @@
 //! The context of the call that a handler serves.
 
 use std::{
+    any::Any,
     cell::RefCell,
     fmt,
     future::{Future, pending},
@@ -90,7 +91,12 @@ pub(crate) struct Origin {
     pub(crate) response_bytes_max: Option<usize>,
     /// The memory budget of the client that has made the call.
     pub(crate) memory: Option<Weak<dyn ClientMemory>>,
+    /// The state of the client for calls to the caller, if the caller serves.
+    pub(crate) caller: Option<CallerHandle>,
 }
+
+/// A reference to a client, whose type this module does not know.
+pub(crate) type CallerHandle = Weak<dyn Any + Send + Sync>;
 
 /// A handle that cancels a call, if it is still in flight.
 pub(crate) struct CancelHandle(Weak<Inner>);
@@ -321,6 +327,10 @@ impl Context {
     #[inline]
     pub(crate) fn was_queued(&self) -> bool {
         self.inner.is_queued.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn caller_handle(&self) -> Option<&CallerHandle> {
+        self.inner.origin.caller.as_ref()
     }
 
     /// Returns the maximum size in bytes of the response.

@@ -204,6 +204,7 @@ impl Connection {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Acceptor(End);
 
 impl Acceptor {

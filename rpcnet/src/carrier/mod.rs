@@ -186,6 +186,17 @@ impl Link for Connection {
 }
 
 impl Acceptor {
+    /// Returns an acceptor for another task. From then on, this one must not accept bidirectional streams.
+    pub(crate) fn split_off(&mut self) -> Self {
+        match self {
+            Self::Quic(acceptor) => Self::Quic(acceptor.split_off()),
+            #[cfg(feature = "tcp")]
+            Self::QMux(acceptor) => Self::QMux(acceptor.clone()),
+            #[cfg(test)]
+            Self::Memory(acceptor) => Self::Memory(acceptor.clone()),
+        }
+    }
+
     /// Accepts a bidirectional stream. Returns `None` if the connection was closed without an error. Cancel safe.
     pub(crate) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
         by_carrier!(self, acceptor => acceptor.accept().await)

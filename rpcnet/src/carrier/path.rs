@@ -104,7 +104,7 @@ impl Path {
     }
 
     /// Returns whether the connection has been idle for the idle timeout. In that case, the peer has closed it, too
-    /// (RFC 9000, section 10.1). Servers record no activity, and must not call this method.
+    /// (RFC 9000, section 10.1). Servers that make no calls record no activity, and must not call this method.
     ///
     /// QUIC's own timer is not sufficient if the process was suspended. When the process resumes, it may send a call or
     /// read old packets before the timer fires, which restarts the timer.

@@ -9,12 +9,19 @@ pub(super) struct Windows {
     pub(super) stream: u64,
 }
 
-/// Returns the flow-control windows of an endpoint. `connection` is the default window of a connection, in bytes.
+/// Returns the flow-control windows of an endpoint. `connection` is the default window of a connection with calls in
+/// one direction, in bytes.
 pub(super) fn windows(settings: &ConnectionSettings, connection: u32) -> Windows {
+    let connection = if settings.is_duplex { CONNECTION_WINDOW_BYTES + REQUESTS_WINDOW_BYTES } else { connection };
     Windows {
         connection: settings.connection_window_bytes.unwrap_or(connection).into(),
         stream: settings.stream_window_bytes.unwrap_or(STREAM_WINDOW_BYTES).into(),
     }
+}
+
+/// Returns how many streams for large responses a server permits to a client that may open `streams_max` other ones.
+pub(super) fn response_streams_of_client(is_duplex: bool, streams_max: u64) -> u64 {
+    if is_duplex { streams_max.min(RESPONSE_STREAMS_MAX) } else { 0 }
 }
 
 /// The maximum number of streams that a server may have open for large responses.

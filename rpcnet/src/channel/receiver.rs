@@ -45,6 +45,9 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// closed the connection.
     fn explain(&self, error: RpcError) -> RpcError;
 
+    /// Sets the memory of the incomplete message. Fails if the peer may not use as much.
+    fn reserve(&mut self, bytes: usize) -> Result<(), RpcError>;
+
     /// Records that the response has begun, so that the call cannot move any more.
     fn on_started(&mut self);
 
@@ -254,9 +257,12 @@ impl ResponseReceiver {
                 Ok(None)
             }
             FrameKind::Fragment | FrameKind::Message => {
-                let Some(message) = join(&mut self.partial, piece, self.message_bytes_max)? else {
-                    return Ok(None);
-                };
+                let is_whole = self.partial.is_empty() && piece.ends_message();
+                let message = join(&mut self.partial, piece, self.message_bytes_max)?;
+                if let (false, ResponseSource::Stream { connection, .. }) = (is_whole, &mut self.source) {
+                    connection.reserve(self.partial.len())?;
+                }
+                let Some(message) = message else { return Ok(None) };
                 match self.end.take() {
                     None => Ok(Some(ResponseEvent::Item(message))),
                     Some(head) => {

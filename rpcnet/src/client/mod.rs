@@ -2,10 +2,17 @@
 
 mod certificates;
 mod connect;
+mod duplex;
 mod raw_streaming;
 mod reconnect;
 
-use std::{fmt, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    net::SocketAddr,
+    pin::Pin,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -16,8 +23,12 @@ use crate::{
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, UnaryCall},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     proto::Status,
-    session::calling::{Connection, tasks_dropped},
+    session::{
+        calling::{Connection, LateListener, tasks_dropped},
+        serving::Host,
+    },
 };
+use duplex::Services;
 pub use reconnect::{Backoff, ConnectionState, ConnectionWatch};
 use reconnect::{ManagedConnection, ReconnectTask, State, connect_first};
 
@@ -53,6 +64,11 @@ use reconnect::{ManagedConnection, ReconnectTask, State, connect_first};
 ///
 /// The connection is closed by [`Client::close`], or when the last clone was dropped and the last call has ended.
 ///
+/// # Calls in both directions
+///
+/// A client from [`Server::connect`](crate::Server::connect) also serves calls. Its server makes them with a `Client`
+/// as well, which ends with its connection: see [`Peer`](crate::Peer).
+///
 /// # Runtimes
 ///
 /// The connection's tasks run on the runtime on which the client has connected. Calls can be made from any tokio
@@ -65,17 +81,34 @@ pub struct Client {
 
 struct Shared {
     managed: Arc<ManagedConnection>,
-    config: ClientConfig,
+    timeout: Duration,
+    message_bytes_max: usize,
     /// The host name or address of the target.
     server_address: Arc<str>,
-    reconnect_task: AbortHandle,
+    upkeep: Upkeep,
+}
+
+/// The origin of a client's connections.
+enum Upkeep {
+    /// A task opens them.
+    Reconnect(AbortHandle),
+    /// The peer has opened the only one.
+    Reverse(Arc<LateListener>),
+}
+
+impl Shared {
+    fn close(&self, reason: RpcError) {
+        self.managed.set(State::Closed(reason));
+        if let Upkeep::Reconnect(task) = &self.upkeep {
+            task.abort();
+        }
+    }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        self.reconnect_task.abort();
         // The destructor of the reconnect task also sets this state, but it may run late if the task's runtime is busy.
-        self.managed.set(State::Closed(tasks_dropped()));
+        self.close(tasks_dropped());
     }
 }
 
@@ -108,16 +141,24 @@ impl Client {
         target: Target,
         config: ClientConfig,
     ) -> Pin<Box<dyn Future<Output = Result<Self, RpcError>> + Send + Sync>> {
-        Box::pin(Self::open(target, config))
+        Box::pin(Self::open(target, config, None))
     }
 
-    async fn open(target: Target, config: ClientConfig) -> Result<Self, RpcError> {
-        let (connection, handshake) = connect_first(&target, &config).await?;
-        let managed = Arc::new(ManagedConnection::new(Arc::clone(&connection), config.settings().wait_for_ready));
-        let server_address = target.server_name().into();
-        let task = ReconnectTask::new(Arc::clone(&managed), target, config.clone(), handshake);
-        let reconnect_task = tokio::spawn(task.run(connection)).abort_handle();
-        Ok(Self { shared: Arc::new(Shared { managed, config, server_address, reconnect_task }) })
+    /// Connects to a server, and offers it the services of `host`.
+    pub(crate) async fn open(target: Target, config: ClientConfig, host: Option<Arc<Host>>) -> Result<Self, RpcError> {
+        let (connection, handshake) = connect_first(&target, &Services::config(host.as_deref(), &config)).await?;
+        let remote = (connection.remote_addr(), connection.carrier());
+        let managed = Arc::new(ManagedConnection::new(remote, config.wait_for_ready()));
+        managed.set(State::Connected(Arc::clone(&connection)));
+        let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
+            let (timeout, message_bytes_max) = (config.timeout(), config.message_bytes_max());
+            let server_address = target.server_name().into();
+            let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
+            let task = ReconnectTask::new(Arc::clone(&managed), target, config, handshake, services);
+            let upkeep = Upkeep::Reconnect(tokio::spawn(task.run(connection)).abort_handle());
+            Shared { managed, timeout, message_bytes_max, server_address, upkeep }
+        });
+        Ok(Self { shared })
     }
 
     /// Calls the method `name` with raw bytes and returns the raw response.
@@ -180,12 +221,10 @@ impl Client {
     ///
     /// If the future is dropped, the client is closed nevertheless. The connection closes when its last call has ended.
     pub async fn close(&self) {
-        let Shared { managed, reconnect_task, .. } = &*self.shared;
-        let connections = managed.open_connections();
+        let connections = self.shared.managed.open_connections();
         let message = "the client was closed: connect a new one";
         let reason = RpcError::new(ErrorKind::Connection, Executed::Maybe, message);
-        managed.set(State::Closed(reason.clone()));
-        reconnect_task.abort();
+        self.shared.close(reason.clone());
         let limit = self.default_timeout();
         join_all(connections.into_iter().map(|connection| connection.close_gracefully(limit, &reason))).await;
     }
@@ -329,7 +368,7 @@ impl Channel for Client {
     }
 
     fn default_timeout(&self) -> Duration {
-        self.shared.config.settings().timeout
+        self.shared.timeout
     }
 
     fn server_address(&self) -> Option<&Arc<str>> {
@@ -337,7 +376,7 @@ impl Channel for Client {
     }
 
     fn response_bytes_max(&self) -> usize {
-        self.shared.config.message_bytes_max()
+        self.shared.message_bytes_max
     }
 }
 

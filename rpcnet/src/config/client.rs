@@ -25,7 +25,7 @@ use crate::carrier::{path::PING_INTERVAL, quic::SharedEndpoint};
 pub struct ClientConfig(Arc<ClientSettings>);
 
 /// The settings of a [`ClientConfig`].
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ClientSettings {
     pub(crate) certificates: Arc<CurrentCertificates>,
     /// The name that the server's certificate must have, or `None` for the target's name or address.
@@ -52,7 +52,7 @@ pub(crate) struct ClientSettings {
     pub(crate) waits_for_silent_server: bool,
     pub(crate) connection: ConnectionSettings,
     /// The socket that connections share if the bind address has a fixed port.
-    pub(crate) endpoint: SharedEndpoint,
+    pub(crate) endpoint: Arc<SharedEndpoint>,
 }
 
 impl ClientConfig {
@@ -169,6 +169,12 @@ impl ClientConfig {
 
     pub(crate) fn settings(&self) -> &ClientSettings {
         &self.0
+    }
+
+    /// Returns the same settings for a client that offers to serve calls.
+    pub(crate) fn for_duplex(&self) -> Self {
+        let connection = ConnectionSettings { is_duplex: true, ..self.0.connection.clone() };
+        Self(Arc::new(ClientSettings { connection, ..ClientSettings::clone(&self.0) }))
     }
 
     /// Returns an error if this configuration must not connect to `addr`. Call it for every resolved address.
@@ -422,7 +428,7 @@ impl ClientConfigBuilder {
             waits_for_silent_server: self.probe_interval.is_none(),
             lanes: self.lanes,
             connection,
-            endpoint: SharedEndpoint::default(),
+            endpoint: Arc::default(),
         })))
     }
 

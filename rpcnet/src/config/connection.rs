@@ -66,6 +66,8 @@ pub(crate) struct ConnectionSettings {
     pub(crate) certificate_reload_interval: Option<Duration>,
     /// The compression of large messages, if the peer supports it as well.
     pub(crate) compression: Compression,
+    /// Whether the end that has accepted a connection may call the other one, too.
+    pub(crate) is_duplex: bool,
     /// Whether to use turmoil's simulated network.
     #[cfg(feature = "simulation")]
     pub(crate) simulated_network: bool,
@@ -86,6 +88,7 @@ impl Default for ConnectionSettings {
             age_max: None,
             certificate_reload_interval: None,
             compression: Compression::None,
+            is_duplex: false,
             #[cfg(feature = "simulation")]
             simulated_network: false,
         }
@@ -132,7 +135,6 @@ fn check_keep_alive(interval: Duration, idle_timeout: Duration) -> Result<(), Co
 }
 
 impl ConnectionSettings {
-    #[cfg(feature = "tcp")]
     pub(crate) fn is_simulated(&self) -> bool {
         #[cfg(feature = "simulation")]
         return self.simulated_network;

@@ -113,7 +113,6 @@ impl Identity {
     }
 
     /// Returns the identity of a server without TLS.
-    #[cfg(feature = "tcp")]
     pub(super) fn without_certificate() -> Result<Self, ConfigError> {
         KeyPair::without_certificate().map(|pair| Self(Arc::new(pair)))
     }

@@ -44,17 +44,23 @@ impl Listeners {
     }
 }
 
-#[cfg(feature = "tcp")]
 impl super::ServerConfig {
+    /// Returns a builder for a server without a port and a certificate, which serves only on the connections that it
+    /// [opens itself](crate::Server::connect). Its `local_addr()` is `0.0.0.0:0`.
+    pub fn without_port() -> ServerConfigBuilder {
+        let mut builder = Self::builder();
+        builder.listeners.is_without_tls = true;
+        builder
+    }
+
     /// Returns a builder for a server without a certificate, and so without a QUIC port. Requires the feature `tcp`.
     ///
     /// Its clients arrive through a [Unix socket](ServerConfigBuilder::with_unix_socket), a proxy or an HTTP server
     /// that ends TLS, or [`Server::serve_stream`](crate::Server::serve_stream). Its `local_addr()` is `0.0.0.0:0`, and
     /// the certificate chain of its [`identity`](Self::identity) is empty.
+    #[cfg(feature = "tcp")]
     pub fn without_tls() -> ServerConfigBuilder {
-        let mut builder = Self::builder();
-        builder.listeners.is_without_tls = true;
-        builder
+        Self::without_port()
     }
 }
 
@@ -101,7 +107,8 @@ impl ServerConfigBuilder {
                 ("with_client_ca_cert", !self.trusted.is_empty()),
             ];
             if let Some((setting, _)) = needs_tls.into_iter().find(|(_, is_set)| *is_set) {
-                let reason = "a server `without_tls` has no port for QUIC or TLS: remove one of the two settings";
+                let reason = "a server `without_tls` or `without_port` has no port for QUIC or TLS: remove one of the \
+                              two settings";
                 return Err(ConfigError::setting(setting, reason));
             }
         }

@@ -235,6 +235,14 @@ impl ServerConfigBuilder {
         /// [`with_client_ca_cert`](Self::with_client_ca_cert).
         pub fn with_client_auth_optional(optional: bool) => client_auth.optional = optional;
 
+        /// Sets whether the server can call those of its clients that [serve](crate::Server::connect) (default:
+        /// `false`).
+        ///
+        /// A handler gets its caller from [`Context::caller`](crate::Context::caller), and
+        /// [`Server::peers`](crate::Server::peers) lists all of them. Their responses have the same size limit as
+        /// requests, and a second [memory limit](Self::with_max_memory_for_messages) of the same size.
+        pub fn with_calls_to_clients(enabled: bool) => connection.settings.is_duplex = enabled;
+
         /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB).
         ///
         /// Must be between 1 byte and 1 GiB. The server refuses larger requests without buffering them.
@@ -488,7 +496,6 @@ impl ServerConfigBuilder {
         }
         let first_identity = match &certificates.identity {
             Some(identity) => identity.clone(),
-            #[cfg(feature = "tcp")]
             None if !self.listeners.has_quic() => Identity::without_certificate()?,
             None => return Err(no_identity()),
         };

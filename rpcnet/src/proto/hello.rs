@@ -23,7 +23,7 @@ pub(crate) struct Hello {
     /// The size of the largest message that the sender accepts.
     pub(crate) message_bytes_max: u64,
     /// A bit for each optional feature. Only clients request load reports and schemas, and both sides announce the
-    /// compression and the rows that they support. Unknown bits are ignored.
+    /// other features that they support. Unknown bits are ignored.
     features: u32,
     /// The hash of the server's node id, or 0 if it is not part of a cluster.
     node: u64,
@@ -72,6 +72,16 @@ impl Hello {
     /// Returns whether the sender supports rows.
     pub(crate) const fn supports_rows(&self) -> bool {
         self.features & ROWS != 0
+    }
+
+    /// Announces whether the sender takes part in calls in both directions.
+    pub(crate) const fn with_duplex(self, is_duplex: bool) -> Self {
+        Self { features: self.features | if is_duplex { DUPLEX } else { 0 }, ..self }
+    }
+
+    /// Returns whether the sender takes part in calls in both directions.
+    pub(crate) const fn is_duplex(&self) -> bool {
+        self.features & DUPLEX != 0
     }
 
     /// Announces the compression that the sender supports.
@@ -173,6 +183,7 @@ const SCHEMAS: u32 = 0x02;
 #[cfg(feature = "compression")]
 const LZ4: u32 = 0x04;
 const ROWS: u32 = 0x08;
+const DUPLEX: u32 = 0x10;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -14,7 +14,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Server, ServerShared, certificates, hooks::Hooks, io_thread};
+use super::{Server, ServerShared, certificates, hooks::Hooks, io_thread, peers::Peers};
 use crate::{
     ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
     dispatch::Router,
@@ -71,6 +71,7 @@ impl ServerBuilder {
         let (hooks, handed_over) = (Hooks::default(), watch::Sender::new(false));
         let shared = Arc::new(ServerShared {
             config,
+            peers: Peers::new(&host.accounts),
             host,
             hooks,
             started_at: Instant::now(),
@@ -291,6 +292,12 @@ impl<I: Interceptor> ServerBuilder<I> {
         let added = self.router.add_raw_streaming(name.into(), handler, Arc::clone(&self.interceptors));
         self.note(added);
         self
+    }
+
+    /// Returns whether the server uses the simulated network.
+    #[doc(hidden)]
+    pub fn is_simulated(&self) -> bool {
+        self.config.settings().connection.is_simulated()
     }
 
     /// Sets the hash of the node id that this server reports to clients. Cluster clients reject a server with an

@@ -15,7 +15,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Server, ServerShared, certificates};
+use super::{Server, ServerShared, certificates, peers::Reverse};
 use crate::{
     ErrorKind, Executed, PeerIdentity, RpcError,
     carrier::{
@@ -43,7 +43,6 @@ impl IoThreads {
     }
 
     /// Runs a task on the next thread. Drops it if the server has stopped.
-    #[cfg(feature = "tcp")]
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut threads = self.0.lock();
         let Some(next) = threads.pop_front() else { return };
@@ -60,14 +59,19 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     let last_thread = Arc::new(CloseOnDrop(Arc::clone(stopped)));
     #[cfg(feature = "simulation")]
     if shared.config.settings().connection.simulated_network {
-        let (addr, socket) = Socket::bind_simulated(shared.config.settings().bind_addr).await?;
-        let (mut listener, shared) =
-            (Listener::open(socket, 0, &shared.config, &shared.host.accounts)?, Arc::clone(shared));
-        let tasks = shared.io_threads.add();
+        let (mut addr, mut listener) = (crate::target::NO_ADDR, None);
+        if shared.config.settings().listeners.has_quic() {
+            let socket;
+            (addr, socket) = Socket::bind_simulated(shared.config.settings().bind_addr).await?;
+            listener = Some(Listener::open(socket, 0, &shared.config, &shared.host.accounts)?);
+        }
+        let (tasks, shared) = (shared.io_threads.add(), Arc::clone(shared));
         // The listener is a task on the runtime of its simulated host, so that it ends when the host crashes.
         tokio::spawn(async move {
-            accept(Some(&mut listener), tasks, &shared).await;
-            listener.close_simulated(addr).await;
+            accept(listener.as_mut(), tasks, &shared).await;
+            if let Some(listener) = listener {
+                listener.close_simulated(addr).await;
+            }
             drop(last_thread);
         });
         *local_addr = addr;
@@ -179,6 +183,8 @@ async fn accept(
     drop(tasks);
     let close = async {
         while connections.join_next().await.is_some() {}
+        // The connections that the server has opened itself are not among these tasks.
+        shared.life().wait_for(|| shared.life().connections() == 0).await;
         // Tasks of this runtime send the close frames, and the runtime ends when this function returns.
         sleep(CLOSE_GRACE).await;
     };
@@ -204,7 +210,7 @@ async fn next(listener: &mut Option<&mut Listener>) -> Option<Connected> {
 
 /// Serves a connection until either end closes it. `identity` is that of a client without a certificate.
 pub(super) async fn serve(
-    (connection, acceptor): Connected,
+    (connection, mut acceptor): Connected,
     identity: Option<PeerIdentity>,
     shared: Arc<ServerShared>,
 ) {
@@ -215,13 +221,21 @@ pub(super) async fn serve(
         return connection.close(CloseCode::Done);
     }
     let certificate = ClientCertificate::new(&shared.config, connection.take_certificates());
-    let session = Session::new(
-        &shared.host,
-        &connection,
-        certificate.as_ref().map(|client| client.identity.clone()).or(identity),
-    );
+    let identity = certificate.as_ref().map(|client| client.identity.clone()).or(identity);
+    let calls_clients = shared.config.settings().connection.is_duplex;
+    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone()));
+    let session = Session::new(&shared.host, &connection, identity, reverse.as_ref().map(Reverse::duplex));
     let aged = certificates::replace_when_old(&shared, &session, connection.peer_addr(), certificate.as_ref());
-    session.serve(acceptor, aged).await;
+    let Some(reverse) = reverse else { return session.serve(acceptor, aged).await };
+    let requests = acceptor.split_off();
+    let end = async {
+        tokio::select! {
+            code = aged => code,
+            code = reverse.run(&session, (Arc::clone(&connection), acceptor)) => code,
+        }
+    };
+    // The future is boxed, so that the connections of other servers stay small.
+    Box::pin(session.serve(requests, end)).await;
 }
 
 fn not_started(error: io::Error) -> RpcError {

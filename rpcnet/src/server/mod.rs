@@ -7,6 +7,7 @@ mod io_thread;
 mod load;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod peers;
 mod shutdown;
 #[cfg(feature = "tcp")]
 mod streams;
@@ -23,6 +24,7 @@ use tokio::{
 pub use builder::ServerBuilder;
 pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
+pub use peers::Peer;
 pub use shutdown::ShutdownOutcome;
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
@@ -38,6 +40,7 @@ pub(crate) struct ServerShared {
     /// Whether another process has taken over the port.
     handed_over: watch::Sender<bool>,
     io_threads: io_thread::IoThreads,
+    peers: peers::Peers,
 }
 
 impl ServerShared {

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    calling::{Connection, LoadReports},
+    calling::{CallingSettings, Connection, Direction, LoadReports},
     serving::{Host, Session},
 };
 use crate::{
@@ -60,7 +60,7 @@ impl Served {
         let config = ServerConfig::development().build().expect("valid");
         let registry = Arc::new(Registry::new(router.schemas()));
         let host = Arc::new(Host::new(&config, router, registry, Arc::default()));
-        let session = Session::new(&host, &carrier, None);
+        let session = Session::new(&host, &carrier, None, None);
         Self { host, carrier, release, task: tokio::spawn(async move { session.serve(acceptor, pending()).await }) }
     }
 
@@ -76,11 +76,8 @@ struct Caller(Arc<Connection>);
 impl Caller {
     async fn open(connected: Connected) -> Self {
         let config = ClientConfig::development().build().expect("valid");
-        Self(
-            Connection::open(connected, config.settings(), &LoadReports::default(), |_| pending())
-                .await
-                .expect("hello"),
-        )
+        let settings = CallingSettings::of_client(config.settings(), Direction::Forward);
+        Self(Connection::open(connected, settings, &LoadReports::default(), |_| pending()).await.expect("hello"))
     }
 
     fn call(

@@ -38,7 +38,9 @@ use super::{
     Connected, Path, Stream,
     errors::lost,
     tcp::Socket,
-    windows::{CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, windows},
+    windows::{
+        CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, response_streams_of_client, windows,
+    },
 };
 use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
 use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
@@ -70,8 +72,14 @@ pub(crate) enum Role {
 /// Starts a connection on a byte stream. The caller must run the driver.
 pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &ConnectionSettings) -> (Connected, Driver) {
     let (is_server, windows, streams_max) = match role {
-        Role::Client => (false, windows(settings, CONNECTION_WINDOW_BYTES), [0, RESPONSE_STREAMS_MAX]),
-        Role::Server { streams_max } => (true, windows(settings, REQUESTS_WINDOW_BYTES), [streams_max, 0]),
+        Role::Client => {
+            let streams_max = if settings.is_duplex { settings.quic_streams_max() } else { 0 };
+            (false, windows(settings, CONNECTION_WINDOW_BYTES), [streams_max, RESPONSE_STREAMS_MAX])
+        }
+        Role::Server { streams_max } => {
+            let responses_max = response_streams_of_client(settings.is_duplex, streams_max);
+            (true, windows(settings, REQUESTS_WINDOW_BYTES), [streams_max, responses_max])
+        }
     };
     let own = Parameters {
         idle_timeout_ms: settings.idle_timeout.as_millis() as u64,
@@ -230,6 +238,7 @@ impl Drop for Connection {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Acceptor(Arc<Shared>);
 
 impl Acceptor {

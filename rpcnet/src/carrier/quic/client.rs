@@ -41,7 +41,7 @@ use crate::{
 pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientConfig) -> Result<Connected, RpcError> {
     let settings = config.settings();
     tls::check_server_name(server_name)?;
-    let has_fixed_port = settings.bind_addr.is_some_and(|from| from.port() != 0);
+    let has_fixed_port = has_fixed_port(settings);
     let endpoint = match has_fixed_port {
         true => settings.endpoint.get(to, config).await?,
         false => Endpoint::open(bind(to, settings).await?, config)?,
@@ -73,6 +73,10 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     Connection::established(connection, handle, &endpoint.socket, &settings.connection, local_port)
 }
 
+fn has_fixed_port(settings: &ClientSettings) -> bool {
+    settings.bind_addr.is_some_and(|from| from.port() != 0)
+}
+
 /// A client's UDP socket with its TLS settings.
 #[derive(Debug)]
 struct Endpoint {
@@ -88,16 +92,20 @@ impl Endpoint {
         let (tls, log) = tls::client_tls(config, ALPN)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = windows(connection, CONNECTION_WINDOW_BYTES);
-        // Servers open unidirectional streams for large responses, but no bidirectional ones.
+        // Servers open bidirectional streams only for their own calls. Any later connection from a fixed port may
+        // offer to serve such calls.
+        let may_serve = connection.is_duplex || has_fixed_port(config.settings());
+        let streams_max = if may_serve { connection.quic_streams_max() } else { 0 };
         let limits = settings::limits(connection, config.settings().connect_timeout, windows)?;
         let (frame_observer, packet_filter) = observe(windows);
-        let records_certificates = connection.age_max.is_some();
-        let recorder = Recorder { idle_timeout: connection.idle_timeout, records_certificates, server: None };
+        let records_certificates = connection.age_max.is_some() || may_serve;
+        let recorder =
+            Recorder { idle_timeout: connection.idle_timeout, records_certificates, makes_calls: true, server: None };
         let start = || -> Result<_, Box<dyn std::error::Error>> {
             let builder = s2n_quic::Client::builder()
                 .with_tls(quic_tls::Client::from(tls))?
                 .with_io(io)?
-                .with_limits(limits.with_max_open_remote_bidirectional_streams(0).map_err(refused)?)?
+                .with_limits(limits.with_max_open_remote_bidirectional_streams(streams_max).map_err(refused)?)?
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor(packet_filter)?

@@ -20,6 +20,8 @@ pub(super) struct Recorder {
     pub(super) idle_timeout: Duration,
     /// Whether the peers' certificates are needed after the handshake.
     pub(super) records_certificates: bool,
+    /// Whether this end makes calls, and so needs [`Path::has_expired`].
+    pub(super) makes_calls: bool,
     /// A server's admission control, and the reason why it has rejected the last certificate.
     pub(super) server: Option<(Admission, Rejection)>,
 }
@@ -41,10 +43,9 @@ pub(super) struct Record {
 
 impl Record {
     #[inline]
-    fn on_packet(&mut self, meta: &Meta) {
+    fn on_packet(&mut self, meta: &Meta, records_activity: bool) {
         self.paths.on_packet();
-        // Servers do not call `Path::has_expired`, so they need not read a clock.
-        if let events::EndpointType::Client { .. } = meta.endpoint_type {
+        if records_activity {
             self.path.record_activity(meta.timestamp.duration_since_start());
         }
     }
@@ -112,13 +113,13 @@ impl Subscriber for Recorder {
     #[inline]
     fn on_packet_received(&mut self, record: &mut Record, meta: &Meta, _: &events::PacketReceived) {
         record.path.record_received();
-        record.on_packet(meta);
+        record.on_packet(meta, self.makes_calls);
     }
 
     #[inline]
     fn on_packet_sent(&mut self, record: &mut Record, meta: &Meta, _: &events::PacketSent) {
         record.path.send();
-        record.on_packet(meta);
+        record.on_packet(meta, self.makes_calls);
     }
 
     #[inline]

@@ -56,17 +56,22 @@ impl Listener {
         let ids = ConnectionIds::new(socket.tag()).map_err(refused)?;
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = windows(connection, REQUESTS_WINDOW_BYTES);
-        // Clients open only bidirectional streams.
-        let limits = settings::limits(connection, server.handshake_timeout, windows)?;
-        let limits = limits.with_max_open_remote_unidirectional_streams(0).map_err(refused)?;
-        let limits =
-            LimitsByAddress { limits, streams_max: connection.quic_streams_max(), accounts: Arc::clone(accounts) };
+        let limits = LimitsByAddress {
+            limits: settings::limits(connection, server.handshake_timeout, windows)?,
+            streams_max: connection.quic_streams_max(),
+            is_duplex: connection.is_duplex,
+            accounts: Arc::clone(accounts),
+        };
+        if connection.is_duplex {
+            socket.read_refusals();
+        }
         let (frame_observer, packet_filter) = observe(windows);
         let handshakes_max = server.limits.handshakes_in_flight_max.div_ceil(server.io_threads);
         let admission = Admission::new(handshakes_max, Arc::clone(accounts));
         let recorder = Recorder {
             idle_timeout: connection.idle_timeout,
             records_certificates: server.verifies_clients(),
+            makes_calls: connection.is_duplex,
             server: Some((admission.clone(), rejection)),
         };
         let start = || -> Result<_, Box<dyn std::error::Error>> {

@@ -29,7 +29,7 @@ use std::{any::Any, mem, net::SocketAddr, sync::Arc, time::Duration};
 
 use s2n_quic::{
     application,
-    connection::{Handle, StreamAcceptor},
+    connection::{BidirectionalStreamAcceptor, Handle, ReceiveStreamAcceptor},
     stream::BidirectionalStream,
 };
 use tokio::sync::Notify;
@@ -62,7 +62,8 @@ pub(crate) struct Connection {
     unread_grown: Arc<Notify>,
 }
 
-pub(crate) struct Acceptor(StreamAcceptor);
+/// Accepts the streams of each kind that was not passed to another acceptor.
+pub(crate) struct Acceptor(Option<BidirectionalStreamAcceptor>, Option<ReceiveStreamAcceptor>);
 
 impl Connection {
     fn established(
@@ -73,7 +74,8 @@ impl Connection {
         local_port: Option<Arc<dyn Any + Send + Sync>>,
     ) -> Result<Connected, RpcError> {
         connection.keep_alive(settings.keep_alive_interval.is_some()).map_err(connection_error)?;
-        let (_, acceptor) = connection.split();
+        let (bidirectional, unidirectional) = connection.split().1.split();
+        let acceptor = Acceptor(Some(bidirectional), Some(unidirectional));
         let record =
             handle.query_event_context(|record: &Record| (record.addr, Arc::clone(&record.path), record.streams_max));
         let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(super::errors::closed()) };
@@ -90,7 +92,7 @@ impl Connection {
             local_port,
             unread_grown,
         };
-        Ok((Arc::new(super::Connection::Quic(connection)), super::Acceptor::Quic(Acceptor(acceptor))))
+        Ok((Arc::new(super::Connection::Quic(connection)), super::Acceptor::Quic(acceptor)))
     }
 
     pub(super) async fn open(&self) -> Result<Stream, RpcError> {
@@ -158,12 +160,18 @@ impl Connection {
 }
 
 impl Acceptor {
+    pub(super) fn split_off(&mut self) -> Self {
+        Self(self.0.take(), None)
+    }
+
     pub(super) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
-        Ok(self.0.accept_bidirectional_stream().await.map_err(connection_error)?.map(split))
+        let Some(acceptor) = &mut self.0 else { return Ok(None) };
+        Ok(acceptor.accept_bidirectional_stream().await.map_err(connection_error)?.map(split))
     }
 
     pub(super) async fn accept_receive(&mut self) -> Result<Option<super::ReceiveStream>, RpcError> {
-        let stream = self.0.accept_receive_stream().await.map_err(connection_error)?;
+        let Some(acceptor) = &mut self.1 else { return Ok(None) };
+        let stream = acceptor.accept_receive_stream().await.map_err(connection_error)?;
         Ok(stream.map(|stream| super::ReceiveStream::Quic(stream.into())))
     }
 }

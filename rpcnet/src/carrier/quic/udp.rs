@@ -151,6 +151,14 @@ impl SocketHandle {
         self.socket.upgrade().map(|socket| Refusals::about(peer, &socket)).unwrap_or_default()
     }
 
+    /// Starts a task that reads the errors for all peers, until the runtime ends. A server would otherwise wake the
+    /// task of each connection for every error, and read none while it has no connection.
+    pub(super) fn read_refusals(&self) {
+        if let Some(socket) = self.socket.upgrade() {
+            tokio::spawn(Refusals::of_all(&socket));
+        }
+    }
+
     /// Makes packets to link-local addresses leave through the interface that `peer` names.
     pub(super) fn use_interface_of(&self, peer: SocketAddr) {
         if let Some(socket) = self.socket.upgrade() {

@@ -52,7 +52,6 @@ impl KeyPair {
     }
 
     /// Returns a new key without a certificate.
-    #[cfg(feature = "tcp")]
     pub(crate) fn without_certificate() -> Result<Self, ConfigError> {
         let failed = || ConfigError::certificate("cannot generate a key: the system provides no random numbers");
         let key = ::aws_lc_rs::signature::Ed25519KeyPair::generate()

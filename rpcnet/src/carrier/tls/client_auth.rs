@@ -134,7 +134,7 @@ fn verify(
 }
 
 /// Returns the names of a verified certificate. The authority of a trust domain is not trusted for DNS names.
-fn identity(trusted: &TrustedCertificates, certificate: &CertificateDer<'_>) -> PeerIdentity {
+pub(super) fn identity(trusted: &TrustedCertificates, certificate: &CertificateDer<'_>) -> PeerIdentity {
     let names = names::identity(certificate);
     match names.spiffe_id() {
         Some(id) if trusted.is_bound(id) => PeerIdentity::new([id]),

@@ -143,6 +143,12 @@ impl ServerCertificate {
         Some(Self { verifier: ServerVerifier::new(settings), name, chain })
     }
 
+    /// Returns the names in a verified chain, or `None` if the client accepts any certificate.
+    pub(crate) fn identity(settings: &ClientSettings, chain: &[Vec<u8>]) -> Option<crate::PeerIdentity> {
+        let Trust::Certificates(trusted) = &settings.certificates.load().trust else { return None };
+        Some(super::client_auth::identity(trusted, &chain.first()?.as_slice().into()))
+    }
+
     /// Returns the reason why the client would reject the certificate now, or `None` if it would accept it. Authorities
     /// may have been replaced since the handshake.
     pub(crate) fn rejection(&self) -> Option<String> {

@@ -16,8 +16,9 @@ use crate::{
     carrier::{
         Connected,
         quic::{self, reachable},
+        tls::ServerCertificate,
     },
-    session::calling::{Connection, LoadListener, LoadReports},
+    session::calling::{CallingSettings, Connection, Direction, LoadListener, LoadReports},
     target::Route,
 };
 use happy_eyeballs::connect_to_first;
@@ -141,8 +142,14 @@ impl Attempt<'_> {
     /// Starts the session on a new connection.
     async fn open(&self, (carrier, acceptor): Connected, server_name: &str) -> Result<Arc<Connection>, RpcError> {
         let settings = self.config.settings();
-        let watch = |permits| watch_certificates(settings, server_name, carrier.take_certificates(), permits);
-        let open = || Connection::open((Arc::clone(&carrier), acceptor), settings, self.load_reports, watch);
+        let chain = carrier.take_certificates();
+        let direction = match settings.connection.is_duplex {
+            true => Direction::Offered(ServerCertificate::identity(settings, &chain)),
+            false => Direction::Forward,
+        };
+        let calling = CallingSettings::of_client(settings, direction);
+        let watch = |permits| watch_certificates(settings, server_name, chain, permits);
+        let open = || Connection::open((Arc::clone(&carrier), acceptor), calling, self.load_reports, watch);
         tokio::select! {
             opened = open() => opened.map_err(|error| {
                 // A truncated stream counts as a refusal, because a server that is shutting down drops its streams

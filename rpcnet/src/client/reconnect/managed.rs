@@ -61,12 +61,14 @@ impl State {
 }
 
 impl ManagedConnection {
-    pub(in crate::client) fn new(connection: Arc<Connection>, wait_for_ready: bool) -> Self {
+    /// Creates the state of a client whose calls wait for its first connection.
+    pub(in crate::client) fn new(remote: (SocketAddr, Carrier), wait_for_ready: bool) -> Self {
+        let reason = RpcError::new(ErrorKind::Connection, Executed::No, "the peer's hello has not arrived");
         Self {
-            remote: Mutex::new((connection.remote_addr(), connection.carrier())),
-            open: Mutex::new(vec![Arc::downgrade(&connection)]),
-            current: ArcSwapOption::new(Some(Arc::clone(&connection))),
-            state: watch::Sender::new(State::Connected(connection)),
+            remote: Mutex::new(remote),
+            open: Mutex::default(),
+            current: ArcSwapOption::empty(),
+            state: watch::Sender::new(State::Connecting(reason)),
             demand: Notify::new(),
             waiting: AtomicUsize::new(0),
             wait_for_ready,

@@ -8,7 +8,10 @@ use std::{sync::Arc, time::Duration};
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::connect::{connect, connect_hedged, timed_out};
+use super::{
+    connect::{connect, connect_hedged, timed_out},
+    duplex::Services,
+};
 use crate::{
     ClientConfig, ErrorKind, RpcError, Target,
     log_limit::LogLimit,
@@ -53,6 +56,7 @@ pub(super) struct ReconnectTask {
     backoff: Backoff,
     /// The duration of the last handshake.
     handshake: Duration,
+    services: Option<Services>,
 }
 
 impl ReconnectTask {
@@ -61,14 +65,27 @@ impl ReconnectTask {
         target: Target,
         config: ClientConfig,
         handshake: Duration,
+        services: Option<Services>,
     ) -> Self {
         let (min, max) = config.settings().reconnect_backoff;
-        Self { managed, target, config, backoff: Backoff::new(min, max), handshake }
+        Self { managed, target, config, backoff: Backoff::new(min, max), handshake, services }
     }
 
-    /// Runs until the client is dropped or closed, which aborts the task.
-    pub(super) async fn run(mut self, mut connection: Arc<Connection>) {
+    /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops.
+    pub(super) async fn run(mut self, connection: Arc<Connection>) {
+        let Some(services) = self.services.clone() else { return self.follow(connection).await };
+        let reason = tokio::select! {
+            () = self.follow(connection) => return,
+            reason = services.stopped() => reason,
+        };
+        self.managed.set(State::Closed(reason));
+    }
+
+    async fn follow(&mut self, mut connection: Arc<Connection>) {
         loop {
+            if let Some(services) = &self.services {
+                services.serve(&connection);
+            }
             let since = Instant::now();
             // The next connection may have to use the same port.
             let _port = connection.local_port();
@@ -119,8 +136,9 @@ impl ReconnectTask {
                 self.managed.set(State::Idle(error));
             }
             let _ = timeout(idle.saturating_sub(wanted), self.managed.wait_for_demand()).await;
+            let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
             let connected =
-                connect_hedged(&self.target, &self.config, &LoadReports::default(), self.handshake, usize::MAX).await;
+                connect_hedged(&self.target, &config, &LoadReports::default(), self.handshake, usize::MAX).await;
             let error = match connected {
                 Ok((connection, handshake)) => {
                     self.handshake = handshake;

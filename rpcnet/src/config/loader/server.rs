@@ -60,6 +60,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     }),
     with_feature!("websocket", "trusted_proxies", |builder, value| Ok(builder.with_trusted_proxies(entries(value)?))),
     with_feature!("websocket", "allowed_origins", |builder, value| Ok(builder.with_allowed_origins(entries(value)?))),
+    ("calls_to_clients", |builder, value| Ok(builder.with_calls_to_clients(value.parse()?))),
     ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
-use super::{CallPermit, Connection, ResponseFuture, stream_head};
+use super::{CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, stream_head};
 use crate::{
     Executed, RpcError,
     call::{Response, UnaryCall, deadline_exceeded, expired_unsent},
@@ -40,7 +40,8 @@ impl Connection {
     async fn call_large(&self, call: &UnaryCall, fields: Fields, message: Bytes) -> Result<Response, RpcError> {
         let (message, compression) = compress(message, self.shared.compression);
         let fields = Fields { compression, ..fields };
-        let _permit = self.unless_closed(call.deadline, self.stream_permits.large_call()).await?;
+        let _permit =
+            self.unless_closed(call.deadline, self.unless_callback(self.stream_permits.large_call())).await??;
         let stream = self.open_stream(call.deadline).await?;
         let packets_sent = self.shared.carrier.path().sent();
         let time_left_ms = call.time_left_ms(Instant::now()).ok_or_else(expired_unsent)?;
@@ -76,8 +77,9 @@ impl Connection {
     async fn read_response(&self, frames: &mut FrameReceiver) -> Result<Response, RpcError> {
         let bytes_max = self.shared.response_bytes_max;
         let head = read_head(frames).await?;
+        let mut memory = ResponseMemory::new(self.shared.share.as_ref());
         let message = frames
-            .message(bytes_max, |_| Ok(()))
+            .message(bytes_max, |bytes| memory.add(bytes))
             .await
             .map_err(|error| error.with_executed(executed_by(head.status)))?;
         Response::from_stream(head, message, self.shared.compression, bytes_max)

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use arc_swap::ArcSwapOption;
 use tokio::time::Instant;
 
 /// Receives reports about the load of a server.
@@ -47,6 +48,20 @@ impl LoadReports {
         if let Some(others) = load {
             listener.on_load(now, others);
         }
+    }
+}
+
+/// A listener that passes the reports on to another one, which is set after the connection was opened.
+#[derive(Default)]
+pub(crate) struct LateListener(pub(crate) ArcSwapOption<Arc<dyn LoadListener>>);
+
+impl LoadListener for LateListener {
+    fn on_responses(&self, at: Instant) {
+        self.0.load().iter().for_each(|listener| listener.on_responses(at));
+    }
+
+    fn on_load(&self, at: Instant, others: u32) {
+        self.0.load().iter().for_each(|listener| listener.on_load(at, others));
     }
 }
 

@@ -2,8 +2,9 @@
 //!
 //! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
-//! [`liveness`] of the peer.
+//! [`liveness`] of the peer. [`duplex`] has the rules for a peer that makes calls, too.
 
+mod duplex;
 mod lane;
 mod large;
 mod liveness;
@@ -18,35 +19,39 @@ mod unary;
 use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::{BufMut, BytesMut};
+use parking_lot::Mutex;
 use tokio::{
     runtime,
     sync::Semaphore,
     time::{Instant, sleep, timeout, timeout_at},
 };
 
+pub(crate) use duplex::Direction;
 pub use lane::ResponseFuture;
 pub(crate) use lane::tasks_dropped;
 pub use load_reports::LoadListener;
-pub(crate) use load_reports::LoadReports;
+pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
 pub use streaming::StreamPermit;
+pub(crate) use tasks::CallingSettings;
 
 use crate::{
     Carrier, ErrorKind, Executed, Metadata, RpcError,
     call::{Raw, UnaryCall, expired_unsent},
     carrier::{self, Path, Stream, quic::CLOSE_GRACE},
-    limits::Link,
+    limits::{Link, Share},
     proto::{CloseCode, Compression, Encoding, Fields, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
 };
+use duplex::Duplex;
 use lane::LanePool;
 use liveness::Silence;
 use responses::WaitingStreams;
 use stream_permits::StreamPermits;
 
 /// A connection to one server. It does not reconnect, and does not retry calls. It is closed when its last reference is
-/// dropped.
+/// dropped, unless this end still serves calls on it.
 #[doc(hidden)]
 pub struct Connection {
     shared: Arc<Shared>,
@@ -56,9 +61,9 @@ pub struct Connection {
     schemas: ServerSchemas,
     /// The runtime of the connection's tasks.
     runtime: runtime::Handle,
-    /// A semaphore without permits, which is closed when the connection is dropped. [`Connection::close_gracefully`]
-    /// waits for that.
+    /// A semaphore without permits, which is closed when the connection is dropped.
     dropped: Arc<Semaphore>,
+    duplex: Option<Box<Mutex<Duplex>>>,
     /// The largest request that both sides accept.
     request_bytes_max: usize,
     accepts_rows: bool,
@@ -75,6 +80,10 @@ struct Shared {
     /// The compression of large messages that both sides support.
     compression: Compression,
     waiting: WaitingStreams,
+    /// The account for the peer's responses, if it is a client.
+    share: Option<Arc<Share>>,
+    /// A semaphore without permits, which is closed with the carrier.
+    ended: Semaphore,
 }
 
 impl Connection {
@@ -167,12 +176,10 @@ impl Connection {
     /// Other references must be dropped first, except for those held by calls in flight.
     pub async fn close_gracefully(self: Arc<Self>, limit: Duration, reason: &RpcError) {
         self.drain();
-        let (dropped, connection) = (Arc::clone(&self.dropped), Arc::downgrade(&self));
+        let shared = Arc::clone(&self.shared);
         drop(self);
-        if timeout(limit, dropped.acquire()).await.is_err()
-            && let Some(connection) = connection.upgrade()
-        {
-            connection.close(reason);
+        if timeout(limit, shared.ended.acquire()).await.is_err() {
+            shared.close(reason);
         }
         // The carrier does not report when the close frame was sent, so this waits for a short time.
         sleep(CLOSE_GRACE).await;
@@ -186,6 +193,9 @@ impl Connection {
     pub async fn acquire(&self, deadline: Instant) -> Result<CallPermit<'_>, RpcError> {
         let acquired = match self.shared.permits.try_acquire() {
             Some(permit) => return Ok(permit),
+            None if self.is_callback() => {
+                return self.shared.permits.try_borrow().ok_or_else(|| self.no_permit_for_callback());
+            }
             None => timeout_at(deadline, self.shared.permits.acquire()).await.map_err(|_| expired_unsent())?,
         };
         acquired.map_err(|_| self.rejection_error())
@@ -292,7 +302,10 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.shared.carrier.close(CloseCode::Done);
+        if !self.duplex.as_mut().is_some_and(|duplex| duplex.get_mut().finish()) {
+            self.shared.carrier.close(CloseCode::Done);
+            self.shared.ended.close();
+        }
         self.dropped.close();
     }
 }

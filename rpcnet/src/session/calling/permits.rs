@@ -19,6 +19,9 @@ pub(crate) struct CallPermits {
     /// Each call id in use holds one permit.
     permits: Semaphore,
     max_calls: usize,
+    /// The number of further permits that only callbacks can take, and how many of them are in use.
+    reserve: usize,
+    borrowed: AtomicUsize,
     /// `false` while [`CallPermits::wait_in_use`] waits, so that the next call notifies it.
     skips_notification: AtomicBool,
     call_started: Notify,
@@ -44,10 +47,18 @@ pub(crate) struct OpenStream(Arc<CallPermits>);
 
 impl CallPermits {
     pub(crate) fn new(max_calls: u32) -> Self {
-        let max_calls = max_calls.min(CALLS_MAX) as usize;
+        Self::with_reserve(max_calls, 1)
+    }
+
+    /// Creates permits of which calls other than callbacks can use only one of `parts` parts.
+    pub(crate) fn with_reserve(max_calls: u32, parts: usize) -> Self {
+        let all = max_calls.min(CALLS_MAX) as usize;
+        let max_calls = (all / parts).max(all.min(1));
         Self {
             permits: Semaphore::new(max_calls),
             max_calls,
+            reserve: all - max_calls,
+            borrowed: AtomicUsize::new(0),
             skips_notification: AtomicBool::new(true),
             call_started: Notify::new(),
             streams: AtomicUsize::new(0),
@@ -76,6 +87,12 @@ impl CallPermits {
         Some(self.issue())
     }
 
+    /// Returns a permit of the reserve if one is free.
+    pub(crate) fn try_borrow(&self) -> Option<CallPermit<'_>> {
+        let take = |borrowed| (borrowed < self.reserve && !self.is_closed()).then_some(borrowed + 1);
+        self.borrowed.try_update(Ordering::SeqCst, Ordering::SeqCst, take).ok().map(|_| self.issue())
+    }
+
     /// Counts a streaming call as in flight.
     pub(crate) fn begin_stream(self: &Arc<Self>) -> OpenStream {
         self.streams.fetch_add(1, Ordering::SeqCst);
@@ -97,8 +114,11 @@ impl CallPermits {
         }
     }
 
-    /// Releases the permits of call ids that are free again.
-    pub(crate) fn release(&self, ids: usize) {
+    /// Releases the permits of call ids that are free again. The reserve is filled first.
+    pub(crate) fn release(&self, mut ids: usize) {
+        if ids > 0 && self.borrowed.load(Ordering::Relaxed) > 0 {
+            ids -= self.borrowed.update(Ordering::SeqCst, Ordering::SeqCst, |used| used.saturating_sub(ids)).min(ids);
+        }
         self.permits.add_permits(ids);
     }
 
@@ -135,7 +155,7 @@ impl CallPermits {
 
     /// Returns whether any unary call is in flight.
     fn has_calls(&self) -> bool {
-        self.permits.available_permits() < self.max_calls
+        self.permits.available_permits() < self.max_calls || self.borrowed.load(Ordering::SeqCst) > 0
     }
 
     /// Waits until a call is in flight. Only one task may wait.

@@ -8,7 +8,7 @@ use tokio::{
     time::sleep,
 };
 
-use super::{Shared, lane::Lane, large::read_head};
+use super::{Shared, duplex::ResponseMemory, lane::Lane, large::read_head};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::Response,
@@ -116,21 +116,23 @@ impl Shared {
         let call_id = head.call_id;
         let is_needed = || lane.needs_stream(call_id, stream);
         let gave_up = || RpcError::new(ErrorKind::Cancelled, executed_by(head.status), "the caller has given up");
+        let mut memory = ResponseMemory::new(self.share.as_ref());
         let message = tokio::select! {
             biased;
-            message = frames.message(self.response_bytes_max, |_| {
-                if is_needed() { Ok(()) } else { Err(gave_up()) }
+            message = frames.message(self.response_bytes_max, |bytes| {
+                if is_needed() { memory.add(bytes) } else { Err(gave_up()) }
             }) => message,
             // A server may stop in the middle of the message. This releases the memory of the first part.
             () = until_unneeded(is_needed) => Err(gave_up()),
         };
-        // If the caller has given up, the response is read to its end and discarded. If the client stopped the stream
-        // instead, the server would repeat the response on the lane.
-        let is_discarded = message.is_err() && !is_needed() && frames.discard(usize::MAX).await.is_ok();
+        drop(memory);
+        // If the caller has given up or there is no memory, the response is read to its end and discarded. If the
+        // client stopped the stream instead, the server would repeat the response on the lane.
+        let is_unwanted = message.as_ref().is_err_and(|error| error.kind() == ErrorKind::Overloaded || !is_needed());
+        let is_discarded = is_unwanted && frames.discard(usize::MAX).await.is_ok();
         let response = match message {
             Ok(message) => Response::from_stream(head, message, self.compression, self.response_bytes_max),
-            Err(error) if is_discarded => Err(error),
-            Err(error) if error.kind() == ErrorKind::MessageTooLarge => {
+            Err(error) if is_discarded || error.kind() == ErrorKind::MessageTooLarge => {
                 Err(error.with_executed(executed_by(head.status)))
             }
             // The server has reset this stream and will respond on the lane instead.

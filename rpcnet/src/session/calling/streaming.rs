@@ -9,7 +9,7 @@ use std::{
 
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::{Connection, permits::OpenStream, stream_head};
+use super::{Connection, duplex::ResponseMemory, permits::OpenStream, stream_head};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent},
@@ -45,11 +45,11 @@ impl Connection {
     ///
     /// Returns the same errors as [`Connection::acquire`].
     pub async fn acquire_stream(&self, deadline: Instant) -> Result<StreamPermit, RpcError> {
-        let permit = self.unless_closed(deadline, self.stream_permits.streaming()).await;
+        let permit = self.unless_closed(deadline, self.unless_callback(self.stream_permits.streaming())).await;
         let permit = permit.map_err(|error| match error.kind() {
             ErrorKind::DeadlineExceeded => self.stream_permits.exhausted(),
             _ => error,
-        })?;
+        })??;
         self.admit_stream(permit).ok_or_else(|| self.rejection_error())
     }
 
@@ -107,7 +107,8 @@ impl Connection {
             let shared = Arc::clone(&self.shared);
             Box::pin(async move { shared.silence.abandoned().await })
         });
-        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, abandoned, _permit: permit };
+        let memory = ResponseMemory::new(self.shared.share.as_ref());
+        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, abandoned, memory, _permit: permit };
         let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
@@ -133,6 +134,7 @@ struct StreamGuard {
     packets_sent: u32,
     /// `None` unless the call can still move to another connection.
     abandoned: Option<Abandoned>,
+    memory: ResponseMemory,
     _permit: StreamPermit,
 }
 
@@ -153,6 +155,10 @@ impl StreamConnection for StreamGuard {
 
     fn explain(&self, error: RpcError) -> RpcError {
         self.connection.explain(error, Some(self.packets_sent))
+    }
+
+    fn reserve(&mut self, bytes: usize) -> Result<(), RpcError> {
+        self.memory.resize(bytes)
     }
 
     fn on_started(&mut self) {

@@ -3,10 +3,12 @@
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
 use bytes::{BufMut, BytesMut};
+use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore};
 
 use super::{
     CallPermits, Connection, LoadReports, Shared,
+    duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::{Silence, watch_liveness},
     responses::WaitingStreams,
@@ -14,12 +16,43 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{self, Connected, FrameReceiver},
-    config::ClientSettings,
+    carrier::{self, Connected, FrameReceiver, SendStream, path::PING_INTERVAL},
+    config::{ClientSettings, ServerConfig},
     limits::Link,
-    proto::{CloseCode, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas},
+    proto::{
+        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas,
+    },
     reflection::internal::ServerSchemas,
 };
+
+/// The settings of a calling half. [`ClientSettings`] describes them.
+pub(crate) struct CallingSettings {
+    direction: Direction,
+    message_bytes_max: usize,
+    compression: Compression,
+    lanes: Option<usize>,
+    probe_interval: Option<Duration>,
+    waits_for_silent_server: bool,
+}
+
+impl CallingSettings {
+    pub(crate) fn of_client(settings: &ClientSettings, direction: Direction) -> Self {
+        let ClientSettings { message_bytes_max, lanes, probe_interval, waits_for_silent_server, .. } = *settings;
+        let compression = settings.connection.compression;
+        Self { direction, message_bytes_max, compression, lanes, probe_interval, waits_for_silent_server }
+    }
+
+    pub(crate) fn of_server(config: &ServerConfig, direction: Direction) -> Self {
+        Self {
+            direction,
+            message_bytes_max: config.settings().limits.message_bytes_max,
+            compression: config.settings().connection.compression,
+            lanes: None,
+            probe_interval: Some(PING_INTERVAL),
+            waits_for_silent_server: true,
+        }
+    }
+}
 
 impl Connection {
     /// Exchanges hello frames, opens the first lane, and starts the connection's tasks on the current runtime.
@@ -28,15 +61,26 @@ impl Connection {
     /// its error.
     pub(crate) async fn open<W>(
         (carrier, mut acceptor): Connected,
-        settings: &ClientSettings,
+        settings: CallingSettings,
         load_reports: &LoadReports,
         watch: impl FnOnce(Arc<CallPermits>) -> W,
     ) -> Result<Arc<Self>, RpcError>
     where
         W: Future<Output = RpcError> + Send + 'static,
     {
-        let (mut control, hello, schemas) = greet(&carrier, settings, load_reports).await?;
-        let permits = Arc::new(CallPermits::new(hello.max_calls));
+        let (mut control, send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
+        let (incoming, share) = match settings.direction {
+            Direction::Offered(identity) if send.is_some() => {
+                (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None)
+            }
+            Direction::Reverse(share) => (None, Some(share)),
+            Direction::Forward | Direction::Offered(_) => (None, None),
+        };
+        let duplex = send.map(|control| Box::new(Mutex::new(Duplex { control, incoming })));
+        let permits = Arc::new(match duplex {
+            Some(_) => CallPermits::with_reserve(hello.max_calls, NESTED_CALLS),
+            None => CallPermits::new(hello.max_calls),
+        });
         let (lane, driver) = open_lane(&carrier, &permits, load_reports).await?;
         // The futures are boxed, because the task would otherwise store them twice.
         let watch = Box::pin(watch(Arc::clone(&permits)));
@@ -48,8 +92,10 @@ impl Connection {
             silence: Silence::new(),
             load_reports: load_reports.clone(),
             response_bytes_max: settings.message_bytes_max,
-            compression: hello.common_compression(settings.connection.compression),
+            compression: hello.common_compression(settings.compression),
             waiting: WaitingStreams::new(),
+            share,
+            ended: Semaphore::new(0),
         });
         shared.spawn_lane(driver);
         let (task, lanes) = (Arc::clone(&shared), settings.lanes);
@@ -69,6 +115,7 @@ impl Connection {
                 error = watch => error,
             };
             task.close(&error);
+            task.ended.close();
             #[cfg(feature = "metrics")]
             drop(counted);
         });
@@ -79,6 +126,7 @@ impl Connection {
             schemas,
             runtime: Handle::current(),
             dropped: Arc::new(Semaphore::new(0)),
+            duplex,
             request_bytes_max: usize::try_from(hello.message_bytes_max)
                 .unwrap_or(usize::MAX)
                 .min(settings.message_bytes_max),
@@ -87,16 +135,18 @@ impl Connection {
     }
 }
 
-/// Opens the control stream, sends this end's hello and waits for the peer's.
+/// Opens the control stream, sends this end's hello and waits for the peer's. Returns the sending half of the stream
+/// only if both ends make calls.
 async fn greet(
     carrier: &carrier::Connection,
-    settings: &ClientSettings,
+    settings: &CallingSettings,
     load_reports: &LoadReports,
-) -> Result<(FrameReceiver, Hello, ServerSchemas), RpcError> {
+) -> Result<(FrameReceiver, Option<SendStream>, Hello, ServerSchemas), RpcError> {
     // The limit of concurrent calls from the peer is 0, because this half serves none.
     let own = Hello::new(0, settings.message_bytes_max as u64)
         .with_rows(true)
-        .with_compression(settings.connection.compression);
+        .with_duplex(!matches!(settings.direction, Direction::Forward))
+        .with_compression(settings.compression);
     let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };
     let own = if cfg!(feature = "reflection") { own.with_schemas() } else { own };
     let mut opening = BytesMut::new();
@@ -105,7 +155,9 @@ async fn greet(
     let (receive, mut send) = carrier.open().await?;
     send.send(opening.freeze()).await?;
     // The hello is the client's only frame on this stream. Closing the stream now saves the server a buffer.
-    send.finish()?;
+    if !own.is_duplex() {
+        send.finish()?;
+    }
     let mut frames = FrameReceiver::opened(receive);
     let payload = frames.payload_of(FrameKind::Hello).await?;
     let hello = Hello::read(&payload)?;
@@ -118,7 +170,11 @@ async fn greet(
         );
         return Err(RpcError::new(ErrorKind::Protocol, Executed::No, message));
     }
-    Ok((frames, hello, ServerSchemas::new(read_schemas(&payload))))
+    if own.is_duplex() && !hello.is_duplex() {
+        send.finish()?;
+    }
+    let send = (own.is_duplex() && hello.is_duplex()).then_some(send);
+    Ok((frames, send, hello, ServerSchemas::new(read_schemas(&payload))))
 }
 
 /// Opens the stream of a lane. Nothing is sent before its driver runs.

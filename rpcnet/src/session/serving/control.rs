@@ -21,6 +21,7 @@ pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut sen
     let mut out = BytesMut::new();
     Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
+        .with_duplex(hello.is_duplex() && session.duplex.is_some())
         .with_compression(host.compression)
         .with_node(host.node.load(Ordering::Relaxed))
         .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
@@ -35,6 +36,9 @@ pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut sen
     // The hello is stored before the response is sent, because the client may open lanes as soon as the response
     // arrives. It cannot be set already, since there is only one control stream.
     let _ = session.hello.set(hello);
+    if let Some(duplex) = &session.duplex {
+        let _ = duplex.greeted.set(());
+    }
     let (mut told, mut ended) = (false, false);
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {
@@ -52,7 +56,12 @@ pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut sen
                 }
                 Some(Frame { kind, .. }) => return Err(kind.unexpected()),
                 // The client has finished its half of the stream, but still reads.
-                None => ended = true,
+                None => {
+                    ended = true;
+                    if let Some(duplex) = session.duplex() {
+                        let _ = duplex.confirmed.set(());
+                    }
+                }
             },
             until = go_away_due(session), if !told => {
                 told = true;

@@ -121,8 +121,9 @@ impl Session {
     async fn unresponsive(&self) {
         let path = self.carrier.path();
         // A client with calls in flight gets more time, because a disconnect makes these calls fail. On a byte
-        // stream, responses that count as acknowledged may still be on their way.
-        let silence_max = || if self.has_calls() || path.is_byte_stream { GRACE } else { SHORT_GRACE };
+        // stream, responses that count as acknowledged may still be on their way, and this end may have calls, too.
+        let may_have_calls = path.is_byte_stream || self.duplex().is_some();
+        let silence_max = || if self.has_calls() || may_have_calls { GRACE } else { SHORT_GRACE };
         let (mut heard, mut unanswered, mut limit) = (path.heard(), 0, silence_max());
         // The shortest round-trip time is used, because measurements on a busy machine may be far too high.
         while unanswered * PING_INTERVAL < limit + 2 * path.min_rtt() {
@@ -139,9 +140,22 @@ impl Session {
         self.share.usage(Resource::Calls).connection > 0 || !self.drain.calls.lock().is_empty()
     }
 
+    /// Waits until the client has all its responses, and this end's own calls on the connection have ended.
+    async fn deliver_responses(&self) -> CloseCode {
+        let Some(duplex) = self.duplex() else { return self.end_calls().await };
+        let code = tokio::select! {
+            code = self.end_calls() => code,
+            _ = duplex.confirmed.wait() => CloseCode::Done,
+        };
+        self.share.is_closing.store(true, Ordering::Relaxed);
+        let _ = duplex.served.set(());
+        duplex.released.wait().await;
+        code
+    }
+
     /// Serves the calls that arrive until the client should have read the go-away frame. Then waits until the calls in
     /// flight have ended and the client has acknowledged their responses.
-    async fn deliver_responses(&self) -> CloseCode {
+    async fn end_calls(&self) -> CloseCode {
         let (share, drain) = (&self.share, &self.drain);
         let step = (GRACE + 2 * self.carrier.path().min_rtt()) / GRACE_STEPS;
         let grace = async {

@@ -2,11 +2,12 @@
 //!
 //! [`streams`] accepts the streams that the caller opens, and serves each in a task: the [`control`] stream, [`lane`]s,
 //! and calls with their [own stream](own_stream). [`watch`] disconnects a caller that stalls, and [`drain`] ends the
-//! session when the server shuts down.
+//! session when the server shuts down. If this end makes calls, too, [`duplex`] ends both directions together.
 
 mod batch_size;
 mod control;
 mod drain;
+mod duplex;
 mod lane;
 mod message_bytes;
 mod own_stream;
@@ -29,6 +30,7 @@ use tokio::{runtime::Handle, time::Instant};
 #[cfg(feature = "tcp")]
 pub(crate) use drain::stop_grace;
 pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
+pub(crate) use duplex::Duplex;
 
 use crate::{
     MethodKind, PeerIdentity, ServerConfig,
@@ -92,6 +94,7 @@ pub(crate) struct Session {
     message_bytes: Arc<MessageBytes>,
     usage: CallerUsage,
     drain: Drain,
+    duplex: Option<Box<Duplex>>,
     response_sizes: ResponseSizes,
     /// The number of streams on which no request has started.
     unused_streams: AtomicUsize,
@@ -99,7 +102,12 @@ pub(crate) struct Session {
 
 impl Session {
     /// Creates a session whose tasks run on the current thread. `identity` has the verified names of the peer.
-    pub(crate) fn new(host: &Arc<Host>, carrier: &Arc<Connection>, identity: Option<PeerIdentity>) -> Arc<Self> {
+    pub(crate) fn new(
+        host: &Arc<Host>,
+        carrier: &Arc<Connection>,
+        identity: Option<PeerIdentity>,
+        duplex: Option<Box<Duplex>>,
+    ) -> Arc<Self> {
         let share = Share::new(&host.accounts, Arc::clone(carrier) as _, identity);
         Arc::new(Self {
             gate: Gate::of_connection(&host.router, &host.application, &share),
@@ -109,6 +117,7 @@ impl Session {
             message_bytes: host.message_bytes.get_or(MessageBytes::default),
             usage: CallerUsage::new(&host.registry),
             drain: Drain::default(),
+            duplex,
             response_sizes: ResponseSizes::default(),
             unused_streams: AtomicUsize::new(0),
             host: Arc::clone(host),
@@ -140,6 +149,7 @@ impl Session {
             server: Some(Arc::clone(&self.host.accounts.life)),
             response_bytes_max: Some(self.response_bytes_max()),
             memory: Some(Arc::downgrade(&self.share) as _),
+            caller: self.duplex().map(|duplex| duplex.caller.clone()),
         }
     }
 

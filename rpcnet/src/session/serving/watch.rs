@@ -10,9 +10,11 @@ use crate::{
 
 /// Waits until the caller must be disconnected, and returns the reason.
 pub(super) async fn misbehaviour(session: &Session) -> &'static str {
+    // On a connection that this end has opened, the unread data includes the responses to its own calls.
+    let has_dialed = session.duplex.as_ref().is_some_and(|duplex| duplex.has_dialed);
     tokio::select! {
         reason = stalled(session) => reason,
-        reason = too_much_unread(session) => reason,
+        reason = too_much_unread(session), if !has_dialed => reason,
     }
 }
 

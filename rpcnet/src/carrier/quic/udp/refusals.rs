@@ -1,4 +1,4 @@
-//! Errors that the system reports for packets to a client's peers.
+//! Errors that the system reports for packets to the peers of a socket.
 //!
 //! When a process is killed, its host answers packets to the process's port with "port unreachable" (RFC 792; RFC 4443,
 //! section 3.1). Probes would detect this half a second later. If this machine has no route for a packet, or its
@@ -8,7 +8,10 @@ use std::{
     convert::Infallible,
     io,
     net::SocketAddr,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use parking_lot::Mutex;
@@ -17,10 +20,14 @@ use tokio::sync::{Notify, SetOnce};
 use super::socket::Socket;
 use crate::sys::error_queue;
 
-/// The peers of a client's socket. The socket has one error queue for all of them, so each error is passed on to the
+/// The peers of a socket. The socket has one error queue for all of them, so each error is passed on to the
 /// peer that it concerns.
 #[derive(Debug, Default)]
-pub(super) struct Peers(Mutex<Vec<(SocketAddr, Weak<Peer>)>>);
+pub(super) struct Peers {
+    all: Mutex<Vec<(SocketAddr, Weak<Peer>)>>,
+    /// Whether one task reads the queue for all of them.
+    has_reader: AtomicBool,
+}
 
 #[derive(Debug, Default)]
 struct Peer {
@@ -32,7 +39,7 @@ struct Peer {
 impl Peers {
     fn add(&self, addr: SocketAddr) -> Arc<Peer> {
         let peer = Arc::default();
-        let mut peers = self.0.lock();
+        let mut peers = self.all.lock();
         peers.retain(|(_, peer)| peer.strong_count() > 0);
         peers.push((addr, Arc::downgrade(&peer)));
         peer
@@ -45,7 +52,7 @@ impl Peers {
         if !is_refusal && !is_permanent(error.kind()) {
             return;
         }
-        let peers = self.0.lock();
+        let peers = self.all.lock();
         for peer in peers.iter().filter(|(to, _)| is_same_host(*to, addr)).filter_map(|(_, peer)| peer.upgrade()) {
             if is_refusal {
                 peer.refused.notify_one();
@@ -77,12 +84,12 @@ fn is_permanent(kind: io::ErrorKind) -> bool {
     )
 }
 
-/// Receives the errors that the system reports for packets to one peer of a client. The default value, which
+/// Receives the errors that the system reports for packets to one peer. The default value, which
 /// simulations use, never receives any.
 #[derive(Default)]
 pub(crate) struct Refusals {
     peer: Arc<Peer>,
-    /// The socket, if it has an error queue. Only Linux supports this.
+    /// The socket, if this handle reads its error queue. Only Linux has one.
     socket: Option<Arc<Socket>>,
 }
 
@@ -90,8 +97,15 @@ impl Refusals {
     /// Tells the system to report errors for packets to `addr`. A task must then wait for these reports, because unread
     /// ones take up room in the socket's receive buffer.
     pub(super) fn about(addr: SocketAddr, socket: &Arc<Socket>) -> Self {
-        let has_queue = error_queue::open(&socket.system).is_ok();
-        Self { peer: socket.peers.add(addr), socket: has_queue.then(|| Arc::clone(socket)) }
+        let reads = !socket.peers.has_reader.load(Ordering::Relaxed) && error_queue::open(&socket.system).is_ok();
+        Self { peer: socket.peers.add(addr), socket: reads.then(|| Arc::clone(socket)) }
+    }
+
+    /// Returns a future that passes all reports to the peers that they concern, so that these need not read them.
+    pub(super) fn of_all(socket: &Arc<Socket>) -> impl Future<Output = Option<Infallible>> + use<> {
+        let reader = Self::about(crate::target::NO_ADDR, socket);
+        socket.peers.has_reader.store(true, Ordering::Relaxed);
+        async move { reader.hand_out().await }
     }
 
     /// Waits until the peer's host reports that nothing listens on the port. Supports one waiting task.
@@ -173,6 +187,6 @@ mod tests {
         for _ in 0..3 {
             let _ = peers.add(ADDR.parse().expect("an address"));
         }
-        assert_eq!(peers.0.lock().len(), 1);
+        assert_eq!(peers.all.lock().len(), 1);
     }
 }

@@ -1,0 +1,111 @@
+//! Clients of connections on which both ends make calls: a client that serves, and its server's client for it.
+
+use std::sync::{Arc, Weak};
+
+use super::{Client, ManagedConnection, Shared, State, Upkeep};
+use crate::{
+    ClientConfig, Context, ErrorKind, Executed, RpcError,
+    call::CallerHandle,
+    carrier,
+    config::DEFAULT_TIMEOUT,
+    limits::Link,
+    session::{
+        calling::{Connection, LateListener, LoadListener},
+        serving::{Duplex, Host, Session},
+    },
+};
+
+impl Context {
+    /// Returns a client for calls to the caller, or `None` if the caller does not serve.
+    ///
+    /// A client serves if it comes from [`Server::connect`](crate::Server::connect), and its server has
+    /// [`with_calls_to_clients`](crate::ServerConfigBuilder::with_calls_to_clients). In that server's handlers, this is
+    /// the [client of the peer](crate::Peer::client). In the client's handlers, it is the client itself.
+    ///
+    /// A handler's calls to its caller never wait for a permit, because the calls that hold the permits may be waiting
+    /// for them. At the limit of calls, they fail with [`ErrorKind::Overloaded`]. Three quarters of the permits for
+    /// unary calls are reserved for them, which suffices for chains of four nested calls.
+    pub fn caller(&self) -> Option<Client> {
+        Some(Client { shared: self.caller_handle()?.upgrade()?.downcast().ok()? })
+    }
+}
+
+/// The services that a client offers on its connections.
+#[derive(Clone)]
+pub(super) struct Services {
+    pub(super) host: Arc<Host>,
+    pub(super) client: CallerHandle,
+}
+
+impl Services {
+    /// Returns the settings for the next connection. Services that are shutting down are not offered.
+    pub(super) fn config(host: Option<&Host>, config: &ClientConfig) -> ClientConfig {
+        if host.is_some_and(|host| !host.accounts.life.is_draining()) { config.for_duplex() } else { config.clone() }
+    }
+
+    /// Starts the serving half of a connection, if the server has accepted the offer.
+    pub(super) fn serve(&self, connection: &Connection) {
+        let Some(((carrier, acceptor), identity)) = connection.take_incoming() else { return };
+        let (Self { host, client }, release) = (self.clone(), connection.release());
+        tokio::spawn(async move {
+            let _counted = host.accounts.life.open_connection();
+            let session = Session::new(&host, &carrier, identity, Some(Duplex::new(client, true)));
+            session.serve(acceptor, session.end_both(release)).await;
+        });
+    }
+
+    /// Waits until the server of the services stops, and returns the error of later calls.
+    pub(super) async fn stopped(&self) -> RpcError {
+        self.host.accounts.life.stopped().await;
+        Client::server_stopped()
+    }
+}
+
+impl Client {
+    pub(crate) fn server_stopped() -> RpcError {
+        let message = "the client was closed: the server that has connected it has stopped";
+        RpcError::new(ErrorKind::Connection, Executed::No, message)
+    }
+
+    /// Creates a client for the peer that has opened `carrier`. Its calls wait for [`Client::use_reverse`].
+    pub(crate) fn reverse(carrier: &carrier::Connection, message_bytes_max: usize, load: Arc<LateListener>) -> Self {
+        let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), false));
+        let (server_address, upkeep) = (carrier.peer_addr().ip().to_string().into(), Upkeep::Reverse(load));
+        let shared = Shared { managed, timeout: DEFAULT_TIMEOUT, message_bytes_max, server_address, upkeep };
+        Self { shared: Arc::new(shared) }
+    }
+
+    pub(crate) fn handle(&self) -> CallerHandle {
+        let handle: Weak<Shared> = Arc::downgrade(&self.shared);
+        handle
+    }
+
+    pub(crate) fn use_reverse(&self, connection: Arc<Connection>) {
+        self.shared.managed.set(State::Connected(connection));
+    }
+
+    /// Makes later calls fail, and releases the connection. `reason` is `None` if the connection has ended.
+    pub(crate) fn end_reverse(&self, reason: Option<RpcError>) {
+        let reason = reason.or_else(|| self.disconnect_reason().filter(|_| self.shared.managed.current().is_some()));
+        let message = "the peer has disconnected, or is shutting down: use another one of `Server::peers`";
+        self.shared.close(match reason {
+            Some(reason) if reason.kind() != ErrorKind::Draining => reason,
+            Some(_) => RpcError::new(ErrorKind::Draining, Executed::No, message),
+            None => RpcError::new(ErrorKind::Connection, Executed::No, message),
+        });
+    }
+
+    /// Returns the connection of a peer's client, and passes its load reports to `listener` from now on.
+    #[doc(hidden)]
+    pub fn reverse_connection(&self, listener: Arc<dyn LoadListener>) -> Option<Arc<Connection>> {
+        let Upkeep::Reverse(load) = &self.shared.upkeep else { return None };
+        load.0.store(Some(Arc::new(listener)));
+        self.shared.managed.current()
+    }
+
+    /// Returns whether both are clones of the same client.
+    #[doc(hidden)]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
+    }
+}

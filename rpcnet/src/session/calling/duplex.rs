@@ -1,0 +1,107 @@
+//! The calling half of a connection on which both ends make calls.
+//!
+//! The calls of a handler to its own caller are *callbacks*. They never wait for a permit, because the calls that hold
+//! all permits may be waiting for them. So that they rarely find none, other calls leave a reserve.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use tokio::task::unconstrained;
+
+use super::Connection;
+use crate::{
+    Context, ErrorKind, Executed, PeerIdentity, RpcError,
+    carrier::{Connected, SendStream},
+    limits::{MemoryReservation, Purpose, Share},
+};
+
+/// The directions in which a connection carries calls.
+pub(crate) enum Direction {
+    /// This end has opened the connection, and only makes calls.
+    Forward,
+    /// This end has opened the connection, and offers to serve the peer, which has these names.
+    Offered(Option<PeerIdentity>),
+    /// This end calls a client that has offered to serve. Its responses count towards the share.
+    Reverse(Arc<Share>),
+}
+
+/// The state that a calling half needs if the peer makes calls, too.
+pub(super) struct Duplex {
+    /// The end of this stream tells the peer that this half is done.
+    pub(super) control: SendStream,
+    /// The parts for the serving half, until it is started.
+    pub(super) incoming: Option<(Connected, Option<PeerIdentity>)>,
+}
+
+impl Duplex {
+    /// Ends the calling half. Returns whether a serving half will close the connection.
+    pub(super) fn finish(&mut self) -> bool {
+        self.incoming.is_none() && self.control.finish().is_ok()
+    }
+}
+
+impl Connection {
+    /// Removes and returns the peer's streams and names, if it has accepted the offer to serve. The caller must start a
+    /// serving half with them.
+    pub(crate) fn take_incoming(&self) -> Option<(Connected, Option<PeerIdentity>)> {
+        self.duplex.as_ref()?.lock().incoming.take()
+    }
+
+    /// Returns a future that drains the connection, and waits until its last reference is dropped.
+    pub(crate) fn release(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (permits, dropped) = (Arc::clone(&self.shared.permits), Arc::clone(&self.dropped));
+        async move {
+            permits.close();
+            let _ = dropped.acquire().await;
+        }
+    }
+
+    /// Returns whether the current task makes a callback.
+    pub(super) fn is_callback(&self) -> bool {
+        self.duplex.is_some() && Context::current().is_some_and(|call| call.peer_addr() == Some(self.remote_addr()))
+    }
+
+    /// Waits for the permit of a stream, unless it is for a callback.
+    pub(super) async fn unless_callback<T>(&self, permit: impl Future<Output = T>) -> Result<T, RpcError> {
+        match self.is_callback() {
+            true => unconstrained(permit).now_or_never().ok_or_else(|| self.no_permit_for_callback()),
+            false => Ok(permit.await),
+        }
+    }
+
+    pub(super) fn no_permit_for_callback(&self) -> RpcError {
+        let message = "callback not sent: the connection is at its limit of calls, which may be waiting for this one; \
+                       make fewer concurrent callbacks, or increase the limits of calls per connection";
+        self.rejection().unwrap_or_else(|| RpcError::new(ErrorKind::Overloaded, Executed::No, message))
+    }
+}
+
+/// The memory of a response that is arriving. It is counted only if a client sends it.
+pub(super) struct ResponseMemory(Option<MemoryReservation>);
+
+impl ResponseMemory {
+    pub(super) fn new(share: Option<&Arc<Share>>) -> Self {
+        Self(share.map(MemoryReservation::new))
+    }
+
+    pub(super) fn add(&mut self, bytes: usize) -> Result<(), RpcError> {
+        let added = self.0.as_mut().map_or(Ok(()), |memory| memory.add_received(bytes, Purpose::Existing));
+        added.map_err(|_| {
+            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages`";
+            RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message)
+        })
+    }
+
+    pub(super) fn resize(&mut self, bytes: usize) -> Result<(), RpcError> {
+        let Some(memory) = &mut self.0 else { return Ok(()) };
+        if bytes < memory.bytes() {
+            memory.release();
+        }
+        let more = bytes - memory.bytes();
+        if more == 0 { Ok(()) } else { self.add(more) }
+    }
+}
+
+/// Calls other than callbacks use one of this many parts of the permits. So all of them can cause a chain of this many
+/// nested calls at the same time, whichever end has started them.
+pub(super) const NESTED_CALLS: usize = 4;
