@@ -36,8 +36,10 @@
 //! | `registry` | nodes and workers by their tags |
 //! | `server` | servers that are members of a cluster |
 //! | `discovery` | sources of workers: gossip, static lists, DNS |
+//! | `dial_in` | workers that connect to their directors, because they cannot be reached |
 //! | `client` | load-balanced calls to workers, with retries and hedging |
 //! | [`balance`] | load balancing, circuit breakers and retry budgets, without IO |
+//! | `environment`, `test_cluster` | names, time and random numbers of the system or a simulation; clusters in unit tests |
 
 pub mod balance;
 mod bulk;
@@ -45,8 +47,10 @@ mod client;
 mod cluster;
 mod config;
 mod deprecated;
+mod dial_in;
 mod discovery;
 mod driver;
+mod environment;
 mod error;
 mod events;
 mod health;
@@ -58,6 +62,8 @@ mod quorum;
 mod registry;
 mod server;
 mod snapshot;
+#[cfg(feature = "simulation")]
+mod test_cluster;
 mod view;
 
 pub use balance::{Balancer, CallGuard, LoadBalancingStrategy, Worker, WorkerInfo};
@@ -69,6 +75,7 @@ pub use cluster::ClusterMembership;
 pub use config::{ClusterConfig, ClusterConfigBuilder, ConfigError, FailureDetectorConfig, Profile, Seed};
 #[doc(hidden)]
 pub use deprecated::*;
+pub use dial_in::{DialIn, DialInWorkers, Registration};
 pub use discovery::{DnsWorkers, StaticWorkers, WorkerSink, WorkerSource};
 pub use error::{JoinError, LeftError, ResyncError, StartError};
 pub use events::{ClusterEvent, Events};
@@ -84,4 +91,6 @@ pub use rpcnet_membership::{
 };
 pub use server::{ClusterServer, ClusterServerBuilder, EnableClusterError};
 pub use snapshot::{ClusterSnapshot, NodeSnapshot, ParseSnapshotError};
+#[cfg(feature = "simulation")]
+pub use test_cluster::{TestCluster, TestClusterBuilder, TestNode, TestResult};
 pub use view::View;

@@ -133,7 +133,7 @@ pub struct Expansion {
     pub handler: TokenStream,
     /// The table of methods, which client and server both use.
     pub methods: TokenStream,
-    /// The typed client.
+    /// The typed client, and the blocking one if the service has that option.
     pub client: TokenStream,
     /// The server, which dispatches calls to the handler.
     pub server: TokenStream,

@@ -55,6 +55,12 @@ impl Method {
         }
     }
 
+    /// Returns the argument that the option `resume` names, and its index.
+    pub(crate) fn resumed_argument(&self) -> Option<(usize, &Argument)> {
+        let name = self.options.resume.as_ref()?.unraw();
+        self.arguments.iter().enumerate().find(|(_, argument)| argument.name.unraw() == name)
+    }
+
     /// Returns which messages the method streams: requests, responses, both, or none.
     pub(crate) fn shape(&self) -> Shape {
         match (&self.requests, &self.output) {

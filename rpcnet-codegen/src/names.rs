@@ -25,6 +25,8 @@ pub(crate) struct Names {
     /// The private table of the methods' types. It is private because the types may be less visible than the trait.
     pub(crate) types: Ident,
     pub(crate) client: Ident,
+    /// The blocking client, if the service has the option `blocking`.
+    pub(crate) blocking: Option<Ident>,
     pub(crate) server: Ident,
     /// The client's type parameter for its channel.
     pub(crate) channel: Ident,
@@ -45,6 +47,10 @@ impl Names {
             methods: items.methods.as_ref().map_or_else(|| beside(name, "Methods"), generated),
             types: format_ident!("__{}Types", name.unraw(), span = Span::call_site()),
             client: items.client.as_ref().map_or_else(|| beside(name, "Client"), generated),
+            blocking: service.options.blocking.then(|| match &items.client {
+                Some(client) => beside(client, "Blocking"),
+                None => beside(name, "BlockingClient"),
+            }),
             server: items.server.as_ref().map_or_else(|| beside(name, "Server"), generated),
             channel: unused("C", &signatures),
             requests: unused("S", &signatures),

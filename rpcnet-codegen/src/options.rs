@@ -5,6 +5,7 @@
 use std::fmt::Write;
 
 use proc_macro2::{Ident, TokenStream, TokenTree};
+use quote::ToTokens;
 use syn::punctuated::Punctuated;
 use syn::{Attribute, Expr, ExprLit, Lit, LitStr, Meta, Path, Token};
 
@@ -24,6 +25,8 @@ pub(crate) struct ServiceOptions {
     /// `lock = "schema.lock"`: the lock file, which describes the version of the service that existing clients use. The
     /// path is relative to the root of the crate.
     pub(crate) lock: Option<LitStr>,
+    /// `blocking`: a client that needs no runtime is generated, too.
+    pub(crate) blocking: bool,
     /// `client = "Name"`, `server = "Name"` etc.: names for the generated items.
     pub(crate) items: ItemNames,
 }
@@ -50,11 +53,17 @@ pub(crate) struct MethodOptions {
     pub(crate) no_cancel: bool,
     /// `rename = "wireName"`: the name of the method on the wire.
     pub(crate) rename: Option<LitStr>,
+    /// `resume = from`: the argument that says where the stream of responses continues.
+    pub(crate) resume: Option<Ident>,
+    /// `cursor = id`: the field of the items to which that argument is set.
+    pub(crate) cursor: Option<Ident>,
 }
 
 /// The names of the options of a method.
-pub(crate) const METHOD_OPTIONS: [&str; 5] = ["allow", "idempotent", "no_cancel", "rename", "timeout"];
-const SERVICE_OPTIONS: [&str; 8] = ["allow", "client", "crate", "handler", "lock", "methods", "name", "server"];
+pub(crate) const METHOD_OPTIONS: [&str; 7] =
+    ["allow", "cursor", "idempotent", "no_cancel", "rename", "resume", "timeout"];
+const SERVICE_OPTIONS: [&str; 9] =
+    ["allow", "blocking", "client", "crate", "handler", "lock", "methods", "name", "server"];
 
 impl ServiceOptions {
     pub(crate) fn read(attribute: TokenStream, errors: &mut Errors) -> Self {
@@ -64,6 +73,7 @@ impl ServiceOptions {
             match key {
                 "name" => options.name = wire_name(&meta, key, "shop.Orders", errors),
                 "allow" => options.allow = callers(&meta, key, errors),
+                "blocking" => options.blocking = flag(&meta, key, "rpcnet::service", errors).is_some(),
                 "crate" => options.runtime = path(&meta, key, errors),
                 "lock" => options.lock = string(&meta, key, "schema.lock", errors),
                 "client" => options.items.client = item_name(&meta, key, errors),
@@ -84,8 +94,10 @@ impl MethodOptions {
             match key {
                 "allow" => options.allow = callers(&meta, key, errors),
                 "timeout" => options.timeout = duration(&meta, key, errors),
-                "idempotent" => options.idempotent = flag(&meta, key, errors),
-                "no_cancel" => options.no_cancel = flag(&meta, key, errors).is_some(),
+                "idempotent" => options.idempotent = flag(&meta, key, "rpc", errors),
+                "no_cancel" => options.no_cancel = flag(&meta, key, "rpc", errors).is_some(),
+                "resume" => options.resume = identifier(&meta, key, "an argument", "from", errors),
+                "cursor" => options.cursor = identifier(&meta, key, "a field of the items", "id", errors),
                 _ => options.rename = wire_name(&meta, key, "placeOrder", errors),
             }
         }
@@ -180,7 +192,7 @@ fn listed(names: &[&str]) -> String {
     list
 }
 
-fn flag(meta: &Meta, key: &str, errors: &mut Errors) -> Option<Path> {
+fn flag(meta: &Meta, key: &str, attribute: &str, errors: &mut Errors) -> Option<Path> {
     if let Meta::NameValue(pair) = meta
         && matches!(&pair.value, Expr::Lit(ExprLit { lit: Lit::Bool(value), .. }) if !value.value)
     {
@@ -188,7 +200,7 @@ fn flag(meta: &Meta, key: &str, errors: &mut Errors) -> Option<Path> {
         return None;
     }
     if !matches!(meta, Meta::Path(_)) {
-        errors.at(meta, format!("`{key}` has no value: write `#[rpc({key})]`"));
+        errors.at(meta, format!("`{key}` has no value: write `#[{attribute}({key})]`"));
     }
     Some(meta.path().clone())
 }
@@ -201,6 +213,18 @@ fn string(meta: &Meta, key: &str, example: &str, errors: &mut Errors) -> Option<
     }
     errors.at(meta, format!("`{key}` needs a string: write `{key} = \"{example}\"`"));
     None
+}
+
+/// Parses `key = name` and `key = "name"`.
+fn identifier(meta: &Meta, key: &str, meaning: &str, example: &str, errors: &mut Errors) -> Option<Ident> {
+    let name = meta.require_name_value().ok().and_then(|pair| match string_literal(&pair.value) {
+        Some(string) => string.parse().ok(),
+        None => syn::parse2(pair.value.to_token_stream()).ok(),
+    });
+    if name.is_none() {
+        errors.at(meta, format!("`{key}` needs the name of {meaning}: write, for example, `{key} = {example}`"));
+    }
+    name
 }
 
 /// Returns the string literal in `expression`. A literal from a declarative macro may be in an invisible group.

@@ -15,6 +15,7 @@ use crate::{
     connection::Busy,
     events::events,
     gateway::State,
+    position::Position,
     problem::Problem,
     routes::{Body, json},
 };
@@ -38,10 +39,10 @@ pub(crate) async fn call<C: Channel>(
         client = client.with_timeout(timeout);
     }
     let settings = &state.settings;
-    let read =
-        body::read(request.into_body(), settings.request_bytes_max, &state.request_memory, settings.idle_timeout).await;
+    let (head, body) = request.into_parts();
+    let read = body::read(body, settings.request_bytes_max, &state.request_memory, settings.idle_timeout).await;
     let Text { text, memory: _memory } = read?;
-    let arguments = if text.is_empty() { "{}".to_owned() } else { text };
+    let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
     let busy = busy.begin();
     if !method.streams_responses {
         let response = body::counted(client.unary(name, arguments).await?, &state.response_memory);
@@ -51,8 +52,9 @@ pub(crate) async fn call<C: Channel>(
         let message = "the gateway has too many event streams: see `GatewayBuilder::with_max_event_streams`";
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message));
     };
+    let position = Position::start(method, &head.headers, &mut arguments)?;
     let items = client.server_streaming(name, arguments).await?;
-    let mut response = Response::new(StreamBody::new(events(items, (busy, permit))).boxed_unsync());
+    let mut response = Response::new(StreamBody::new(events(items, position, (busy, permit))).boxed_unsync());
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     // nginx would otherwise collect several events before it sends them.

@@ -53,7 +53,7 @@ impl Types<'_> {
             },
             "required": ["kind", "message", "executed"],
         });
-        json!({
+        let mut operation = json!({
             "operationId": name,
             "tags": [self.service],
             "description": method.documentation,
@@ -65,7 +65,12 @@ impl Types<'_> {
                 "200": {"description": meaning, "content": {content_type: {"schema": self.schema(&method.response)}}},
                 "default": {"description": "An error.", "content": {"application/json": {"schema": error}}},
             },
-        })
+        });
+        if method.resume.is_some() {
+            let meaning = "The `id` of the event after which the stream continues.";
+            operation["parameters"] = json!([{"name": "Last-Event-ID", "in": "header", "description": meaning, "schema": {"type": "string"}}]);
+        }
+        operation
     }
 
     /// Returns the name of a type in the document. Replaces characters that OpenAPI does not allow in such names.

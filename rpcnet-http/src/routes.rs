@@ -17,6 +17,7 @@ use crate::{
     call,
     connection::Busy,
     gateway::{Settings, State},
+    position::LAST_EVENT_ID,
     problem::Problem,
 };
 
@@ -56,7 +57,7 @@ async fn route<C: Channel>(
             let mut response = with_body(StatusCode::NO_CONTENT, "application/json", Bytes::new());
             let headers = response.headers_mut();
             headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, POST"));
-            let names = format!("content-type, {}", state.settings.headers.join(", "));
+            let names = format!("content-type, {}, {LAST_EVENT_ID}", state.settings.headers.join(", "));
             headers.extend(HeaderValue::try_from(names).map(|names| (ACCESS_CONTROL_ALLOW_HEADERS, names)));
             Ok(response)
         }

@@ -214,6 +214,60 @@ async fn streams_become_events_and_end_with_a_final_event() -> TestResult {
     Ok(())
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Entry {
+    entry_id: String,
+}
+
+#[rpcnet::service(name = "shop.Orders")]
+trait Log {
+    #[rpc(resume = from)]
+    async fn numbers(&self, from: u64, to: u64) -> Result<impl Stream<Item = Result<u64, ()>>, ()>;
+    #[rpc(resume = after, cursor = entry_id)]
+    async fn entries(&self, after: Option<String>) -> Result<impl Stream<Item = Result<Entry, ()>>, ()>;
+}
+
+struct MyLog;
+
+impl Log for MyLog {
+    async fn numbers(&self, from: u64, to: u64) -> Result<impl Stream<Item = Result<u64, ()>>, ()> {
+        Ok(stream::iter((from..to).map(Ok)))
+    }
+
+    async fn entries(&self, after: Option<String>) -> Result<impl Stream<Item = Result<Entry, ()>>, ()> {
+        let ids =
+            ["a\nevent: end", "b \u{e9}\u{1f600}", "c"].into_iter().filter(move |id| Some(*id) > after.as_deref());
+        Ok(stream::iter(ids.map(|id| Ok(Entry { entry_id: id.into() }))))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resumable_streams_continue_after_the_last_event_id() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).service(LogServer::new(MyLog));
+    let server = server.reflection().start().await?;
+    let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
+    let gateway = Gateway::builder(client).with_bind_addr(([127, 0, 0, 1], 0)).start().await?;
+    let fields = async |method: &str, body: &str, last: &str| -> Result<Vec<String>, Box<dyn Error>> {
+        let (_, text) = post(gateway.local_addr(), method, body, &format!("Last-Event-ID: {last}\r\n")).await?;
+        let is_field = |line: &&str| ["id: ", "data: ", "event: "].iter().any(|name| line.starts_with(name));
+        Ok(text.lines().filter(is_field).take_while(|line| *line != "event: end").map(str::to_owned).collect())
+    };
+    assert_eq!(fields("numbers", r#"{"from":5,"to":7}"#, "").await?, ["id: 6", "data: 5", "id: 7", "data: 6"]);
+    assert_eq!(fields("numbers", r#"{"from":5,"to":7}"#, "6").await?, ["id: 7", "data: 6"]);
+
+    let all = fields("entries", "", "").await?;
+    assert_eq!([&all[0], &all[2]], [r#"id: "a\nevent: end""#, r#"id: "b \u00e9\ud83d\ude00""#]);
+    for seen in 0..3 {
+        assert_eq!(fields("entries", "", &all[2 * seen]["id: ".len()..]).await?, all[2 * seen + 2..]);
+    }
+    for invalid in ["abc", r#""6""#, r#"6,"to":9"#] {
+        let header = format!("Last-Event-ID: {invalid}\r\n");
+        assert_eq!(post(gateway.local_addr(), "numbers", r#"{"from":5,"to":7}"#, &header).await?.0, 400, "{invalid}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn describes_the_services_for_openapi() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;

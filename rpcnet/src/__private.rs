@@ -16,14 +16,18 @@ pub use std::{convert::Into, sync::Arc};
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
-    __describe as describe, __lock as lock, __register_errors as register_errors, CallError, CallResult,
-    CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError,
-    ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
+    __describe as describe, __lock as lock, __register_errors as register_errors, BlockingCallResult, BlockingRequests,
+    BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,
+    Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
+    blocking::Blocking,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         signature::{Checked, ErrorOf, OutputOf, OwnStream, Signature},
     },
-    channel::{Caller, Channel},
+    channel::{
+        Caller, Channel,
+        resume::{ResumeCursor, ResumePosition},
+    },
     codec::{Wire, advice},
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},

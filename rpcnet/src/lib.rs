@@ -45,6 +45,7 @@ pub use config::loader as __config;
 pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
+mod blocking;
 mod call;
 mod carrier;
 mod channel;
@@ -81,6 +82,7 @@ mod session;
 mod sys;
 mod target;
 
+pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
 pub use call::{
     CallError, CallResult, CapturedMetadata, Context, FallibleRequests, Metadata, Method, MethodKind, MethodResult,
@@ -147,6 +149,7 @@ pub use proto::ErrorClass;
 /// | `name = "billing.Greeting"` | the name of the service on the wire (default: the name of the trait) |
 /// | `allow = "spiffe://prod/gateway"` | the clients that may call those methods that have no `allow` of their own |
 /// | `lock = "schema.lock"` | a file with the released version of the service, relative to the root of your crate. Changes that break its clients are compile errors, or fail a generated test |
+/// | `blocking` | also generates a [client that needs no runtime](#blocking-clients) |
 /// | `crate = "path"` | the path of this crate (default: `::rpcnet`) |
 /// | `client`, `server`, `handler`, `methods = "Name"` | names for the generated items, if the default ones are taken |
 ///
@@ -154,6 +157,7 @@ pub use proto::ErrorClass;
 /// |---|---|
 /// | `allow = "spiffe://prod/billing"` | only clients with this name in their certificate may call the method; others fail with [`ErrorKind::PermissionDenied`] |
 /// | `idempotent` | the call may be retried even if the handler may have run |
+/// | `resume = from`, `cursor = id` | the stream of responses [continues](#resumable-streams) on another server |
 /// | `timeout = "250ms"` | the default timeout; units are `us`, `ms`, `s`, `m` and `h` |
 /// | `no_cancel` | the handler runs to completion, even if the call is cancelled or its deadline passes; its own calls do not inherit the deadline |
 /// | `rename = "greet"` | the name of the method on the wire |
@@ -161,6 +165,26 @@ pub use proto::ErrorClass;
 /// `allow` takes a URI, all URIs below a path (`"spiffe://prod/*"`), a DNS name, or several of them:
 /// `allow("a.example", "b.example")`. The server must [verify client
 /// certificates](ServerConfigBuilder::with_client_ca_cert).
+///
+/// # Resumable streams
+///
+/// `resume` names the argument that tells the handler where to start. After a lost connection, or when the server
+/// shuts down, the client repeats the call with the position after the last item that the caller has received. The
+/// method is thereby `idempotent`.
+///
+/// | options | argument | after each item |
+/// |---|---|---|
+/// | `resume = from` | an integer of 32 or 64 bits | it is increased by one |
+/// | `resume = after, cursor = id` | the type of the items' field `id`, or an `Option` of it | it is set to that field |
+///
+/// The stream keeps its deadline. It fails after an error of the handler, after three attempts in a row without an
+/// item, and if the retry budget of a cluster client is used up.
+///
+/// # Blocking clients
+///
+/// With `blocking`, the macro also generates `GreetingBlockingClient`. Its methods wait for the result, and use
+/// iterators instead of streams: see [`BlockingRequests`] and [`BlockingResponses`]. A thread of its own keeps the
+/// connection alive between calls. Its methods panic in async code, except within `spawn_blocking`.
 ///
 /// # Errors
 ///

@@ -17,6 +17,19 @@ pub trait Plane {
     async fn clear(&self) -> ::std::result::Result<(), ()>;
 }
 
+#[::rpcnet::service(blocking)]
+pub trait Paths {
+    async fn start(&self) -> ::std::result::Result<Point, ()>;
+    async fn length(&self, points: ::rpcnet::Streaming<Point>) -> ::std::result::Result<u64, ()>;
+    #[rpc(resume = "r#in", cursor = x)]
+    async fn walk(
+        &self,
+        item: u8,
+        arguments: u8,
+        r#in: i64,
+    ) -> ::std::result::Result<impl ::rpcnet::prelude::Stream<Item = ::std::result::Result<Point, ()>>, ()>;
+}
+
 struct Euclid;
 
 impl Plane for Euclid {

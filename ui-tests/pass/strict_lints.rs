@@ -7,7 +7,7 @@
 /// A greeting service.
 pub mod greeting {
     /// Greets.
-    #[rpcnet::service]
+    #[rpcnet::service(blocking)]
     pub trait Greeting {
         /// Greets one person.
         async fn greet(&self, name: String) -> Result<String, String>;

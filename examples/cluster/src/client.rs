@@ -1,14 +1,14 @@
 //! The client: reads two streams of tokens, and checks that no token is lost or duplicated.
 
-use std::{error::Error, fmt::Display, pin::pin};
+use std::error::Error;
 
 use rpcnet::prelude::*;
-use tracing::info;
+use rpcnet_cluster::ClusterClient;
+use tracing::{info, warn};
 
 use crate::{
-    direct::Direct,
-    resume::resumed,
-    service::{DirectorClient, InferenceClient, Token},
+    direct::Assigned,
+    service::{DirectorClient, InferenceClient, InferenceError, Token},
     settings::Settings,
 };
 
@@ -16,12 +16,15 @@ use crate::{
 pub(crate) async fn run(settings: &Settings) -> Result<(), Box<dyn Error>> {
     info!("📡 Starting Client - connecting to director at {}", settings.director_addr);
     for way in &settings.client_streams {
-        let (addr, config) = (&*settings.director_addr, ClientConfig::development().build()?);
+        let (addr, config) = (&*settings.director_addr, ClientConfig::development().with_wait_for_ready(true).build()?);
         match way.as_str() {
             "direct" => {
                 let director = DirectorClient::connect(addr, config.clone()).await?;
                 info!("✅ connected to director");
-                read(way, resumed(Direct::new(director, config), 1, TOKENS)).await?;
+                let worker = InferenceClient::new(ClusterClient::new(Assigned(director), config).channel(""));
+                let tokens = worker.generate(1, TOKENS).await?;
+                info!("🌊 stream opened successfully, starting to consume responses");
+                read(way, tokens).await?;
             }
             "relayed" => {
                 let tokens = InferenceClient::connect(addr, config).await?.generate(1, TOKENS).await?;
@@ -34,10 +37,13 @@ pub(crate) async fn run(settings: &Settings) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn read<E: Display>(way: &str, tokens: impl Stream<Item = Result<Token, E>>) -> Result<(), Box<dyn Error>> {
-    let (mut tokens, mut total) = (pin!(tokens), 0);
+async fn read(way: &str, mut tokens: ResponseStream<Token, InferenceError>) -> Result<(), Box<dyn Error>> {
+    let (mut total, mut resumptions) = (0, 0);
     while let Some(token) = tokens.next().await {
-        let Token { sequence, text, worker } = token.map_err(|error| error.to_string())?;
+        let Token { sequence, text, worker } = token?;
+        if std::mem::replace(&mut resumptions, tokens.resumptions()) != resumptions {
+            warn!("⚠️ the stream was interrupted - resuming at token {sequence}");
+        }
         total += 1;
         info!("📦 received token (sequence={sequence}, text=\"{text}\", total={total}) {way} from {worker}");
         if (sequence, &*text) != (total, &*format!("token-{total}")) {

@@ -43,16 +43,16 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
         demo.until("the worker is ready", ready).await?;
     }
 
-    say("Both workers restart with simulated failures, several during each stream.")?;
+    say("Both workers restart with simulated failures, at least one during each stream.")?;
     for label in WORKERS {
         demo.processes.stop(label).await?;
-        demo.start_worker(label, &[("WORKER_FAILURE_ENABLED", "true"), ("WORKER_FAILURE_SECONDS", "0.8,0.3,0.6")])?;
+        demo.start_worker(label, &[("WORKER_FAILURE_ENABLED", "true"), ("WORKER_FAILURE_SECONDS", "1.4,0.3,0.4")])?;
         demo.until("the worker is ready", |name, line| name == label && line.contains("is running and ready")).await?;
     }
     demo.start_client("direct,relayed")?;
     let mut breaks = 0;
     let count = |name: &str, line: &str| {
-        breaks += u32::from(line.contains("resuming at token") && ["client", "director"].contains(&name));
+        breaks += u32::from(name == "client" && line.contains("resuming at token"));
         name == "client" && line.contains("tokens received relayed")
     };
     demo.until("all tokens have arrived", count).await?;
@@ -60,7 +60,7 @@ pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
     if breaks == 0 {
         return Err("no stream was interrupted, so the demo shows nothing".into());
     }
-    say(&format!("Streams were interrupted {breaks} times. No token was lost or duplicated."))?;
+    say(&format!("Interruptions of the direct stream: {breaks}. No token was lost or duplicated."))?;
     for name in WORKERS.into_iter().chain(["director"]) {
         demo.processes.stop(name).await?;
     }

@@ -1,41 +1,39 @@
 //! Direct streaming: the director assigns a worker, and the client connects to it.
 
-use rpcnet::prelude::*;
+use std::{error::Error, time::Duration};
+
+use rpcnet_cluster::{NodeId, WorkerInfo, WorkerSink, WorkerSource};
+use tokio::time::sleep;
 use tracing::info;
 
-use crate::{
-    resume::{Origin, Tokens},
-    service::{DirectorClient, DirectorError, InferenceClient, InferenceError},
-};
+use crate::service::DirectorClient;
 
-/// Reads tokens from the worker that the director assigns.
-pub(crate) struct Direct {
-    director: DirectorClient,
-    config: ClientConfig,
-    /// The last assigned worker. It is reported as failed when the client requests another worker.
-    worker: Option<String>,
-}
+/// A source with one worker, which the director assigns. When the client loses it, the director assigns another one.
+pub(crate) struct Assigned(pub(crate) DirectorClient);
 
-impl Direct {
-    pub(crate) fn new(director: DirectorClient, config: ClientConfig) -> Self {
-        Self { director, config, worker: None }
+impl Assigned {
+    async fn next(&self, failed: Option<String>) -> Result<WorkerInfo, Box<dyn Error + Send + Sync>> {
+        let assignment = self.0.get_worker(failed).await?;
+        info!("🔀 director assigned {} - establishing direct connection", assignment.label);
+        Ok(WorkerInfo::new(NodeId::new(&assignment.label)?, assignment.addr.parse()?))
     }
 }
 
-impl Origin for Direct {
-    async fn begin(&mut self, from: u64, last: u64) -> Result<Tokens, CallError<InferenceError>> {
-        let assignment = self.director.get_worker(self.worker.take()).await.map_err(|error| match error {
-            CallError::Application(DirectorError::NoWorker(reason)) => {
-                CallError::Application(InferenceError::NoWorkerLeft(reason))
+impl WorkerSource for Assigned {
+    async fn run(self, workers: WorkerSink) {
+        let mut failed = None;
+        loop {
+            match self.next(failed.take()).await {
+                Ok(worker) => {
+                    failed = Some(worker.id.to_string());
+                    workers.set([worker]);
+                    workers.wait_for_refresh(Duration::MAX).await;
+                }
+                Err(error) => {
+                    workers.set_error(error);
+                    sleep(Duration::from_millis(100)).await;
+                }
             }
-            CallError::Rpc(error) => CallError::Rpc(error),
-        })?;
-        info!("🔀 director assigned {} - establishing direct connection", assignment.label);
-        self.worker = Some(assignment.label);
-        let worker = InferenceClient::connect(assignment.addr, self.config.clone()).await?;
-        info!("✅ connected directly to the worker");
-        let tokens = worker.generate(from, last).await?;
-        info!("🌊 stream opened successfully, starting to consume responses");
-        Ok(tokens)
+        }
     }
 }

@@ -3,13 +3,13 @@
 use std::{error::Error, io, sync::Arc, time::Duration};
 
 use rpcnet::prelude::*;
-use rpcnet_cluster::{ClusterClient, ClusterConfig, LoadBalancingStrategy, NodeId, ServerBuilderExt, WorkerRegistry};
+use rpcnet_cluster::{
+    ClusterChannel, ClusterClient, ClusterConfig, LoadBalancingStrategy, NodeId, ServerBuilderExt, WorkerRegistry,
+};
 use tokio::{sync::OnceCell, time::interval};
 use tracing::info;
 
 use crate::{
-    relay::Relay,
-    resume::resumed,
     service::{
         Assignment, Director, DirectorError, DirectorServer, Inference, InferenceClient, InferenceError,
         InferenceServer, Token,
@@ -23,7 +23,7 @@ struct MyDirector(Arc<OnceCell<Workers>>);
 
 struct Workers {
     registry: WorkerRegistry,
-    relay: Relay,
+    inference: InferenceClient<ClusterChannel>,
 }
 
 impl Director for MyDirector {
@@ -48,7 +48,9 @@ impl Inference for MyDirector {
     ) -> Result<impl Stream<Item = Result<Token, InferenceError>>, InferenceError> {
         let workers = self.0.get().ok_or_else(|| InferenceError::NoWorkerLeft(STARTING.to_owned()))?;
         info!("🌊 Streaming tokens {from} to {last} from the workers to a client");
-        Ok(resumed(workers.relay.clone(), from, last))
+        let no_worker = |error: CallError<InferenceError>| InferenceError::NoWorkerLeft(error.to_string());
+        let tokens = workers.inference.generate(from, last).await.map_err(no_worker)?;
+        Ok(tokens.map(move |token| token.map_err(no_worker)))
     }
 }
 
@@ -67,12 +69,12 @@ pub(crate) async fn run(settings: &Settings, stop: impl Future<Output = io::Resu
 
     let strategy = LoadBalancingStrategy::LeastRequest;
     let registry = WorkerRegistry::new(server.cluster().clone()).with_strategy(strategy);
-    let cluster = ClusterClient::builder(server.cluster().clone(), ClientConfig::development().build()?)
-        .with_strategy(strategy)
-        .start();
-    let relay = Relay(InferenceClient::new(cluster.channel("role=worker")));
+    // If all workers are down, streams wait for the next one.
+    let config = ClientConfig::development().with_wait_for_ready(true).build()?;
+    let cluster = ClusterClient::builder(server.cluster().clone(), config).with_strategy(strategy).start();
+    let inference = InferenceClient::new(cluster.channel("role=worker"));
     // This cannot fail, because the cell is set nowhere else.
-    let _ = director.0.set(Workers { registry: registry.clone(), relay });
+    let _ = director.0.set(Workers { registry: registry.clone(), inference });
     info!("🔄 Load balancing strategy: LeastRequest");
     info!("🚀 Director ready - listening on {}", server.local_addr());
 

@@ -15,7 +15,7 @@
 //!
 //! The workers and the director find each other by gossip. The client streams twice: first directly from a worker that
 //! the director has assigned, then through the director, which chooses a worker itself. If a worker fails during a
-//! stream, its reader continues with another worker from the next token.
+//! stream, the stream continues on another worker at the next token: see `#[rpc(resume)]` in `service.rs`.
 //!
 //! | variable | meaning | default |
 //! |---|---|---|
@@ -33,8 +33,6 @@ mod direct;
 mod director;
 mod failure;
 mod processes;
-mod relay;
-mod resume;
 mod service;
 mod settings;
 mod worker;

@@ -43,8 +43,6 @@ pub(crate) struct Token {
 /// The reason why a stream of tokens failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum InferenceError {
-    /// The worker with this name has failed.
-    WorkerFailed(String),
     /// No other worker could continue the stream.
     NoWorkerLeft(String),
 }
@@ -54,6 +52,7 @@ pub(crate) enum InferenceError {
 pub(crate) trait Inference {
     /// Returns the tokens `from` to `last`. Every worker generates the same tokens, so an interrupted stream can be
     /// resumed at the next token.
+    #[rpc(resume = from)]
     async fn generate(
         &self,
         from: u64,
@@ -64,7 +63,6 @@ pub(crate) trait Inference {
 impl fmt::Display for InferenceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::WorkerFailed(label) => write!(f, "{label} has failed"),
             Self::NoWorkerLeft(reason) => write!(f, "no worker left to continue: {reason}"),
         }
     }

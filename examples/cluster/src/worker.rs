@@ -1,10 +1,10 @@
 //! The worker: generates tokens, and joins the director's cluster.
 
-use std::{error::Error, future::pending, io, time::Duration};
+use std::{error::Error, future::pending, io, pin::pin, time::Duration};
 
 use rpcnet::{prelude::*, stream};
-use rpcnet_cluster::{ClusterConfig, ServerBuilderExt};
-use tokio::{sync::watch, time::sleep};
+use rpcnet_cluster::{ClusterConfig, ClusterServer, ServerBuilderExt};
+use tokio::time::sleep;
 use tracing::info;
 
 use crate::{
@@ -12,10 +12,8 @@ use crate::{
     settings::Settings,
 };
 
-#[derive(Clone)]
 struct Worker {
     label: String,
-    failed: watch::Receiver<bool>,
 }
 
 impl Inference for Worker {
@@ -24,29 +22,38 @@ impl Inference for Worker {
         from: u64,
         last: u64,
     ) -> Result<impl Stream<Item = Result<Token, InferenceError>>, InferenceError> {
-        if *self.failed.borrow() {
-            return Err(InferenceError::WorkerFailed(self.label.clone()));
-        }
         info!("🌊 [{}] generating tokens {from} to {last}", self.label);
-        let worker = self.clone();
-        Ok(stream::iter(from..=last).then(move |sequence| worker.clone().make(sequence)))
+        Ok(stream::iter(from..=last).then(async |sequence| {
+            // A language model needs time for each token.
+            sleep(TOKEN_INTERVAL).await;
+            Ok(Token { sequence, text: format!("token-{sequence}"), worker: self.label.clone() })
+        }))
     }
 }
 
-impl Worker {
-    /// Generates a token after a short delay, as a language model would.
-    async fn make(mut self, sequence: u64) -> Result<Token, InferenceError> {
-        tokio::select! {
-            () = sleep(TOKEN_INTERVAL) => Ok(Token { sequence, text: format!("token-{sequence}"), worker: self.label }),
-            // The error ends the stream. The client receives it as the last item.
-            Ok(_) = self.failed.wait_for(|failed| *failed) => Err(InferenceError::WorkerFailed(self.label)),
-        }
-    }
-}
-
-/// Runs a worker until `stop` completes, and then completes its open streams.
+/// Runs a worker until `stop` completes, and then completes its open streams or lets them move.
 pub(crate) async fn run(settings: &Settings, stop: impl Future<Output = io::Result<()>>) -> Result<(), Box<dyn Error>> {
-    let (label, failed) = (&settings.worker_label, watch::Sender::new(false));
+    let mut stop = pin!(stop);
+    loop {
+        let server = start(settings).await?;
+        let failure = async {
+            match settings.failures {
+                Some(cycle) => cycle.run(&server).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            stopped = &mut stop => stopped?,
+            () = failure => continue,
+        }
+        info!("👋 Worker '{}' is shutting down", settings.worker_label);
+        server.shutdown(Duration::from_secs(10)).await;
+        return Ok(());
+    }
+}
+
+async fn start(settings: &Settings) -> Result<ClusterServer, Box<dyn Error>> {
+    let label = &settings.worker_label;
     info!("👷 Starting Worker '{label}' at {}", settings.worker_addr);
     let config = ClusterConfig::builder()
         .with_node_id(label)
@@ -58,7 +65,7 @@ pub(crate) async fn run(settings: &Settings, stop: impl Future<Output = io::Resu
         .build()?;
     let server_config = ServerConfig::development().with_bind_addr(&*settings.worker_addr).build()?;
     let server = Server::builder(server_config)
-        .service(InferenceServer::new(Worker { label: label.clone(), failed: failed.subscribe() }))
+        .service(InferenceServer::new(Worker { label: label.clone() }))
         .enable_cluster(config)
         .start()
         .await?;
@@ -66,20 +73,7 @@ pub(crate) async fn run(settings: &Settings, stop: impl Future<Output = io::Resu
     server.cluster().wait_until(|view| view.member_count() > 1).await?;
     info!("✅ Worker '{label}' joined cluster with role=worker");
     info!("🚀 Worker '{label}' is running and ready to handle requests - listening on {}", server.local_addr());
-
-    let failures = async {
-        match settings.failures {
-            Some(cycle) => cycle.run(&failed, server.cluster()).await,
-            None => pending().await,
-        }
-    };
-    tokio::select! {
-        stopped = stop => stopped?,
-        () = failures => {}
-    }
-    info!("👋 Worker '{label}' is shutting down");
-    server.shutdown(Duration::from_secs(10)).await;
-    Ok(())
+    Ok(server)
 }
 
 const TOKEN_INTERVAL: Duration = Duration::from_millis(25);

@@ -2,8 +2,10 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use rpcnet::Target;
+
 use super::worker_stats::Health;
-use crate::{MemberState, Node, NodeId, Tags, membership::NodeIdHash};
+use crate::{MemberState, Node, NodeId, Tags, dial_in::DialedIn, membership::NodeIdHash};
 
 /// The description of a worker, as reported by its source: gossip, a static list, DNS, or a custom
 /// [`WorkerSource`](crate::WorkerSource).
@@ -30,13 +32,16 @@ pub struct WorkerInfo {
     /// The cluster node that the server must identify itself as, since another node may have taken over the address.
     /// `None` if the source does not know the node.
     pub(crate) node: Option<NodeIdHash>,
+    /// The worker's own connection, if it has dialed in. Clients then do not connect to `addr`.
+    pub(crate) dialed_in: Option<DialedIn>,
 }
 
 impl WorkerInfo {
     /// Describes a worker by its name and address, without tags.
     pub fn new(id: NodeId, addr: SocketAddr) -> Self {
         let (generation, server_name, tags) = (0, None, Tags::default());
-        Self { id, addr, generation, server_name, tags, suspect: false, degraded: false, draining: false, node: None }
+        let (suspect, degraded, draining) = (false, false, false);
+        Self { id, addr, generation, server_name, tags, suspect, degraded, draining, node: None, dialed_in: None }
     }
 
     /// Describes a worker by its address, which is also its name.
@@ -51,6 +56,13 @@ impl WorkerInfo {
     pub fn as_node(mut self) -> Self {
         self.node = Some(self.id.to_hash());
         self
+    }
+
+    pub(crate) fn target(&self) -> Target {
+        match &self.server_name {
+            Some(name) => Target::named(self.addr, &**name),
+            None => self.addr.into(),
+        }
     }
 
     /// Returns whether a suspicion of the failure detector is the only known problem.
@@ -79,6 +91,7 @@ impl From<&Node> for WorkerInfo {
             degraded: node.degraded,
             draining: node.draining,
             node: Some(node.id.to_hash()),
+            dialed_in: None,
         }
     }
 }

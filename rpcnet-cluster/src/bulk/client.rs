@@ -41,6 +41,10 @@ impl BulkClient {
         let config = match (&settings.client, &settings.keyring) {
             (Some(config), _) => Some(config.clone()),
             // Without a cluster key, all nodes run on this machine, so the development configuration is sufficient.
+            #[cfg(feature = "simulation")]
+            (None, None) if crate::environment::is_simulated() => {
+                ClientConfig::development().with_simulated_network().build().ok()
+            }
             (None, None) => ClientConfig::development().build().ok(),
             (None, Some(_)) => None,
         };

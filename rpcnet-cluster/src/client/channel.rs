@@ -12,11 +12,11 @@ use super::{
     attempts::Attempts,
     connection::WorkerConnection,
     shared::{Handle, Shared},
-    worker_group::{Group, Picked},
+    worker_group::{Availability, Group, Picked},
 };
 use crate::{
     Filter, FilterError,
-    balance::{Balancer, Hedging, LoadBalancingStrategy, affinity_key},
+    balance::{Balancer, Hedging, LoadBalancingStrategy, TriedWorkers, affinity_key},
     membership::Time,
 };
 
@@ -243,6 +243,11 @@ impl Channel for ClusterChannel {
 
     fn should_retry(&self, call: &StreamingCall, refusal: &RpcError) -> bool {
         self.may_begin_again(call, refusal)
+    }
+
+    fn is_available(&self, call: &StreamingCall) -> bool {
+        let availability = |group: &Arc<Group>| group.snapshot().availability(call.version_id(), &TriedWorkers::NONE);
+        self.group().is_ok_and(|group| availability(group) == Availability::Available)
     }
 
     fn default_timeout(&self) -> Duration {

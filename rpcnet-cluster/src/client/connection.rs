@@ -15,7 +15,8 @@ use tokio::{
 use super::{missing_methods::MissingMethods, shared::Clock};
 use crate::{
     NodeId,
-    balance::{Worker, WorkerInfo},
+    balance::{WorkerInfo, WorkerStats},
+    dial_in::DialedIn,
     membership::NodeIdHash,
 };
 
@@ -26,6 +27,7 @@ pub(super) struct Endpoint {
     node: Option<NodeIdHash>,
     generation: u64,
     target: Target,
+    dialed_in: Option<DialedIn>,
 }
 
 /// A change of a connection's state.
@@ -115,27 +117,29 @@ impl FirstAttempts {
 
 /// Updates the worker's statistics from its responses.
 pub(super) struct WorkerListener {
-    pub(super) worker: Worker,
+    pub(super) stats: Arc<WorkerStats>,
     pub(super) clock: Clock,
 }
 
 impl LoadListener for WorkerListener {
     fn on_responses(&self, at: Instant) {
-        self.worker.stats().on_answers(self.clock.time(at));
+        self.stats.on_answers(self.clock.time(at));
     }
 
     fn on_load(&self, at: Instant, others: u32) {
-        self.worker.stats().on_load(self.clock.time(at), others);
+        self.stats.on_load(self.clock.time(at), others);
     }
 }
 
 impl Endpoint {
     pub(super) fn of(info: &WorkerInfo) -> Self {
-        let target = match &info.server_name {
-            Some(name) => Target::named(info.addr, &**name),
-            None => info.addr.into(),
-        };
-        Self { id: info.id.clone(), node: info.node, generation: info.generation, target }
+        let (target, dialed_in) = (info.target(), info.dialed_in.clone());
+        Self { id: info.id.clone(), node: info.node, generation: info.generation, target, dialed_in }
+    }
+
+    /// Returns whether the client opens the connections to the worker, and so may close them.
+    pub(super) fn owns_connections(&self) -> bool {
+        self.dialed_in.is_none()
     }
 
     /// Rejects a server that identifies itself as a different node. In that case, the other node has taken over the
@@ -159,6 +163,9 @@ impl Endpoint {
 impl Connector {
     /// Connects and reconnects until the receiver of the events is dropped.
     pub(super) async fn run(self) {
+        if let Some(peer) = &self.endpoint.dialed_in {
+            return self.follow(peer).await;
+        }
         let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         let mut since = Instant::now();
         // The duration of the last handshake.
@@ -225,6 +232,17 @@ impl Connector {
                     }
                 }
             }
+        }
+    }
+
+    /// Uses the connection that the worker has opened. When it ends, calls wait for the source to report the next one.
+    async fn follow(&self, peer: &DialedIn) {
+        if let Some(connection) = peer.0.reverse_connection(Arc::clone(&self.listener) as _) {
+            connection.set_substitute();
+            let closed = connection.drained();
+            self.send(ConnectionState::Connected(WorkerConnection { connection, missing: Arc::default() })).await;
+            self.log_loss(&closed.await);
+            self.send(ConnectionState::Connecting).await;
         }
     }
 

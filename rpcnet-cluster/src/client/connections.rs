@@ -179,7 +179,7 @@ impl ConnectionManager {
             if self.open.len() > 2 * connections {
                 self.open.retain(|connection| connection.strong_count() > 0);
             }
-            self.open.push(Arc::downgrade(established));
+            self.open.extend(connection.endpoint.owns_connections().then(|| Arc::downgrade(established)));
             // The old statistics are discarded even for the first connection, because the source may have removed the
             // worker and then reported it again.
             if let Ok(index) = self.workers.binary_search_by(|worker| worker.id().cmp(&event.worker)) {
@@ -308,7 +308,7 @@ impl ManagedConnection {
             connection_id: self.id,
             config: shared.config.clone(),
             connect_timeout: shared.settings.connect_timeout,
-            listener: Arc::new(WorkerListener { worker: worker.clone(), clock: shared.clock }),
+            listener: Arc::new(WorkerListener { stats: Arc::clone(worker.stats()), clock: shared.clock }),
             events: events.clone(),
             retry_now: Arc::clone(&self.retry_now),
             first_attempts,
@@ -329,7 +329,7 @@ impl ManagedConnection {
     /// Returns whether `endpoint` is another run of the same worker, which means that the process at the other end of
     /// the connection has ended.
     fn is_replaced_by(&self, endpoint: &Endpoint) -> bool {
-        self.connections == 1 && self.endpoint.is_replaced_by(endpoint)
+        self.connections == 1 && self.endpoint.owns_connections() && self.endpoint.is_replaced_by(endpoint)
     }
 
     /// Closes the connection immediately, because the worker process at its other end has ended. Calls in flight then
@@ -346,7 +346,7 @@ impl Drop for ManagedConnection {
         if let Some(task) = &self.task {
             task.abort();
         }
-        if let ConnectionState::Connected(connection) = &self.state {
+        if let (ConnectionState::Connected(connection), true) = (&self.state, self.endpoint.owns_connections()) {
             connection.drain();
         }
     }

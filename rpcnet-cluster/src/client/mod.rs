@@ -19,12 +19,7 @@ mod streaming;
 mod unary;
 mod worker_group;
 
-use std::{
-    fmt,
-    hash::{BuildHasher, Hasher, RandomState},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{ClientConfig, ErrorKind, Executed, RpcError, Target};
@@ -37,6 +32,7 @@ use crate::{
     IntoFilter, NodeId,
     balance::{Worker, WorkerTracker},
     discovery::{WorkerSink, WorkerSource},
+    environment::random,
 };
 use builder::Settings;
 use connections::ConnectionManager;
@@ -47,7 +43,7 @@ use shared::{Handle, Shared};
 ///
 /// [`channel`](Self::channel) returns a channel for generated clients, including streams.
 /// [`call_worker`](Self::call_worker) makes calls with encoded arguments. A [`WorkerSource`] supplies the workers:
-/// gossip, a static list, DNS, or a custom source.
+/// gossip, a static list, DNS, workers that dial in, or a custom source.
 ///
 /// ```
 /// # mod greeting {
@@ -119,42 +115,11 @@ use shared::{Handle, Shared};
 /// A streaming call stays with the worker that it was started at. A call with a single request is started at another
 /// worker if the first one refuses it, or, if the method is `idempotent`, if the worker is lost before its handler has
 /// begun to respond. After that, the loss of the worker ends the stream with an error: [`RpcError::executed`] is `Yes`,
-/// and [`RpcError::worker`] names the worker. To resume such a stream, give the method an argument for the start
-/// position, and call it again:
+/// and [`RpcError::worker`] names the worker.
 ///
-/// ```
-/// # mod story {
-/// # use rpcnet::prelude::*;
-/// #[rpcnet::service]
-/// pub trait Story {
-///     /// Returns the tokens of a story, starting at the position `from`.
-///     #[rpc(idempotent)]
-///     async fn tokens(&self, from: u64) -> Result<impl Stream<Item = Result<String, String>>, String>;
-/// }
-/// # }
-/// # use story::*;
-/// use rpcnet::{CallError, ErrorKind, prelude::*};
-///
-/// async fn read(client: StoryClient<rpcnet_cluster::ClusterChannel>) -> Result<Vec<String>, CallError<String>> {
-///     let mut read = Vec::new();
-///     loop {
-///         let mut tokens = client.tokens(read.len() as u64).await?;
-///         loop {
-///             match tokens.next().await {
-///                 Some(Ok(token)) => read.push(token),
-///                 Some(Err(CallError::Rpc(error))) if is_lost(&error) => break,
-///                 Some(Err(error)) => return Err(error),
-///                 None => return Ok(read),
-///             }
-///         }
-///     }
-/// }
-///
-/// /// Returns whether the worker was lost, or stopped before the end of the stream.
-/// fn is_lost(error: &rpcnet::RpcError) -> bool {
-///     matches!(error.kind(), ErrorKind::Connection | ErrorKind::Stream | ErrorKind::Truncated)
-/// }
-/// ```
+/// A [resumable](macro@rpcnet::service#resumable-streams) stream continues at another worker instead, which counts as a
+/// retry. It also moves when its worker drains or becomes silent, as soon as another one is available. Moving away from
+/// a draining worker is not limited by the retry budget.
 ///
 /// # Connections
 ///
@@ -289,12 +254,7 @@ fn deadline_exceeded(reason: &str) -> RpcError {
     RpcError::of_channel(ErrorKind::DeadlineExceeded, Executed::No, message)
 }
 
-/// Returns a random number for jitter and seeds. Not suitable for cryptography.
-fn random() -> u64 {
-    RandomState::new().build_hasher().finish()
-}
-
 /// Returns a random number from 0 to 1.
-fn unit() -> f64 {
+pub(crate) fn unit() -> f64 {
     (random() >> 11) as f64 / (1_u64 << 53) as f64
 }

@@ -1,4 +1,4 @@
-//! Streaming calls, which stay on the worker on which they started.
+//! Starts streaming calls on workers.
 
 use std::sync::Arc;
 
@@ -94,7 +94,8 @@ impl ClusterChannel {
             StreamDecision::Retry => {
                 let attempts_left = (call.failed_at().len() as u32) < shared.settings.attempts_max;
                 let tried = TriedWorkers::of_keys(call.failed_at());
-                let hopes = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted;
+                let hopes = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
+                    || (self.wait_for_ready() && tried.is_empty());
                 attempts_left
                     && hopes
                     && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure.kind()))

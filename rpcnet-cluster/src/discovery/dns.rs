@@ -6,7 +6,7 @@ use rpcnet::__channel::LogLimit;
 use tokio::time::timeout;
 
 use super::{WorkerSink, WorkerSource};
-use crate::{ConfigError, Seed, Tags, balance::WorkerInfo};
+use crate::{ConfigError, Seed, Tags, balance::WorkerInfo, environment};
 
 /// Finds workers by periodically resolving a host name, such as that of a headless Kubernetes service.
 ///
@@ -61,8 +61,8 @@ impl DnsWorkers {
     }
 
     async fn lookup(&self) -> io::Result<Vec<SocketAddr>> {
-        let found = timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((&*self.host, self.port)));
-        let addrs: Vec<_> = found.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??.collect();
+        let found = timeout(LOOKUP_TIMEOUT, environment::look_up(&self.host, self.port));
+        let addrs = found.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         if addrs.is_empty() { Err(io::Error::other("the name has no address")) } else { Ok(addrs) }
     }
 }

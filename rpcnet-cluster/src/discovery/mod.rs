@@ -15,8 +15,8 @@ pub use static_workers::StaticWorkers;
 /// A source of workers for a [`ClusterClient`](crate::ClusterClient).
 ///
 /// Implemented by [`ClusterMembership`](crate::ClusterMembership), [`WorkerRegistry`](crate::WorkerRegistry),
-/// [`StaticWorkers`] and [`DnsWorkers`]. A custom source, such as for a platform's API or a watched file, is a loop
-/// that reports what it finds:
+/// [`StaticWorkers`], [`DnsWorkers`] and [`DialInWorkers`](crate::DialInWorkers). A custom source, such as for a
+/// platform's API or a watched file, is a loop that reports what it finds:
 ///
 /// ```
 /// use rpcnet_cluster::{WorkerInfo, WorkerSink, WorkerSource};

@@ -17,7 +17,6 @@ use std::{
     collections::BTreeSet,
     net::SocketAddr,
     sync::{Arc, atomic::Ordering},
-    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
@@ -30,6 +29,7 @@ use crate::{
     bulk::{BulkClient, MembershipSyncService},
     config::ClusterSettings,
     datagram::{Authenticator, BootId},
+    environment,
     membership::{Identity, Membership, NodeSecrets, Time},
     node_state::{DesiredState, NodeState},
 };
@@ -111,12 +111,11 @@ fn identity(settings: &ClusterSettings, gossip_addr: SocketAddr) -> Result<Ident
     if let Some(key) = settings.identity_key {
         secrets = secrets.with_identity_key(key.0);
     }
-    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     Ok(Identity {
         id: node_id(settings)?,
         gossip_address,
         rpc_address: settings.rpc_addr,
-        generation: u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX),
+        generation: u64::try_from(environment::since_1970().as_millis()).unwrap_or(u64::MAX),
         tags: settings.tags.clone(),
         secrets,
     })
@@ -142,7 +141,7 @@ pub(crate) fn node_id(settings: &ClusterSettings) -> Result<NodeId, StartError> 
 }
 
 fn random_u64() -> Result<u64, StartError> {
-    random_bytes().map(u64::from_ne_bytes)
+    environment::seeded_random().map_or_else(|| random_bytes().map(u64::from_ne_bytes), Ok)
 }
 
 fn random_bytes<const N: usize>() -> Result<[u8; N], StartError> {

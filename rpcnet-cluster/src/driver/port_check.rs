@@ -38,7 +38,8 @@ impl PortChecks {
 /// A connected socket receives ICMP errors on all systems. The gossip socket is not connected, so it would need an
 /// error queue, which only Linux has.
 async fn is_port_closed(from: SocketAddr, addr: SocketAddr) -> bool {
-    timeout(LIMIT, wait_closed(from, addr)).await.unwrap_or(false)
+    // The simulated network reports no closed ports.
+    !crate::environment::is_simulated() && timeout(LIMIT, wait_closed(from, addr)).await.unwrap_or(false)
 }
 
 async fn wait_closed(from: SocketAddr, addr: SocketAddr) -> bool {

@@ -10,7 +10,7 @@ use futures::{
 use rpcnet::__channel::LogLimit;
 use tokio::time::timeout;
 
-use crate::{Seed, bulk::BulkClient, config::SeedKind, node_state::NodeState};
+use crate::{Seed, bulk::BulkClient, config::SeedKind, environment, node_state::NodeState};
 
 /// Finds the gossip addresses of seeds.
 pub(crate) struct SeedResolver {
@@ -97,9 +97,9 @@ fn is_same(own: SocketAddr, addr: SocketAddr) -> bool {
 
 async fn look_up(seed: Seed) -> Vec<SocketAddr> {
     static LOG: LogLimit = LogLimit::new();
-    let found = timeout(RESOLVE_TIMEOUT, tokio::net::lookup_host((seed.host(), seed.port()))).await;
+    let found = timeout(RESOLVE_TIMEOUT, environment::look_up(seed.host(), seed.port())).await;
     match found.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-        Ok(addrs) => addrs.map(|addr| SocketAddr::new(addr.ip().to_canonical(), addr.port())).collect(),
+        Ok(addrs) => addrs.into_iter().map(|addr| SocketAddr::new(addr.ip().to_canonical(), addr.port())).collect(),
         Err(error) => {
             if let Some(suppressed) = LOG.next_line("cannot resolve the name of a seed") {
                 tracing::warn!(%seed, %error, suppressed, "cannot resolve the name of a seed");

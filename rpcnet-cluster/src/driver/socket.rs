@@ -12,14 +12,35 @@ use crate::StartError;
 
 /// A bound UDP socket.
 pub(super) struct Socket {
-    socket: UdpSocket,
+    socket: AnySocket,
     local_addr: SocketAddr,
+}
+
+enum AnySocket {
+    System(UdpSocket),
+    #[cfg(feature = "simulation")]
+    Simulated(turmoil::net::UdpSocket),
+}
+
+/// Evaluates an expression for the socket of either kind.
+macro_rules! with_socket {
+    ($own:expr, $socket:ident => $expression:expr) => {
+        match &$own.socket {
+            AnySocket::System($socket) => $expression,
+            #[cfg(feature = "simulation")]
+            AnySocket::Simulated($socket) => $expression,
+        }
+    };
 }
 
 impl Socket {
     /// Binds the socket. The address `[::]` also accepts IPv4.
     pub(super) fn bind(addr: SocketAddr) -> Result<Self, StartError> {
         let bind = || -> io::Result<Self> {
+            #[cfg(feature = "simulation")]
+            if crate::environment::is_simulated() {
+                return Self::bind_simulated(addr);
+            }
             let socket = RawSocket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
             if addr.is_ipv6() {
                 socket.set_only_v6(!addr.ip().is_unspecified() && addr.ip().to_canonical().is_ipv6())?;
@@ -32,9 +53,19 @@ impl Socket {
             socket.bind(&SockAddr::from(addr))?;
             let socket = UdpSocket::from_std(socket.into())?;
             let local_addr = socket.local_addr()?;
-            Ok(Self { socket, local_addr })
+            Ok(Self { socket: AnySocket::System(socket), local_addr })
         };
         bind().map_err(|source| StartError::Bind { addr, source })
+    }
+
+    #[cfg(feature = "simulation")]
+    fn bind_simulated(addr: SocketAddr) -> io::Result<Self> {
+        // turmoil binds without waiting, but not to the address of a host.
+        let any = if addr.is_ipv4() { [0_u8; 4].into() } else { [0_u16; 8].into() };
+        let bound = turmoil::net::UdpSocket::bind(SocketAddr::new(any, addr.port()));
+        let socket = futures::FutureExt::now_or_never(bound).ok_or(ErrorKind::WouldBlock)??;
+        let local_addr = SocketAddr::new(addr.ip(), socket.local_addr()?.port());
+        Ok(Self { socket: AnySocket::Simulated(socket), local_addr })
     }
 
     /// Returns the bound address.
@@ -45,12 +76,12 @@ impl Socket {
     /// Waits until the socket is writable. Without this, the first attempt to send would fail.
     pub(super) async fn writable(&self) {
         // An error can be ignored here, because sending will report it again.
-        let _ = self.socket.writable().await;
+        let _ = with_socket!(self, socket => socket.writable().await);
     }
 
     /// Waits until a datagram has arrived.
     pub(super) async fn readable(&self) -> io::Result<()> {
-        self.socket.readable().await
+        with_socket!(self, socket => socket.readable().await)
     }
 
     /// Returns the next datagram, if one has arrived.
@@ -58,7 +89,7 @@ impl Socket {
         // Errors of earlier sends may appear here ("connection refused"). They can be ignored, since the missing
         // response has the same effect.
         for _ in 0..ERRORS_IN_A_ROW_MAX {
-            match self.socket.try_recv_from(buffer) {
+            match with_socket!(self, socket => socket.try_recv_from(buffer)) {
                 Ok((bytes, from)) => return Some((bytes, SocketAddr::new(from.ip().to_canonical(), from.port()))),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return None,
                 Err(_) => {}
@@ -73,7 +104,7 @@ impl Socket {
             (true, IpAddr::V4(ip)) => SocketAddr::new(ip.to_ipv6_mapped().into(), to.port()),
             _ => to,
         };
-        self.socket.try_send_to(datagram, to).is_ok()
+        with_socket!(self, socket => socket.try_send_to(datagram, to)).is_ok()
     }
 }
 

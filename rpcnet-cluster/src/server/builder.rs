@@ -6,7 +6,9 @@ use rpcnet::{Server, ServerBuilder, Service, interceptors::Interceptor};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClusterServer, EnableClusterError, load_reporter::report_load};
-use crate::{ClusterConfig, ClusterMembership, MembershipSyncService, ServerBuilderExt, StartError, driver::node_id};
+use crate::{
+    ClusterConfig, ClusterMembership, ConfigError, MembershipSyncService, ServerBuilderExt, StartError, driver::node_id,
+};
 
 /// A builder for a server that is a member of a cluster, created by
 /// [`enable_cluster`](crate::ServerBuilderExt::enable_cluster).
@@ -48,6 +50,10 @@ impl<I: Interceptor> ClusterServerBuilder<I> {
     ///
     /// Panics if called outside of a tokio runtime.
     pub async fn start(self) -> Result<ClusterServer, EnableClusterError> {
+        if self.server.is_simulated() && !cfg!(feature = "simulation") {
+            let reason = "gossip needs the simulated network, too: enable the feature `simulation` of rpcnet-cluster";
+            return Err(ConfigError::setting("with_simulated_network", reason).into());
+        }
         let bulk = MembershipSyncService::new().map_err(EnableClusterError::Randomness)?;
         let id = node_id(self.config.settings())?;
         bulk.set_node_id(&id);

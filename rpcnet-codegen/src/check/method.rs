@@ -35,6 +35,8 @@ fn option_outside_rpc(method: &Method, errors: &mut Errors) {
         let value = match *option {
             "timeout" => " = \"250ms\"",
             "rename" => " = \"wireName\"",
+            "resume" => " = from",
+            "cursor" => " = id",
             _ => "",
         };
         errors.at(attribute, format!("`{option}` is an option of `rpc`: write `#[rpc({option}{value})]`"));

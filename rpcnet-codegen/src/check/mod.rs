@@ -8,6 +8,7 @@ mod method;
 mod output;
 mod requests;
 mod responses;
+mod resume;
 mod service;
 mod types;
 
@@ -50,4 +51,5 @@ pub(crate) fn method(names: &Names, method: &Method, errors: &mut Errors) {
     output::run(method, errors);
     requests::run(method, errors);
     responses::run(method, errors);
+    resume::run(method, errors);
 }

@@ -1,16 +1,24 @@
 //! Generates the typed client.
 
 use proc_macro2::{Literal, TokenStream};
-use quote::{ToTokens, quote};
+use quote::{ToTokens, quote, quote_spanned};
+use syn::spanned::Spanned;
 
 use super::Context;
 use super::modules::ItemModule;
 use crate::model::{Argument, Method, Output, Requests, Shape};
-use crate::names::generated;
+use crate::names::{generated, generated_at, located};
 use crate::stream::{is_named_result, result_types};
 
 /// The default limit of clippy's lint `too_many_arguments`.
 const MANY_ARGUMENTS: usize = 7;
+
+/// The two kinds of clients.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Style {
+    Async,
+    Blocking,
+}
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, runtime, private, deprecated, names_methods, .. } = context;
@@ -30,7 +38,7 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let client = place.path();
     let connect = connect(context, &client);
     let constructors = constructors(context);
-    let methods = service.methods.iter().enumerate().map(|(place, method)| call(context, place, method));
+    let methods = service.methods.iter().enumerate().map(|(place, method)| call(context, place, method, Style::Async));
     quote! {
         #item
 
@@ -110,9 +118,10 @@ fn constructors(context: &Context<'_>) -> TokenStream {
     }
 }
 
-fn call(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
+/// Generates the client's method for `method`, which has the index `place`.
+pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: Style) -> TokenStream {
     let Context { service, names, private, .. } = context;
-    let (visibility, types) = (&service.original.vis, &names.types);
+    let visibility = &service.original.vis;
     let attributes = &method.attributes;
     let (cfgs, deprecated, allows) = (&attributes.cfgs, &attributes.deprecated, &attributes.allows);
     let documentation = documentation(context, method);
@@ -121,22 +130,28 @@ fn call(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
         let (name, ty) = (&argument.name, &argument.original.ty);
         quote!(#name: #ty)
     });
-    let arguments = method.arguments.iter().map(|argument| &argument.name);
 
     // If a method has too many arguments, clippy already reports it in the trait. Without this attribute, it would
     // report the client's method, too.
     let many =
         (method.original.sig.inputs.len() > MANY_ARGUMENTS).then(|| quote!(#[allow(clippy::too_many_arguments)]));
-    let (call, place) = (entry(method.shape()), Literal::usize_unsuffixed(place));
-    let future = future(context, &place, method);
-    let (mut generics, mut requests, mut stream, mut stream_type) = (None, None, None, None);
+    let place = Literal::usize_unsuffixed(place);
+    let (mut generics, mut requests) = (None, None);
     if let Some(Requests { argument: Argument { name, .. }, item }) = &method.requests {
         let parameter = &names.requests;
-        generics = Some(quote!(<#parameter: #private::Requests<#item>>));
+        let bound = if style == Style::Async { quote!(Requests) } else { quote!(BlockingRequests) };
+        generics = Some(quote!(<#parameter: #private::#bound<#item>>));
         requests = Some(quote!(#name: #parameter,));
-        stream_type = Some(quote!(, #parameter));
-        stream = Some(quote!(, #name));
     }
+    let call = invocation(context, &place, method, style);
+    let blocking = || output(context, &place, &method.output, style);
+    let (returned, body) = match (style, &method.output) {
+        (Style::Async, _) => (future(context, &place, method), quote!(self.caller.#call)),
+        (Style::Blocking, Output::Value(_)) => (blocking(), quote!(self.inner.wait(self.inner.caller.#call))),
+        (Style::Blocking, Output::Stream(_)) => {
+            (blocking(), quote!(self.inner.wait_for_stream(self.inner.caller.#call)))
+        }
+    };
     quote! {
         #documentation
         #(#cfgs)*
@@ -147,10 +162,38 @@ fn call(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
             &self,
             #(#parameters,)*
             #requests
-        ) -> #future {
-            self.caller.#call::<#types, #place #stream_type>((#(#arguments,)*) #stream)
+        ) -> #returned {
+            #body
         }
     }
+}
+
+/// Generates the call of a method of rpcnet's `Caller`.
+fn invocation(context: &Context<'_>, place: &Literal, method: &Method, style: Style) -> TokenStream {
+    let (types, parameter, call) = (&context.names.types, &context.names.requests, entry(method.shape()));
+    let arguments = method.arguments.iter().map(|argument| &argument.name);
+    let arguments = quote!((#(#arguments,)*));
+    match (method.requests.as_ref().map(|requests| &requests.argument.name), advance(context, method)) {
+        (Some(name), _) if style == Style::Async => quote!(#call::<#types, #place, #parameter>(#arguments, #name)),
+        (Some(name), _) => quote!(#call::<#types, #place, _>(#arguments, self.inner.requests(#name))),
+        (None, Some(advance)) => quote!(resumable::<#types, #place>(#arguments, #advance)),
+        (None, None) => quote!(#call::<#types, #place>(#arguments)),
+    }
+}
+
+/// Generates the function that updates the arguments of a resumable stream for an item. If the argument's type does not
+/// fit, rustc reports it there.
+fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStream> {
+    let (index, argument) = method.resumed_argument()?;
+    let span = generated_at(argument.original.ty.span());
+    let (private, ty) = (located(&context.private, span), &argument.original.ty);
+    let index = syn::Index { span, ..index.into() };
+    Some(match &method.options.cursor {
+        None => quote_spanned!(span=> |arguments, _| <#ty as #private::ResumePosition>::advance(&mut arguments.#index)),
+        Some(field) => quote_spanned! {span=>
+            |arguments, item| <#ty as #private::ResumeCursor<_>>::set(&mut arguments.#index, &item.#field)
+        },
+    })
 }
 
 /// Returns the type of a client method's future. It borrows nothing, so that it can be spawned.
@@ -158,7 +201,7 @@ fn future(context: &Context<'_>, place: &Literal, method: &Method) -> TokenStrea
     let Context { names, private, .. } = context;
     let channel = &names.channel;
     let requests = method.requests.as_ref().map(|_| &names.requests).into_iter();
-    let output = output(context, place, &method.output);
+    let output = output(context, place, &method.output, Style::Async);
     quote! {
         impl #private::Future<Output = #output> + #private::Send + use<#channel #(, #requests)*>
     }
@@ -166,12 +209,13 @@ fn future(context: &Context<'_>, place: &Literal, method: &Method) -> TokenStrea
 
 /// Returns the type of a call's result. Aliases are avoided where possible, since the type appears in the
 /// documentation.
-fn output(context: &Context<'_>, place: &Literal, output: &Output) -> TokenStream {
+fn output(context: &Context<'_>, place: &Literal, output: &Output, style: Style) -> TokenStream {
     let Context { names, private, .. } = context;
     let responded = output.responded();
     let Some((value, error)) = result_types(responded) else {
         let result = match output {
             Output::Value(_) => quote!(CallResult),
+            Output::Stream(_) if style == Style::Blocking => quote!(BlockingCallResult),
             Output::Stream(_) => quote!(StreamingCallResult),
         };
         // If the type is not a `Result`, rustc reports it at the signature. Using the type here would cause a second
@@ -186,6 +230,7 @@ fn output(context: &Context<'_>, place: &Literal, output: &Output) -> TokenStrea
     };
     let value = match output {
         Output::Value(_) => value.to_token_stream(),
+        Output::Stream(_) if style == Style::Blocking => quote!(#private::BlockingResponses<#value, #error>),
         Output::Stream(_) => quote!(#private::ResponseStream<#value, #error>),
     };
     quote!(#private::Result<#value, #private::CallError<#error>>)

@@ -14,13 +14,13 @@ use crate::names::Names;
 
 /// Returns code that reports `error` and defines the names of all items of the service.
 pub(crate) fn skeleton(service: &Service, error: &syn::Error) -> TokenStream {
-    let Names { service: name, handler, methods, client, server, .. } = Names::of(service);
+    let Names { service: name, handler, methods, client, blocking, server, .. } = Names::of(service);
     let visibility = &service.original.vis;
     let refused = format_ident!("__{}_refused", name.unraw());
     let errors = error.to_compile_error();
     quote! {
         #[allow(non_snake_case)]
         mod #refused { #errors }
-        #visibility use #refused::{#name, #handler, #methods, #client, #server};
+        #visibility use #refused::{#name, #handler, #methods, #client, #server, #blocking};
     }
 }

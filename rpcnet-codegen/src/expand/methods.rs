@@ -169,7 +169,10 @@ fn options(context: &Context<'_>, method: &Method) -> TokenStream {
     let own = &method.options.allow;
     let callers = if own.is_empty() { &service.options.allow } else { own };
     let allow = (!callers.is_empty()).then(|| quote!(.allow(&[#(#callers),*])));
-    quote!(#idempotent #timeout #no_cancel #allow)
+    let name = |name: &Option<proc_macro2::Ident>| name.as_ref().map(|name| name.unraw().to_string());
+    let resume = name(&method.options.resume).map(|argument| quote!(.resume(#argument)));
+    let cursor = name(&method.options.cursor).map(|field| quote!(.cursor(#field)));
+    quote!(#idempotent #resume #cursor #timeout #no_cancel #allow)
 }
 
 /// Returns an expression for a duration, in the largest unit that divides it.

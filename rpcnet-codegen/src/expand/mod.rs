@@ -4,6 +4,7 @@
 //! including the prelude.
 
 mod advice;
+mod blocking;
 mod client;
 pub(crate) mod deprecated;
 mod description;
@@ -28,7 +29,7 @@ pub(crate) fn service(service: &Service) -> Expansion {
     Expansion {
         handler: handler::expand(&context),
         methods: methods::expand(&context),
-        client: client::expand(&context),
+        client: [Some(client::expand(&context)), blocking::expand(&context)].into_iter().flatten().collect(),
         server: server::expand(&context),
     }
 }

@@ -18,6 +18,8 @@ pub struct Method {
     timeout: Option<Duration>,
     allowed_peers: &'static [&'static str],
     kind: MethodKind,
+    resume: Option<&'static str>,
+    cursor: Option<&'static str>,
 }
 
 /// Whether a method takes or returns a stream.
@@ -38,8 +40,9 @@ impl Method {
     /// Describes a unary method. `name` is its name on the wire, `Service.method`.
     #[doc(hidden)]
     pub const fn new(name: &'static str, arguments: &'static [&'static str]) -> Self {
-        let (id, kind) = (method_id(name), MethodKind::Unary);
-        Self { name, arguments, id, idempotent: false, cancellable: true, timeout: None, allowed_peers: &[], kind }
+        let (id, kind, idempotent, cancellable) = (method_id(name), MethodKind::Unary, false, true);
+        let (timeout, resume, cursor) = (None, None, None);
+        Self { name, arguments, id, idempotent, cancellable, timeout, allowed_peers: &[], kind, resume, cursor }
     }
 
     /// Makes the method return a stream.
@@ -68,6 +71,20 @@ impl Method {
     #[must_use]
     pub const fn idempotent(self) -> Self {
         Self { idempotent: true, ..self }
+    }
+
+    /// Names the argument that says where the stream continues, and makes the method idempotent.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn resume(self, argument: &'static str) -> Self {
+        Self { resume: Some(argument), ..self.idempotent() }
+    }
+
+    /// Names the field of the items that replaces the argument of [`Method::resume`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn cursor(self, field: &'static str) -> Self {
+        Self { cursor: Some(field), ..self }
     }
 
     /// Lets the handler complete even if the call is cancelled.
@@ -114,6 +131,16 @@ impl Method {
     /// Returns whether the method is idempotent, so that a call that may have run can be retried.
     pub const fn is_idempotent(&self) -> bool {
         self.idempotent
+    }
+
+    /// Returns the argument that says where the stream continues, if the method has the option `resume`.
+    pub const fn resume_argument(&self) -> Option<&'static str> {
+        self.resume
+    }
+
+    /// Returns the field of the items that contains their position, if the method has the option `cursor`.
+    pub const fn cursor_field(&self) -> Option<&'static str> {
+        self.cursor
     }
 
     /// Returns whether the handler is dropped when the call is cancelled or its deadline passes.

@@ -363,6 +363,18 @@ impl StreamingCall {
         self.last_error = Some(error.clone());
     }
 
+    /// Prepares a call whose stream had started to be sent again. Its failed attempts are forgotten if the last one has
+    /// delivered an item, or has outlasted the time for starting a stream.
+    pub(crate) fn restart(&mut self, has_progress: bool) {
+        let now = Instant::now();
+        if has_progress || now >= self.start_deadline {
+            self.attempts = FailedAttempts::default();
+            self.failed_at.clear();
+        }
+        self.start_deadline =
+            self.deadline.unwrap_or(now + TIMEOUT_MAX).min(now + self.response_timeout.min(TIMEOUT_MAX));
+    }
+
     /// Returns whether a client that is connected to a single server may send the call again after `error`.
     pub(crate) fn may_retry(&self, error: &RpcError) -> bool {
         self.attempts.may_retry(error, self.is_repeatable())

@@ -157,11 +157,12 @@ pin_project_lite::pin_project! {
     #[derive(Debug)]
     pub struct FallibleRequests<S> {
         #[pin]
-        items: S,
+        pub(crate) items: S,
     }
 }
 
-/// Converts a stream of `Result`s into a stream of requests. Its first error cancels the call.
+/// Converts a stream of `Result`s into a stream of requests, or an iterator of them into
+/// [`BlockingRequests`](crate::BlockingRequests). Its first error cancels the call.
 ///
 /// A source of requests can fail, for example while it reads a file. If the stream simply ended there, the server would
 /// treat it as complete. Therefore, the call is cancelled and fails with [`ErrorKind::Cancelled`] and the text of the

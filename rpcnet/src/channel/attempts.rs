@@ -41,6 +41,10 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         self.channel.should_retry(call, error)
     }
 
+    fn is_available(&self, call: &StreamingCall) -> bool {
+        self.channel.is_available(call)
+    }
+
     fn default_timeout(&self) -> Duration {
         self.channel.default_timeout()
     }

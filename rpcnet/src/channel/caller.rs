@@ -5,10 +5,11 @@ use std::{future::Future, time::Duration};
 use super::{
     Channel, RawResponseStream, StreamingCallResult,
     intercepted::{intercept_response, intercept_responses},
+    resume::Resumer,
     streaming::{bidirectional, client_streaming, server_streaming},
 };
 use crate::{
-    CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, Requests, ResponseStream, RpcError,
+    CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, MethodResult, Requests, ResponseStream, RpcError,
     call::{
         Callee, Encode, StreamingCall, UnaryCall,
         signature::{ArgumentsOf, ErrorOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
@@ -98,12 +99,38 @@ impl<C: Channel> Caller<C> {
     {
         let caller = self.clone();
         async move {
-            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let (call, first) = caller.typed_call::<S, METHOD>(&arguments)?;
+            drop(arguments);
             let waiting = WaitingCall::streaming(&call);
             let start = |call| server_streaming(&caller.channel, S::DESCRIPTOR.full_name().into(), call, first);
             let responses = intercept_responses(&caller.channel, call, start).await;
             let responses = waiting.end_with(responses).await;
             caller.typed_stream::<S, METHOD>(responses)
+        }
+    }
+
+    /// Calls a method that returns a resumable stream. `advance` updates the arguments for an item, and returns whether
+    /// that was possible.
+    pub fn resumable<S, const METHOD: usize>(
+        &self,
+        arguments: ArgumentsOf<S, METHOD>,
+        advance: fn(&mut ArgumentsOf<S, METHOD>, &<OutputOf<S, METHOD> as MethodResult>::Ok) -> bool,
+    ) -> impl Future<Output = StreamingCallResult<OutputOf<S, METHOD>>> + Send + use<S, METHOD, C>
+    where
+        S: Signature<METHOD, Types: 'static>,
+    {
+        let caller = self.clone();
+        async move {
+            let (call, first) = caller.typed_call::<S, METHOD>(&arguments)?;
+            let (waiting, mut started) = (WaitingCall::streaming(&call), None);
+            let (channel, name, slot) = (&caller.channel, S::DESCRIPTOR.full_name().into(), &mut started);
+            let start = move |call| server_streaming(channel, name, { slot }.insert(call), first);
+            let responses = intercept_responses(channel, call, start).await;
+            let responses = waiting.end_with(responses).await;
+            let responses = caller.typed_stream::<S, METHOD>(responses)?;
+            // Interceptors can respond without making the call.
+            let Some(call) = started else { return Ok(responses) };
+            Ok(responses.with_resume(Box::new(Resumer::new(caller.channel, S::DESCRIPTOR, call, arguments, advance))))
         }
     }
 
@@ -119,7 +146,8 @@ impl<C: Channel> Caller<C> {
     {
         let caller = self.clone();
         async move {
-            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let (call, first) = caller.typed_call::<S, METHOD>(&arguments)?;
+            drop(arguments);
             let waiting = WaitingCall::streaming(&call);
             let start = |call| client_streaming(&caller.channel, call, Some(first), requests, codec::encode_item);
             let response = intercept_response(&caller.channel, call, start).await;
@@ -143,7 +171,8 @@ impl<C: Channel> Caller<C> {
     {
         let caller = self.clone();
         async move {
-            let (call, first) = caller.typed_call::<S, METHOD>(arguments)?;
+            let (call, first) = caller.typed_call::<S, METHOD>(&arguments)?;
+            drop(arguments);
             let waiting = WaitingCall::streaming(&call);
             let name = S::DESCRIPTOR.full_name().into();
             let start = |call| bidirectional(&caller.channel, name, call, Some(first), requests, codec::encode_item);
@@ -164,7 +193,7 @@ impl<C: Channel> Caller<C> {
     /// Describes a typed streaming call and encodes its arguments.
     fn typed_call<S: Signature<METHOD>, const METHOD: usize>(
         &self,
-        arguments: ArgumentsOf<S, METHOD>,
+        arguments: &ArgumentsOf<S, METHOD>,
     ) -> Result<(StreamingCall, Vec<u8>), RpcError> {
         let (call, mut message) = (self.streaming_call(Callee::typed::<S, METHOD>()), Vec::new());
         // The server is not known yet, and may not accept rows.

@@ -71,6 +71,10 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         self.channel.should_retry(call, error)
     }
 
+    fn is_available(&self, call: &StreamingCall) -> bool {
+        self.channel.is_available(call)
+    }
+
     fn default_timeout(&self) -> Duration {
         self.channel.default_timeout()
     }

@@ -11,6 +11,7 @@ mod json;
 mod pump;
 mod receiver;
 mod responses;
+pub(crate) mod resume;
 mod sink;
 pub(crate) mod streaming;
 
@@ -58,6 +59,13 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn should_retry(&self, call: &StreamingCall, error: &RpcError) -> bool {
         let _ = (call, error);
+        false
+    }
+
+    /// Returns whether a server would accept the call now, without a wait for a connection.
+    #[doc(hidden)]
+    fn is_available(&self, call: &StreamingCall) -> bool {
+        let _ = call;
         false
     }
 

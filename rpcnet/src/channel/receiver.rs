@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use crate::{
     RpcError,
@@ -37,6 +38,9 @@ pub(crate) trait StreamConnection: Send + Sync {
 
     /// Prevents new calls on the connection. Calls in flight continue.
     fn drain(&self);
+
+    /// Returns a future that waits until the connection accepts no new calls, and returns the reason.
+    fn drained(&self) -> BoxFuture<'static, RpcError>;
 
     /// Closes the connection.
     fn close(&self, error: &RpcError);
@@ -152,6 +156,12 @@ impl ResponseReceiver {
             ResponseSource::InProcess(_) => None,
         };
         CalledServer { name, addr, timeline: call.timeline.clone() }
+    }
+
+    /// See [`StreamConnection::drained`]. Returns `None` for an in-process call.
+    pub(super) fn drained(&self) -> Option<BoxFuture<'static, RpcError>> {
+        let ResponseSource::Stream { connection, .. } = &self.source else { return None };
+        Some(connection.drained())
     }
 
     /// Returns the next event. Must not be called again after [`ResponseEvent::End`] or an error.

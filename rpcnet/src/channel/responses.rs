@@ -10,6 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::Stream;
+use parking_lot::Mutex;
 use tokio::{
     task::JoinHandle,
     time::{Instant, Sleep, sleep_until},
@@ -18,6 +19,7 @@ use tokio::{
 use super::{
     RequestError, RequestSink, ResponseReceiver,
     receiver::{CalledServer, ResponseEvent},
+    resume::Resume,
     streaming::within,
 };
 use crate::{
@@ -44,14 +46,16 @@ pub struct RawResponseStream {
     server: Option<CalledServer>,
     messages: CountedMessages,
     /// The state of the call in flight. `None` when the call has ended.
-    active: Option<Active>,
+    pub(super) active: Option<Active>,
     /// The interceptors of the call. `None` when they have finished.
     interception: Option<Box<Interception>>,
 }
 
+pub(super) type PolledItem = Poll<Option<Result<Body, RpcError>>>;
+
 /// The state of a call that has not ended.
-struct Active {
-    receiver: ResponseReceiver,
+pub(super) struct Active {
+    pub(super) receiver: ResponseReceiver,
     /// An event that arrived while the stream was being opened, and has not been handled yet.
     first: Option<ResponseEvent>,
     requests: RequestState,
@@ -135,6 +139,11 @@ impl RawResponseStream {
         self
     }
 
+    /// Takes over the call of `next`. The interceptors of this stream continue.
+    pub(super) fn continue_with(&mut self, next: Self) {
+        (self.server, self.active) = (next.server, next.active);
+    }
+
     /// Adds the method and the server to an error.
     fn in_call(&self, error: RpcError) -> RpcError {
         let error = error.in_call(self.method.clone());
@@ -154,14 +163,14 @@ impl RawResponseStream {
         Some(item)
     }
 
-    fn fail(&mut self, error: RpcError) -> Poll<Option<Result<Body, RpcError>>> {
+    fn fail(&mut self, error: RpcError) -> PolledItem {
         let cause = self.active.take().and_then(|active| active.request_error.get().cloned());
         // The handler has run, because it has returned a stream.
         let error = cause.unwrap_or(error).with_executed(Executed::Yes);
         Poll::Ready(Some(Err(self.in_call(error))))
     }
 
-    fn end(&mut self, response: Response) -> Poll<Option<Result<Body, RpcError>>> {
+    fn end(&mut self, response: Response) -> PolledItem {
         let Some(active) = self.active.take() else {
             return Poll::Ready(None);
         };
@@ -177,9 +186,15 @@ impl RawResponseStream {
     }
 
     /// Returns the next item without copying it.
-    fn poll_body(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<Body, RpcError>>> {
+    fn poll_body(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
         let was_active = self.active.is_some();
         let item = self.poll_item(cx);
+        self.intercept(item, was_active, cx)
+    }
+
+    /// Passes the end of the call through its interceptors. `was_active` tells whether it had not ended before `item`.
+    #[inline]
+    fn intercept(&mut self, item: PolledItem, was_active: bool, cx: &mut task::Context<'_>) -> PolledItem {
         let Some(interception) = &mut self.interception else {
             return item;
         };
@@ -195,7 +210,7 @@ impl RawResponseStream {
         Poll::Ready(result.err().map(|error| Err(self.in_call(error))))
     }
 
-    fn poll_item(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<Body, RpcError>>> {
+    pub(super) fn poll_item(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
         loop {
             let Some(active) = &mut self.active else {
                 return Poll::Ready(None);
@@ -275,6 +290,11 @@ impl fmt::Debug for RawResponseStream {
 /// Dropping the stream before its end cancels the call. The handler is then dropped at its next `.await`, unless the
 /// method is `no_cancel`.
 ///
+/// # Resuming
+///
+/// If the method has the option [`resume`](macro@crate::service#resumable-streams), a lost connection or a server that
+/// shuts down does not end the stream. It continues on another connection, after the last item that it has returned.
+///
 /// # Loops
 ///
 /// Call the method once, before the loop. `while let Some(item) = client.list().await?.next().await` makes a new call
@@ -292,6 +312,9 @@ pub struct ResponseStream<T, E> {
     lists: ReceivedLists,
     message_bytes_max: usize,
     decode_error: fn(RpcError) -> CallError<E>,
+    /// `None` if the stream is not resumable, or has ended. The mutex is never locked, and makes the stream `Sync`.
+    resume: Option<Mutex<Box<dyn Resume<T>>>>,
+    resumptions: u32,
 }
 
 /// Decodes an item. The last argument is the size of the largest message that the client accepts.
@@ -311,12 +334,52 @@ impl<T, E> ResponseStream<T, E> {
             lists: ReceivedLists::default(),
             message_bytes_max,
             decode_error,
+            resume: None,
+            resumptions: 0,
         })
+    }
+
+    pub(super) fn with_resume(self, resume: Box<dyn Resume<T>>) -> Self {
+        Self { resume: Some(Mutex::new(resume)), ..self }
+    }
+
+    /// Returns how often the stream has continued on another connection.
+    pub fn resumptions(&self) -> u32 {
+        self.resumptions
+    }
+
+    fn poll_resumable(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<T, CallError<E>>>> {
+        let Some(resume) = self.resume.as_mut().map(Mutex::get_mut) else { return Poll::Ready(None) };
+        let item = resume.poll_item(&mut self.raw, cx, &mut || {
+            self.resumptions = self.resumptions.saturating_add(1);
+            self.lists = ReceivedLists::default();
+        });
+        let has_ended = matches!(item, Poll::Ready(None | Some(Err(_))));
+        let item = self.raw.intercept(item, true, cx);
+        if has_ended || matches!(item, Poll::Ready(None | Some(Err(_)))) {
+            self.resume = None;
+        }
+        item.map(|item| item.map(|item| self.decode_body(item)))
+    }
+
+    fn decode_body(&mut self, item: Result<Body, RpcError>) -> Result<T, CallError<E>> {
+        let message = item.map_err(self.decode_error)?;
+        let item = (self.decode)((&message).into(), &mut self.lists, self.message_bytes_max);
+        self.deliver(item)
+    }
+
+    /// Returns an item for the caller, after which the stream would be resumed.
+    #[inline]
+    fn deliver(&mut self, item: Result<T, RpcError>) -> Result<T, CallError<E>> {
+        if let (Some(resume), Ok(item)) = (&mut self.resume, &item) {
+            resume.get_mut().advance(item);
+        }
+        item.map_err(|error| self.fail(error))
     }
 
     /// Cancels the call because an item can't be decoded.
     fn fail(&mut self, error: RpcError) -> CallError<E> {
-        self.raw.active = None;
+        (self.raw.active, self.resume) = (None, None);
         let error = self.raw.in_call(error);
         if let Some(mut interception) = self.raw.interception.take() {
             interception.set_end(Err(error.clone()));
@@ -335,15 +398,12 @@ impl<T, E> Stream for ResponseStream<T, E> {
         if let Some(item) =
             this.raw.item_in_place(|item| (this.decode)(item.into(), &mut this.lists, this.message_bytes_max))
         {
-            return Poll::Ready(Some(item.map_err(|error| this.fail(error))));
+            return Poll::Ready(Some(this.deliver(item)));
         }
-        this.raw.poll_body(cx).map(|item| {
-            item.map(|item| match item {
-                Ok(message) => (this.decode)((&message).into(), &mut this.lists, this.message_bytes_max)
-                    .map_err(|error| this.fail(error)),
-                Err(error) => Err((this.decode_error)(error)),
-            })
-        })
+        if this.resume.is_some() {
+            return this.poll_resumable(cx);
+        }
+        this.raw.poll_body(cx).map(|item| item.map(|item| this.decode_body(item)))
     }
 }
 

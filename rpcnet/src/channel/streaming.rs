@@ -1,6 +1,11 @@
 //! Streaming calls over any channel.
 
-use std::{borrow::Cow, future::poll_fn, pin::pin, sync::Arc};
+use std::{
+    borrow::{BorrowMut, Cow},
+    future::poll_fn,
+    pin::pin,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
@@ -28,16 +33,17 @@ pub(crate) fn put_bytes(message: &impl AsRef<[u8]>, _: &mut SentLists, out: &mut
 pub(crate) async fn server_streaming<C: Channel>(
     channel: &C,
     method: Cow<'static, str>,
-    mut call: StreamingCall,
+    mut call: impl BorrowMut<StreamingCall>,
     request: Vec<u8>,
 ) -> Result<RawResponseStream, RpcError> {
+    let call = call.borrow_mut();
     call.keeps_request = true;
     let mut retries = 0;
     loop {
         // The channel has already retried the call if possible, so this error is final.
-        let streams = channel.streaming(&mut call, Some(&request)).await;
+        let streams = channel.streaming(call, Some(&request)).await;
         let streams = streams.map_err(|error| call.attempts.final_error(error).in_call(method.clone()))?;
-        let error = match start_server_streaming(method.clone(), &call, streams).await {
+        let error = match start_server_streaming(method.clone(), call, streams).await {
             Ok(responses) => return Ok(responses),
             Err(error) => error,
         };
@@ -45,7 +51,7 @@ pub(crate) async fn server_streaming<C: Channel>(
         match error.kind() {
             // The call can be retried: its handler has not run, and the next connection is to another server.
             ErrorKind::Draining if retries < DRAINING_RETRIES_MAX => retries += 1,
-            _ if channel.should_retry(&call, &error) => {}
+            _ if channel.should_retry(call, &error) => {}
             _ => return Err(call.attempts.final_error(error).in_call(method)),
         }
     }

@@ -367,6 +367,14 @@ impl Channel for Client {
         error.kind() == ErrorKind::Connection && !error.is_by_interceptor() && call.may_retry(error)
     }
 
+    fn is_available(&self, _: &StreamingCall) -> bool {
+        let Some(connection) = self.shared.managed.current() else {
+            self.shared.managed.request();
+            return false;
+        };
+        connection.is_open()
+    }
+
     fn default_timeout(&self) -> Duration {
         self.shared.timeout
     }

@@ -41,6 +41,8 @@ impl Describer {
             idempotent: method.is_idempotent(),
             timeout: method.default_timeout(),
             allowed_callers: method.allowed_peers().iter().map(|&peer| peer.to_owned()).collect(),
+            resume: method.resume_argument().map(str::to_owned),
+            cursor: method.cursor_field().map(str::to_owned),
         });
     }
 

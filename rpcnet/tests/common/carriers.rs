@@ -18,18 +18,28 @@ const ALL: &[Carrier] = &[
     Carrier::Stream,
 ];
 
-thread_local!(static CURRENT: Cell<Option<Carrier>> = const { Cell::new(None) });
+thread_local!(static CURRENT: Cell<Option<(Carrier, bool)>> = const { Cell::new(None) });
 
 /// Runs `test` for all carriers at once, each on a thread that has the name of its carrier.
 pub fn on_each<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
+    run_on_each(false, &test);
+}
+
+/// Like [`on_each`], and then again with [`Way::is_reverse`].
+pub fn in_both_directions<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
+    run_on_each(false, &test);
+    run_on_each(true, &test);
+}
+
+fn run_on_each<F: Future<Output = ()>>(is_reverse: bool, test: &(impl Fn() -> F + Sync)) {
     thread::scope(|scope| {
         for &carrier in ALL {
-            let test = &test;
             let run = move || {
-                CURRENT.set(Some(carrier));
+                CURRENT.set(Some((carrier, is_reverse)));
                 tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(test());
             };
-            thread::Builder::new().name(carrier.to_string()).spawn_scoped(scope, run).expect("a thread");
+            let name = format!("{carrier}{}", if is_reverse { ", reverse" } else { "" });
+            thread::Builder::new().name(name).spawn_scoped(scope, run).expect("a thread");
         }
     });
 }
@@ -37,6 +47,8 @@ pub fn on_each<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
 /// The way to one server over the carrier of the test.
 pub struct Way {
     pub carrier: Carrier,
+    /// Whether the called side opens the connection.
+    pub is_reverse: bool,
     directory: tempfile::TempDir,
 }
 
@@ -57,10 +69,8 @@ impl BlackHole {
 
 impl Way {
     pub fn new() -> Self {
-        Self {
-            carrier: CURRENT.get().expect("called by `on_each`"),
-            directory: tempfile::tempdir().expect("a directory"),
-        }
+        let (carrier, is_reverse) = CURRENT.get().expect("called by `on_each`");
+        Self { carrier, is_reverse, directory: tempfile::tempdir().expect("a directory") }
     }
 
     pub fn unix_socket(&self) -> std::path::PathBuf {
@@ -90,7 +100,7 @@ impl Way {
         }
     }
 
-    fn target_at(&self, addr: std::net::SocketAddr) -> Target {
+    pub fn target_at(&self, addr: std::net::SocketAddr) -> Target {
         match self.carrier {
             Carrier::Tcp => format!("tcp://{addr}").into(),
             Carrier::WebSocket => format!("wss://{addr}/rpc").into(),

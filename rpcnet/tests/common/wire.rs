@@ -27,10 +27,17 @@ pub fn hello(version_min: u8, version_max: u8) -> [u8; 20] {
     [b'r', b'p', b'c', b'n', version_min, 0, version_max, 0, 0, 16, 0, 0, 0, 0, 64, 0, 0, 0, 0, 0]
 }
 
+/// Encodes a hello frame that offers or accepts calls in both directions.
+pub fn duplex_hello() -> Vec<u8> {
+    frame(0x81, &[&hello(1, 1)[..], &[0x10, 0, 0, 0]].concat())
+}
+
 /// A connection after the exchange of hellos.
 pub struct RawClient {
     pub connection: Connection,
     pub control: BidirectionalStream,
+    /// The client and the control stream of the other direction, if the called side has connected.
+    _reverse: Option<(rpcnet::Client, BidirectionalStream)>,
 }
 
 /// A stream of the connection.
@@ -136,7 +143,24 @@ impl RawClient {
         let mut control = connection.open_bidirectional_stream().await.expect("a stream");
         control.send([&[CONTROL][..], &frame(0x81, hello)].concat().into()).await.expect("sent");
         assert!(control.receive().await.expect("the server's hello").is_some());
-        Self { connection, control }
+        Self { connection, control, _reverse: None }
+    }
+
+    /// Lets `called` connect to a server without rpcnet, which then calls it.
+    pub async fn accept(called: &rpcnet::Server) -> Self {
+        let mut server = quic_server();
+        let config = super::relaxed_client().build().expect("a valid configuration");
+        let (client, (mut connection, first)) =
+            tokio::join!(called.connect(server.local_addr().expect("bound"), config), async {
+                let mut connection = server.accept().await.expect("a client");
+                let mut first = connection.accept_bidirectional_stream().await.expect("open").expect("a stream");
+                first.send(duplex_hello().into()).await.expect("sent");
+                (connection, first)
+            });
+        let mut control = connection.open_bidirectional_stream().await.expect("a stream");
+        control.send([&[CONTROL][..], &duplex_hello()].concat().into()).await.expect("sent");
+        assert!(control.receive().await.expect("the client's hello").is_some());
+        Self { connection, control, _reverse: Some((client.expect("a connection"), first)) }
     }
 
     pub async fn open(&mut self, kind: u8, bytes: &[u8]) -> RawStream {

@@ -11,6 +11,8 @@ mod testing;
 mod addresses;
 mod black_hole;
 mod blocked_thread;
+mod blocking;
+mod both_directions;
 mod busy_runtime;
 mod call_permits;
 mod calls;

@@ -8,6 +8,8 @@ mod changes;
 mod handler;
 #[cfg(not(feature = "basic"))]
 mod pair;
+#[cfg(feature = "carriers")]
+mod reverse;
 mod runner;
 mod samples;
 mod server;

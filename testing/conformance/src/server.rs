@@ -28,14 +28,20 @@ pub(crate) fn config() -> ServerConfigBuilder {
 }
 
 pub(crate) async fn start(config: ServerConfigBuilder, handler: Handler) -> Outcome<Arc<Server>> {
-    carrier::start(config, |config| start_services(config, handler)).await
-}
-
-async fn start_services(config: ServerConfigBuilder, handler: Handler) -> Outcome<Server> {
-    let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
-    #[cfg(not(feature = "basic"))]
-    let server = server.service(ChangesServer::new(Describer)).reflection();
-    Ok(server.start().await?)
+    #[cfg(feature = "carriers")]
+    let own = crate::reverse::Own::default();
+    let start = async |config: ServerConfigBuilder| {
+        let server = Server::builder(config.build()?).service(ConformanceServer::new(handler));
+        #[cfg(not(feature = "basic"))]
+        let server = server.service(ChangesServer::new(Describer)).reflection();
+        #[cfg(feature = "carriers")]
+        let server = crate::reverse::register(server, Arc::clone(&own));
+        Ok(server.start().await?)
+    };
+    let server = carrier::start(config, start).await?;
+    #[cfg(feature = "carriers")]
+    own.get_or_init(|| Arc::downgrade(&server));
+    Ok(server)
 }
 
 /// Prints the address, which tells the parent process that the server is ready.

@@ -1,4 +1,5 @@
-//! Runs the cases on the carriers besides QUIC, which `testing/compatibility/protocol` covers.
+//! Runs the cases on the carriers besides QUIC, which `testing/compatibility/protocol` covers, and on all carriers in
+//! the reverse direction.
 
 use std::{
     io::{BufRead, BufReader},
@@ -10,16 +11,23 @@ use std::{
 fn all_cases_pass_on_each_carrier() {
     thread::scope(|scope| {
         for carrier in ["tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
-            scope.spawn(move || run_cases(carrier));
+            scope.spawn(move || run_cases(carrier, "forward"));
         }
     });
 }
 
-fn run_cases(carrier: &str) {
+#[test]
+fn all_cases_pass_on_each_carrier_if_the_called_side_connects() {
+    for carrier in ["quic", "tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
+        run_cases(carrier, "reverse");
+    }
+}
+
+fn run_cases(carrier: &str, direction: &str) {
     let directory = tempfile::tempdir().expect("a directory");
     let command = |role| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_conformance"));
-        command.arg(role).env("CARRIER", carrier).env("TMPDIR", directory.path());
+        command.arg(role).env("CARRIER", carrier).env("DIRECTION", direction).env("TMPDIR", directory.path());
         command
     };
     let mut server = command("server").stdout(Stdio::piped()).spawn().expect("a process");

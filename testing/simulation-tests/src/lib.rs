@@ -5,6 +5,7 @@
 //! `tests/integration/seeds.rs` runs many seeds.
 #![allow(missing_docs, reason = "this crate is only used by its own tests")]
 
+pub mod both_directions;
 mod caller;
 mod check;
 mod ledger;

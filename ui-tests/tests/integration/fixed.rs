@@ -25,6 +25,8 @@ mod bad_wire_name;
 mod boxed_stream;
 #[path = "../../fixed/conditional_option.rs"]
 mod conditional_option;
+#[path = "../../fixed/cursor_without_resume.rs"]
+mod cursor_without_resume;
 #[path = "../../fixed/default_body.rs"]
 mod default_body;
 #[path = "../../fixed/doubtful_type.rs"]
@@ -107,6 +109,12 @@ mod receiver_by_value;
 mod request_stream_not_last;
 #[path = "../../fixed/reserved_name.rs"]
 mod reserved_name;
+#[path = "../../fixed/resume_request_stream.rs"]
+mod resume_request_stream;
+#[path = "../../fixed/resume_unknown_argument.rs"]
+mod resume_unknown_argument;
+#[path = "../../fixed/resume_without_stream.rs"]
+mod resume_without_stream;
 #[path = "../../fixed/returned_streaming.rs"]
 mod returned_streaming;
 #[path = "../../fixed/rpc_on_trait.rs"]
@@ -139,6 +147,12 @@ mod type_output_not_a_result;
 mod type_output_not_serde;
 #[path = "../../fixed/type_request_not_serde.rs"]
 mod type_request_not_serde;
+#[path = "../../fixed/type_resume_cursor.rs"]
+mod type_resume_cursor;
+#[path = "../../fixed/type_resume_cursor_field.rs"]
+mod type_resume_cursor_field;
+#[path = "../../fixed/type_resume_position.rs"]
+mod type_resume_position;
 #[path = "../../fixed/type_static_reference.rs"]
 mod type_static_reference;
 #[path = "../../fixed/type_stream_error_differs.rs"]

@@ -31,7 +31,7 @@ pub(crate) use self::connectrpc::Connectrpc;
 #[cfg(feature = "more-peers")]
 pub(crate) use self::irpc::Irpc;
 pub(crate) use self::quic::Quic;
-pub(crate) use self::rpcnet::{OverQuic, OverTcp, OverUnix, Rpcnet};
+pub(crate) use self::rpcnet::{OverQuic, OverReverse, OverTcp, OverUnix, Rpcnet};
 pub(crate) use self::tarpc::Tarpc;
 pub(crate) use self::tonic::Tonic;
 pub(crate) use self::udp::Udp;
@@ -133,6 +133,9 @@ pub(crate) enum SystemName {
     /// rpcnet over a Unix socket.
     #[serde(rename = "rpcnet-unix")]
     RpcnetUnix,
+    /// rpcnet over a QUIC connection that the called side has opened.
+    #[serde(rename = "rpcnet-reverse")]
+    RpcnetReverse,
     /// tonic, with gRPC over HTTP/2 and TLS.
     Tonic,
     /// tarpc, with bincode over TLS.
@@ -157,7 +160,7 @@ impl SystemName {
 
     /// Returns whether the system is rpcnet, on any carrier.
     pub(crate) fn is_rpcnet(self) -> bool {
-        matches!(self, Self::Rpcnet | Self::RpcnetTcp | Self::RpcnetUnix)
+        matches!(self, Self::Rpcnet | Self::RpcnetTcp | Self::RpcnetUnix | Self::RpcnetReverse)
     }
 
     /// Returns the frameworks. The first one is the reference.
@@ -193,6 +196,10 @@ macro_rules! with_system {
             }
             $crate::systems::SystemName::RpcnetUnix => {
                 type $S = $crate::systems::Rpcnet<$crate::systems::OverUnix>;
+                $body
+            }
+            $crate::systems::SystemName::RpcnetReverse => {
+                type $S = $crate::systems::Rpcnet<$crate::systems::OverReverse>;
                 $body
             }
             $crate::systems::SystemName::Tonic => {

@@ -2,13 +2,14 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, ensure};
 use rpcnet::interceptors::{Call, TraceCalls};
 use rpcnet::metrics::CallMetrics;
 use rpcnet::prelude::*;
-use rpcnet::{Carrier, RpcError, Target, stream};
+use rpcnet::{Carrier, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream};
 use rpcnet_admin::Metrics;
 use serde::{Deserialize, Serialize};
 
@@ -53,11 +54,14 @@ pub(crate) trait Over: 'static {
     const CARRIER: Carrier;
     /// How long both sides poll for packets before they sleep.
     const BUSY_POLLING: Duration = Duration::ZERO;
+    /// Whether the called side opens the connection.
+    const IS_REVERSE: bool = false;
 }
 
 pub(crate) struct OverQuic<const BUSY_MICROS: u64>;
 pub(crate) struct OverTcp;
 pub(crate) struct OverUnix;
+pub(crate) struct OverReverse;
 
 impl<const BUSY_MICROS: u64> Over for OverQuic<BUSY_MICROS> {
     const CARRIER: Carrier = Carrier::Quic;
@@ -72,9 +76,71 @@ impl Over for OverUnix {
     const CARRIER: Carrier = Carrier::Unix;
 }
 
+impl Over for OverReverse {
+    const CARRIER: Carrier = Carrier::Quic;
+    const IS_REVERSE: bool = true;
+}
+
 /// Returns the path of the Unix socket, in the directory of this run.
 fn socket_path(setup: &Setup) -> PathBuf {
     setup.certificates.key.with_file_name("rpcnet.sock")
+}
+
+fn server_config<C: Over>(setup: &Setup) -> Result<ServerConfigBuilder> {
+    let files = &setup.certificates;
+    let mut config = ServerConfig::builder()
+        .with_bind_addr(setup.local)
+        .with_cert_and_key(files.certificate.as_path(), files.key.as_path())
+        .with_busy_polling(C::BUSY_POLLING)
+        .with_tcp_fallback(C::CARRIER == Carrier::Tcp);
+    if C::CARRIER == Carrier::Unix {
+        config = config.with_unix_socket(socket_path(setup));
+    }
+    if let Some(mtu) = setup.mtu {
+        config = config.with_max_mtu(mtu);
+    }
+    if let Some(bytes) = setup.max_payload_bytes {
+        config = config.with_max_message_size(message_bytes_max(bytes)?);
+    }
+    Ok(config)
+}
+
+fn client_config<C: Over>(setup: &Setup) -> Result<ClientConfig> {
+    let mut config = ClientConfig::builder()
+        .with_ca_cert(setup.certificates.authority.as_path())
+        .with_server_name(SERVER_NAME)
+        .with_busy_polling(C::BUSY_POLLING);
+    if let Some(mtu) = setup.mtu {
+        config = config.with_max_mtu(mtu);
+    }
+    if let Some(bytes) = setup.max_payload_bytes {
+        config = config.with_max_message_size(message_bytes_max(bytes)?);
+    }
+    Ok(config.build()?)
+}
+
+/// Adds a method that makes `server` connect to the port in the request, on the caller's host.
+fn with_dial(builder: ServerBuilder, server: &'static OnceLock<Server>, config: ClientConfig) -> ServerBuilder {
+    builder.register("dial", move |port| {
+        let (config, caller) = (config.clone(), rpcnet::Context::current().and_then(|call| call.peer_addr()));
+        let dial = async move {
+            let addr = SocketAddr::new(caller.context("no caller")?.ip(), str::from_utf8(&port)?.parse()?);
+            // Leaks the client, so that it serves until the process ends.
+            std::mem::forget(server.get().context("not started")?.connect(addr, config).await?);
+            anyhow::Ok(port)
+        };
+        async { dial.await.map_err(|error| RpcError::application(error.to_string())) }
+    })
+}
+
+/// Starts a server, and returns its client for a connection that `called` opens to it.
+async fn connect_reverse<C: Over>(called: SocketAddr, setup: &Setup) -> Result<Client> {
+    let calling = Server::builder(server_config::<C>(setup)?.with_calls_to_clients(true).build()?).start().await?;
+    let control = Client::connect(called, client_config::<C>(setup)?).await?;
+    control.call("dial", calling.local_addr().port().to_string()).await?;
+    let peer = calling.wait_for_peer(|_| true).await.context("the server has stopped")?;
+    std::mem::forget(calling);
+    Ok(peer.client)
 }
 
 impl<C: Over> System for Rpcnet<C> {
@@ -85,22 +151,12 @@ impl<C: Over> System for Rpcnet<C> {
     }
 
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
-        let files = &setup.certificates;
-        let mut config = ServerConfig::builder()
-            .with_bind_addr(setup.local)
-            .with_cert_and_key(files.certificate.as_path(), files.key.as_path())
-            .with_busy_polling(C::BUSY_POLLING)
-            .with_tcp_fallback(C::CARRIER == Carrier::Tcp);
-        if C::CARRIER == Carrier::Unix {
-            config = config.with_unix_socket(socket_path(setup));
+        // The server runs until the process ends.
+        let slot: &'static OnceLock<Server> = Box::leak(Box::default());
+        let (mut builder, service) = (Server::builder(server_config::<C>(setup)?.build()?), EchoServer::new(Handler));
+        if C::IS_REVERSE {
+            builder = with_dial(builder, slot, client_config::<C>(setup)?);
         }
-        if let Some(mtu) = setup.mtu {
-            config = config.with_max_mtu(mtu);
-        }
-        if let Some(bytes) = setup.max_payload_bytes {
-            config = config.with_max_message_size(message_bytes_max(bytes)?);
-        }
-        let (builder, service) = (Server::builder(config.build()?), EchoServer::new(Handler));
         let server = match setup.layers {
             None => builder.service(service).start().await?,
             Some(Layers::Interceptor) => builder.interceptor(read_metadata).service(service).start().await?,
@@ -115,29 +171,19 @@ impl<C: Over> System for Rpcnet<C> {
                 builder.interceptor(read_metadata).service(service).start().await?
             }
         };
-        let address = server.local_addr();
-        // Leaks the server, so that it runs until the process ends.
-        std::mem::forget(server);
-        Ok(address)
+        Ok(slot.get_or_init(|| server).local_addr())
     }
 
     async fn connect(server: SocketAddr, setup: &Setup) -> Result<EchoClient> {
-        let mut config = ClientConfig::builder()
-            .with_ca_cert(setup.certificates.authority.as_path())
-            .with_server_name(SERVER_NAME)
-            .with_busy_polling(C::BUSY_POLLING);
-        if let Some(mtu) = setup.mtu {
-            config = config.with_max_mtu(mtu);
-        }
-        if let Some(bytes) = setup.max_payload_bytes {
-            config = config.with_max_message_size(message_bytes_max(bytes)?);
+        if C::IS_REVERSE {
+            return connect_reverse::<C>(server, setup).await.map(EchoClient::new);
         }
         let target = match C::CARRIER {
             Carrier::Tcp => Target::from(format!("tcp://{server}")),
             Carrier::Unix => Target::unix(socket_path(setup)),
             _ => Target::from(server),
         };
-        EchoClient::connect(target, config.build()?).await.context("connecting with rpcnet")
+        EchoClient::connect(target, client_config::<C>(setup)?).await.context("connecting with rpcnet")
     }
 }
 

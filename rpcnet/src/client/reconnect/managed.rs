@@ -141,7 +141,7 @@ impl ManagedConnection {
     }
 
     /// Asks the reconnect task to open a connection.
-    pub(super) fn request(&self) {
+    pub(in crate::client) fn request(&self) {
         self.demand.notify_one();
     }
 

@@ -29,7 +29,7 @@ impl ServiceDescription {
     }
 
     /// Returns the description without the parts that do not affect compatibility: documentation, timeouts, allowed
-    /// callers, and the reasons of [`Type::Opaque`]. Sorts the methods by name.
+    /// callers, how streams resume, and the reasons of [`Type::Opaque`]. Sorts the methods by name.
     #[doc(hidden)]
     #[must_use]
     pub fn without_documentation(&self) -> Self {
@@ -37,6 +37,7 @@ impl ServiceDescription {
         description.documentation.clear();
         for method in &mut description.methods {
             (method.documentation, method.timeout, method.allowed_callers) = Default::default();
+            (method.resume, method.cursor) = (None, None);
             method.arguments.iter_mut().for_each(|argument| argument.ty.remove_reasons());
             method.requests.iter_mut().for_each(Type::remove_reasons);
             method.response.remove_reasons();
@@ -85,6 +86,12 @@ pub struct MethodDescription {
     /// The names of clients that may call the method. Empty if everyone may.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allowed_callers: Vec<String>,
+    /// The argument that says where the stream continues, if it is resumable.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub resume: Option<String>,
+    /// The field of the items to which the argument `resume` is set. If `None`, that argument counts the items.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cursor: Option<String>,
 }
 
 /// The type of a value, as it is represented in JSON and on the wire.

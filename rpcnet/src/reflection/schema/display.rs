@@ -32,6 +32,8 @@ impl Display for MethodDescription {
         let callers = self.allowed_callers.iter().map(|caller| format!("{caller:?}")).collect::<Vec<_>>().join(", ");
         let options = [
             self.idempotent.then(|| "idempotent".to_owned()),
+            self.resume.as_ref().map(|argument| format!("resume = {argument}")),
+            self.cursor.as_ref().map(|field| format!("cursor = {field}")),
             timeout,
             (!callers.is_empty()).then(|| format!("allow({callers})")),
         ];

@@ -7,6 +7,7 @@ use std::{
     task::{self, Poll},
 };
 
+use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{Connection, duplex::ResponseMemory, permits::OpenStream, stream_head};
@@ -147,6 +148,10 @@ impl StreamConnection for StreamGuard {
 
     fn drain(&self) {
         self.connection.drain();
+    }
+
+    fn drained(&self) -> BoxFuture<'static, RpcError> {
+        Box::pin(self.connection.drained())
     }
 
     fn close(&self, error: &RpcError) {

@@ -10,7 +10,7 @@ use super::{
     table::{Shape, Table, connected},
 };
 use crate::common::{
-    carriers::on_each,
+    carriers::in_both_directions,
     wire::{self, CALL_STREAM, End, LANE, frame, message},
 };
 
@@ -105,28 +105,28 @@ async fn check_deaf(shape: Shape) {
 
 #[test]
 fn client_streaming_handler_marked_no_cancel_reads_a_truncation_error() {
-    on_each(async || {
+    in_both_directions(async || {
         check_truncated(Shape::ClientStreaming).await;
     });
 }
 
 #[test]
 fn bidirectional_handler_marked_no_cancel_reads_a_truncation_error() {
-    on_each(async || {
+    in_both_directions(async || {
         check_truncated(Shape::Bidirectional).await;
     });
 }
 
 #[test]
 fn bidirectional_handler_marked_no_cancel_reads_a_cancellation_error_if_the_client_stops_reading() {
-    on_each(async || {
+    in_both_directions(async || {
         check_deaf(Shape::Bidirectional).await;
     });
 }
 
 #[test]
 fn cancel_frame_gets_a_response_and_drops_the_handler() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut call = begin(Shape::Unary, false).await;
         call.stream.send(&frame(0x12, &[0; 4])).await;
         assert_eq!(call.stream.read().await[..], [0x91, 6, 0, 0, 0, 0, 0, 0, 0x21, 0], "cancelled, and it ran");
@@ -152,21 +152,21 @@ async fn check_oversize(shape: Shape) {
 
 #[test]
 fn client_streaming_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
-    on_each(async || {
+    in_both_directions(async || {
         check_oversize(Shape::ClientStreaming).await;
     });
 }
 
 #[test]
 fn bidirectional_handler_reads_an_error_for_a_too_large_request_and_decides_the_response() {
-    on_each(async || {
+    in_both_directions(async || {
         check_oversize(Shape::Bidirectional).await;
     });
 }
 
 #[test]
 fn reset_after_a_too_large_request_drops_the_handler() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut call = begin(Shape::Bidirectional, false).await;
         call.stream.send(&too_large()).await;
         call.table.expect([RequestsFailed(ErrorKind::MessageTooLarge)]).await;
@@ -178,7 +178,7 @@ fn reset_after_a_too_large_request_drops_the_handler() {
 
 #[test]
 fn reset_after_the_last_request_drops_the_handler() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut call = begin(Shape::Bidirectional, false).await;
         call.stream.send(&frame(END, &[])).await;
         call.table.expect([RequestsEnded]).await;
@@ -189,7 +189,7 @@ fn reset_after_the_last_request_drops_the_handler() {
 
 #[test]
 fn client_gets_the_response_after_finishing_its_stream() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut call = begin(Shape::Bidirectional, true).await;
         call.stream.send(&frame(END, &[])).await;
         call.stream.finish();

@@ -1,5 +1,5 @@
 //! Tests every way in which a call can end, for every kind of call, as seen by the caller and by the handler. Each test
-//! runs on every carrier.
+//! runs on every carrier: from a client to its server, and from a server to its client.
 //!
 //! Each module covers one way. Callers learn what happened and whether the handler ran. They get all items that the
 //! handler sent before the end, and no others. Handlers read `None` only if the caller has sent all of its requests.
@@ -33,7 +33,7 @@ macro_rules! everywhere {
         mod over_carriers {
             $(#[test]
             fn $cell() {
-                crate::common::carriers::on_each(async || super::$cell(crate::failures::table::connected().await).await);
+                crate::common::carriers::in_both_directions(async || super::$cell(crate::failures::table::connected().await).await);
             })+
         }
 
@@ -54,22 +54,22 @@ macro_rules! for_each_shape {
 
             #[test]
             fn unary() {
-                crate::common::carriers::on_each(|| super::$check(Shape::Unary));
+                crate::common::carriers::in_both_directions(|| super::$check(Shape::Unary));
             }
 
             #[test]
             fn server_streaming() {
-                crate::common::carriers::on_each(|| super::$check(Shape::ServerStreaming));
+                crate::common::carriers::in_both_directions(|| super::$check(Shape::ServerStreaming));
             }
 
             #[test]
             fn client_streaming() {
-                crate::common::carriers::on_each(|| super::$check(Shape::ClientStreaming));
+                crate::common::carriers::in_both_directions(|| super::$check(Shape::ClientStreaming));
             }
 
             #[test]
             fn bidirectional() {
-                crate::common::carriers::on_each(|| super::$check(Shape::Bidirectional));
+                crate::common::carriers::in_both_directions(|| super::$check(Shape::Bidirectional));
             }
         })+
     };

@@ -11,7 +11,7 @@ use super::{
     service::{Event::*, How, ITEMS, Item, TOO_LARGE, item},
     table::{Table, connected, endless_requests, failure, read, requests},
 };
-use crate::common::carriers::on_each;
+use crate::common::carriers::in_both_directions;
 
 fn large() -> Bytes {
     vec![0; TOO_LARGE].into()
@@ -34,7 +34,7 @@ fn requests_and_a_large_one() -> (impl Stream<Item = Item> + Send + use<>, onesh
 
 #[test]
 fn unary_handler_never_runs_for_too_large_arguments() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         assert_eq!(failure(table.client.unary(large_arguments()).await), (MessageTooLarge, Executed::No));
         table.expect_nothing_ran().await;
@@ -43,7 +43,7 @@ fn unary_handler_never_runs_for_too_large_arguments() {
 
 #[test]
 fn server_streaming_handler_never_runs_for_too_large_arguments() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let answer = table.client.server_streaming(large_arguments()).await;
         assert_eq!(failure(answer), (MessageTooLarge, Executed::No));
@@ -53,7 +53,7 @@ fn server_streaming_handler_never_runs_for_too_large_arguments() {
 
 #[test]
 fn client_streaming_handler_never_runs_for_too_large_arguments() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let answer = table.client.client_streaming(large_arguments(), requests()).await;
         assert_eq!(failure(answer), (MessageTooLarge, Executed::No));
@@ -63,7 +63,7 @@ fn client_streaming_handler_never_runs_for_too_large_arguments() {
 
 #[test]
 fn bidirectional_handler_never_runs_for_too_large_arguments() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let answer = table.client.bidirectional(large_arguments(), requests()).await;
         assert_eq!(failure(answer), (MessageTooLarge, Executed::No));
@@ -73,7 +73,7 @@ fn bidirectional_handler_never_runs_for_too_large_arguments() {
 
 #[test]
 fn client_streaming_handler_is_dropped_after_a_too_large_request() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, go_on) = requests_and_a_large_one();
         let caller = tokio::spawn(table.client.client_streaming(How::Wait, requests));
@@ -91,7 +91,7 @@ fn client_streaming_handler_is_dropped_after_a_too_large_request() {
 
 #[test]
 fn bidirectional_handler_is_dropped_after_a_too_large_request() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, go_on) = requests_and_a_large_one();
         let mut answer = table.client.bidirectional(How::Wait, requests).await.expect("a stream");
@@ -107,7 +107,7 @@ fn bidirectional_handler_is_dropped_after_a_too_large_request() {
 
 #[test]
 fn client_streaming_handler_marked_no_cancel_reads_a_cancellation_error_after_a_too_large_request() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, go_on) = requests_and_a_large_one();
         let caller = tokio::spawn(table.client.no_cancel_client_streaming(requests));
@@ -120,7 +120,7 @@ fn client_streaming_handler_marked_no_cancel_reads_a_cancellation_error_after_a_
 
 #[test]
 fn bidirectional_handler_marked_no_cancel_reads_a_cancellation_error_after_a_too_large_request() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, go_on) = requests_and_a_large_one();
         let answer = table.client.no_cancel_bidirectional(requests).await.expect("a stream");
@@ -133,7 +133,7 @@ fn bidirectional_handler_marked_no_cancel_reads_a_cancellation_error_after_a_too
 
 #[test]
 fn unary_caller_gets_an_error_for_a_too_large_response() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         assert_eq!(failure(table.client.unary(How::TooLarge).await), (MessageTooLarge, Executed::Yes));
         table.expect([Started, Finished]).await;
@@ -142,7 +142,7 @@ fn unary_caller_gets_an_error_for_a_too_large_response() {
 
 #[test]
 fn server_streaming_handler_is_dropped_after_a_too_large_item() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let ended = read(table.client.server_streaming(How::TooLarge).await).await;
         ended.after_the_items(MessageTooLarge, Executed::Yes);
@@ -152,7 +152,7 @@ fn server_streaming_handler_is_dropped_after_a_too_large_item() {
 
 #[test]
 fn client_streaming_caller_gets_an_error_for_a_too_large_response() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, dropped) = endless_requests();
         let answer = table.client.client_streaming(How::TooLarge, requests).await;
@@ -165,7 +165,7 @@ fn client_streaming_caller_gets_an_error_for_a_too_large_response() {
 
 #[test]
 fn bidirectional_handler_is_dropped_after_a_too_large_item() {
-    on_each(async || {
+    in_both_directions(async || {
         let mut table = connected().await;
         let (requests, dropped) = endless_requests();
         let ended = read(table.client.bidirectional(How::TooLarge, requests).await).await;

@@ -1,4 +1,4 @@
-//! A client without rpcnet for the carrier of the test.
+//! A caller without rpcnet for the carrier and the direction of the test.
 
 use bytes::Bytes;
 use rpcnet::Client;
@@ -22,9 +22,16 @@ pub enum RawStream {
 
 impl RawClient {
     pub async fn connect(table: &Table<Client>) -> Self {
+        let (server, way) = table.server.as_ref().expect("there is one over a carrier");
         #[cfg(feature = "tcp")]
-        if let Some((server, way)) = table.server.as_ref().filter(|(_, way)| way.carrier != rpcnet::Carrier::Quic) {
-            return Self::Qmux(Box::new(QmuxClient::connect(way, server, &table.identity).await));
+        if way.carrier != rpcnet::Carrier::Quic {
+            return Self::Qmux(Box::new(match way.is_reverse {
+                true => QmuxClient::accept(way, server).await,
+                false => QmuxClient::connect(way, server, &table.identity).await,
+            }));
+        }
+        if way.is_reverse {
+            return Self::Quic(Box::new(wire::RawClient::accept(server).await));
         }
         Self::Quic(Box::new(wire::RawClient::connect(table.server().local_addr(), &table.identity).await))
     }

@@ -2,15 +2,13 @@
 //!
 //! For in-process calls, the only possible reason is an unknown method.
 
-use std::sync::Arc;
-
-use rpcnet::{CallError, Channel, Client, ErrorKind, Executed, InProcess, Server};
+use rpcnet::{CallError, Channel, Client, ErrorKind, Executed, InProcess};
 
 use super::{
     service::{EndsClient, Event::*, How, Refusal},
-    table::{Shape, Table, endless_requests, failure, served},
+    table::{Shape, Table, endless_requests, failure, served, without_service},
 };
-use crate::common::{self, carriers::Way, probe};
+use crate::common::probe;
 
 for_each_shape! { caller_gets_unknown_method_error, handler_never_runs_if_the_server_is_overloaded }
 
@@ -31,12 +29,7 @@ async fn caller_gets_unknown_method_error(shape: Shape) {
     let unknown = (ErrorKind::UnknownMethod, Executed::No);
     let client = EndsClient::new(InProcess::new(probe().0));
     assert_eq!(refused(&client, shape).await, unknown, "in process");
-    let way = Way::new();
-    let config = way.configure(common::development()).build().expect("a valid configuration");
-    let server = Arc::new(Server::builder(config).service(probe().0).start().await.expect("a free port"));
-    let config = common::relaxed_client().build().expect("a valid configuration");
-    let client = EndsClient::connect(way.target(&server), config).await.expect("the server is there");
-    assert_eq!(refused(&client, shape).await, unknown, "over a carrier");
+    assert_eq!(refused(&without_service().await.client, shape).await, unknown, "over a carrier");
 }
 
 async fn one_call_at_a_time()

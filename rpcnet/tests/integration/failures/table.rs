@@ -24,6 +24,8 @@ pub struct Table<C> {
     /// The server that is called over the network. `None` for in-process calls.
     pub server: Option<(Arc<Server>, Way)>,
     pub identity: Identity,
+    /// In the reverse direction, the server that calls, and the client with which `server` has connected to it.
+    _reverse: Option<(Arc<Server>, Client)>,
 }
 
 /// The result of a call, as seen by its caller.
@@ -41,60 +43,82 @@ pub async fn in_process() -> Table<InProcess> {
     let (service, observed) = ends();
     let client = EndsClient::new(InProcess::new(service));
     let identity = Identity::self_signed(["localhost"]).expect("a name");
-    Table { client, observed, server: None, identity }
+    Table { client, observed, server: None, identity, _reverse: None }
 }
 
 /// Starts a server and a client with custom configurations.
 pub async fn served(
-    server: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder,
+    server: impl Fn(ServerConfigBuilder) -> ServerConfigBuilder,
     client: impl FnOnce(ClientConfigBuilder) -> ClientConfigBuilder,
 ) -> Table<Client> {
-    let started = start(Way::new(), server).await;
-    let target = started.way.target(&started.server);
+    let started = start(Way::new(), server, true).await;
+    let target = started.way.target(&started.listener);
     started.connect(target, client(ClientConfig::development())).await
+}
+
+/// Connects to a server that lacks the service.
+pub async fn without_service() -> Table<Client> {
+    let started = start(Way::new(), |config| config, false).await;
+    let target = started.way.target(&started.listener);
+    started.connect(target, crate::common::relaxed_client()).await
 }
 
 /// Connects through a proxy. Both sides use the idle timeout `idle`.
 pub async fn over_proxy(idle: Duration) -> (Table<Client>, BlackHole) {
-    let started = start(Way::new(), |config| config.with_idle_timeout(idle)).await;
-    let (target, proxy) = started.way.target_with_black_hole(&started.server).await;
+    let started = start(Way::new(), |config| config.with_idle_timeout(idle), true).await;
+    let (target, proxy) = started.way.target_with_black_hole(&started.listener).await;
     (started.connect(target, ClientConfig::development().with_idle_timeout(idle)).await, proxy)
 }
 
 /// Starts a server whose handlers run on a different runtime than the client.
 pub async fn served_on(handlers: &tokio::runtime::Runtime) -> Table<Client> {
-    let started = handlers.spawn(start(Way::new(), |config| config)).await.expect("no panic");
-    let target = started.way.target(&started.server);
+    let started = handlers.spawn(start(Way::new(), |config| config, true)).await.expect("no panic");
+    let target = started.way.target(&started.listener);
     started.connect(target, ClientConfig::development()).await
 }
 
 /// A server without a client.
 struct Started {
     server: Arc<Server>,
+    /// The server that accepts the connection. It is `server`, except in the reverse direction.
+    listener: Arc<Server>,
     way: Way,
     observed: Observed,
     identity: Identity,
 }
 
-async fn start(way: Way, configure: impl FnOnce(ServerConfigBuilder) -> ServerConfigBuilder) -> Started {
+async fn start(way: Way, configure: impl Fn(ServerConfigBuilder) -> ServerConfigBuilder, has_service: bool) -> Started {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
-    let config = ServerConfig::builder()
-        .with_bind_addr("127.0.0.1:0")
-        .with_identity(identity.clone())
-        .with_max_message_size(100_000);
-    let (service, observed) = ends();
-    let config = configure(way.configure(config)).build().expect("a valid configuration");
-    let server = Arc::new(Server::builder(config).service(service).start().await.expect("a free port"));
-    Started { server, way, observed, identity }
+    let listening =
+        way.configure(ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone()));
+    let builder = |config| Server::builder(configure(config).build().expect("a valid configuration"));
+    let (config, calling) = match way.is_reverse {
+        true => (ServerConfig::without_port(), Some(builder(listening.with_calls_to_clients(true)))),
+        false => (listening, None),
+    };
+    let ((service, observed), server) = (ends(), builder(config.with_max_message_size(100_000)));
+    let server = if has_service { server.service(service) } else { server.service(crate::common::probe().0) };
+    let server = Arc::new(server.start().await.expect("a free port"));
+    let listener = match calling {
+        Some(calling) => Arc::new(calling.start().await.expect("a free port")),
+        None => Arc::clone(&server),
+    };
+    Started { server, listener, way, observed, identity }
 }
 
 impl Started {
     async fn connect(self, target: Target, config: ClientConfigBuilder) -> Table<Client> {
-        let Self { server, way, observed, identity } = self;
+        let Self { server, listener, way, observed, identity } = self;
         let config = config.build().expect("a valid configuration");
-        let client = EndsClient::connect(target, config).await.expect("the server is there");
-        assert!(server.monitor().connections().iter().any(|connection| connection.carrier == way.carrier));
-        Table { client, observed, server: Some((server, way)), identity }
+        let (client, reverse) = if way.is_reverse {
+            let dialed = server.connect(target, config).await.expect("the server is there");
+            let peer = listener.wait_for_peer(|_| true).await.expect("the server runs");
+            (peer.client, Some((Arc::clone(&listener), dialed)))
+        } else {
+            (Client::connect(target, config).await.expect("the server is there"), None)
+        };
+        assert!(listener.monitor().connections().iter().any(|connection| connection.carrier == way.carrier));
+        Table { client: EndsClient::new(client), observed, server: Some((server, way)), identity, _reverse: reverse }
     }
 }
 

@@ -40,6 +40,10 @@ pub(crate) fn client_config() -> ClientConfigBuilder {
 }
 
 async fn connection(server: SocketAddr) -> Outcome<Client> {
+    #[cfg(feature = "carriers")]
+    if crate::reverse::is_selected() {
+        return crate::reverse::connection(server, false).await;
+    }
     Ok(Client::connect(crate::carrier::target(server)?, client_config().build()?).await?)
 }
 

@@ -28,8 +28,7 @@ async fn compression(server: SocketAddr) -> Outcome {
     // Another server, so that only these calls count.
     let control = connect(server).await?;
     let port = control.start_server().await?;
-    let config = client_config().with_mutual_compression(true).build()?;
-    let client = ConformanceClient::connect(crate::carrier::target(([127, 0, 0, 1], port).into())?, config).await?;
+    let client = ConformanceClient::new(compressed_connection(([127, 0, 0, 1], port).into()).await?);
     equal(client.upload(pattern(SIZE)).await?, u64::from(SIZE))?;
     equal(client.download(SIZE).await?, pattern(SIZE))?;
     let (received, sent) = control.message_bytes(port).await?;
@@ -37,6 +36,15 @@ async fn compression(server: SocketAddr) -> Outcome {
     control.shut_down(port).await?;
     let is_compressed = [received, sent].iter().all(|bytes| (1000..u64::from(SIZE) / 10).contains(bytes));
     ensure(is_compressed, format!("the server received {received} and sent {sent} bytes for {SIZE} each"))
+}
+
+async fn compressed_connection(server: SocketAddr) -> Outcome<Client> {
+    #[cfg(feature = "carriers")]
+    if crate::reverse::is_selected() {
+        return crate::reverse::connection(server, true).await;
+    }
+    let config = client_config().with_mutual_compression(true).build()?;
+    Ok(Client::connect(crate::carrier::target(server)?, config).await?)
 }
 
 async fn json_unary(server: SocketAddr) -> Outcome {

@@ -1,6 +1,10 @@
 //! Tests of client and server on a simulated network.
 
 mod black_hole;
+mod dial_in;
 mod restarts;
+mod resume;
 mod seeds;
 mod shutdown;
+mod test_cluster;
+mod tokens;

@@ -18,7 +18,7 @@ use std::{
 };
 
 use rpcnet::Executed;
-use simulation_tests::{Ended, Plan, Report, rolling_update, run};
+use simulation_tests::{Ended, Plan, Report, both_directions, rolling_update, run};
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
@@ -52,6 +52,12 @@ fn calls_reach_the_right_worker_during_a_rolling_update() {
     let ends = check(seeds(), |seed| rolling_update::run(&rolling_update::Plan::new(seed)));
     assert!(ends.iter().any(|end| matches!(end, Ended::Ok)));
     assert!(ends.iter().any(|end| matches!(end, Ended::Failed(..))), "calls to terminated nodes");
+}
+
+#[test]
+fn nested_callbacks_in_both_directions_neither_hang_nor_run_twice() {
+    let ends = check(seeds(), both_directions::run);
+    assert!(!ends.is_empty());
 }
 
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.

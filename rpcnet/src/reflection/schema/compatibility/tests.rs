@@ -19,6 +19,8 @@ fn service<T: DeserializeOwned>() -> ServiceDescription {
         idempotent: false,
         timeout: None,
         allowed_callers: Vec::new(),
+        resume: None,
+        cursor: None,
     };
     ServiceDescription { methods: vec![method], types: types.into_definitions(), ..ServiceDescription::new("", "") }
 }

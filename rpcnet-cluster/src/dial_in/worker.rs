@@ -1,0 +1,207 @@
+//! The worker's side: stays connected to each director, and registered with it.
+
+use std::{collections::BTreeMap, fmt, future::pending, sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use rpcnet::{__channel::LogLimit, Client, ClientConfig, Metadata, Server, ServerMonitor, Target};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+use super::DirectorClient;
+use crate::{
+    ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, client::unit, discovery::SourceStatus, environment,
+};
+
+/// Makes a server a worker of directors that cannot connect to it, for example because it is behind a NAT.
+///
+/// The worker connects to every director, and serves their calls on these connections. It keeps trying if a director is
+/// unreachable or refuses it, and logs the reason. Its server is [ready](Server::readiness) while at least one director
+/// has accepted it. When the server [shuts down](Server::shutdown), the directors send no more calls, and the calls in
+/// flight complete. [`DialInWorkers`](crate::DialInWorkers) has an example.
+#[must_use = "the worker does not dial in until `start` is called"]
+pub struct DialIn {
+    name: String,
+    config: ClientConfig,
+    tags: BTreeMap<String, String>,
+    metadata: Metadata,
+    directors: Vec<Target>,
+    source: Option<Box<dyn FnOnce(WorkerSink) -> BoxFuture<'static, ()> + Send>>,
+}
+
+impl DialIn {
+    /// Describes a worker with a `name` that no other worker has. `config` contains the settings for connecting to the
+    /// directors, including the worker's certificate.
+    pub fn new(name: impl Into<String>, config: ClientConfig) -> Self {
+        let (tags, metadata, directors) = Default::default();
+        Self { name: name.into(), config, tags, metadata, directors, source: None }
+    }
+
+    /// Claims a tag. Each director decides whether the worker gets it.
+    pub fn with_tag(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.tags.insert(name.into(), value.into());
+        self
+    }
+
+    /// Sets the metadata of the registrations, such as a token for the directors' interceptors (default: none).
+    pub fn with_metadata(mut self, metadata: Metadata) -> Self {
+        self.metadata = metadata;
+        self
+    }
+
+    /// Adds one director. If its name has several addresses, the worker connects to one of them.
+    pub fn with_director(mut self, target: impl Into<Target>) -> Self {
+        self.directors.push(target.into());
+        self
+    }
+
+    /// Sets a source of further directors, such as [`DnsWorkers`](crate::DnsWorkers) for all addresses of a name.
+    pub fn with_directors(mut self, source: impl WorkerSource) -> Self {
+        self.source = Some(Box::new(|sink| Box::pin(source.run(sink))));
+        self
+    }
+
+    /// Offers the services of `server` to the directors, until it stops. Returns at once.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the name, a tag or the address of a director is invalid, or if there is no director.
+    pub fn start(self, server: &Server) -> Result<(), ConfigError> {
+        let Self { name, config, tags, metadata, directors, source } = self;
+        let invalid = |place, error: &dyn fmt::Display| ConfigError::setting(place, error.to_string());
+        NodeId::new(&name).map_err(|error| invalid("DialIn::new", &error))?;
+        Tags::from_map(&tags).map_err(|error| invalid("with_tag", &error))?;
+        directors.iter().try_for_each(Target::check).map_err(|error| invalid("with_director", &error))?;
+        if directors.is_empty() && source.is_none() {
+            return Err(invalid("DialIn", &"there is no director: add one with `with_director` or `with_directors`"));
+        }
+        let (status, run) = (Arc::<Status>::default(), environment::random());
+        let readiness = Arc::clone(&status);
+        server.add_readiness_check("directors", move || readiness.check());
+        let worker = Worker { name, run, tags, metadata, config, server: server.monitor(), status };
+        let (sink, mut known) = WorkerSink::with_status(Arc::clone(&worker.status.source));
+        let worker = Arc::new(worker);
+        server.monitor().spawn_on_io_thread(async move {
+            let mut source_task = JoinSet::new();
+            if let Some(source) = source {
+                source_task.spawn(source(sink));
+            }
+            // Dropping a set aborts its task, and so closes the connection after its calls.
+            let mut tasks: Vec<(Target, JoinSet<()>)> = Vec::new();
+            loop {
+                let mut wanted = directors.clone();
+                wanted.extend(known.borrow_and_update().iter().flatten().map(WorkerInfo::target));
+                tasks.retain(|(target, _)| wanted.contains(target));
+                for target in wanted {
+                    if tasks.iter().all(|(running, _)| *running != target) {
+                        tasks.push((target.clone(), JoinSet::from_iter([Arc::clone(&worker).serve(target)])));
+                    }
+                }
+                if known.changed().await.is_err() {
+                    return pending().await;
+                }
+            }
+        });
+        Ok(())
+    }
+}
+
+/// The state that the tasks for all directors share.
+struct Worker {
+    name: String,
+    run: u64,
+    tags: BTreeMap<String, String>,
+    metadata: Metadata,
+    config: ClientConfig,
+    server: ServerMonitor,
+    status: Arc<Status>,
+}
+
+#[derive(Default)]
+struct Status {
+    /// The task for each director that has accepted the worker holds a clone.
+    accepted: Arc<()>,
+    last_failure: Mutex<Option<String>>,
+    source: Arc<SourceStatus>,
+}
+
+impl Status {
+    fn check(&self) -> Result<(), String> {
+        if Arc::strong_count(&self.accepted) > 1 {
+            return Ok(());
+        }
+        let reason = self.last_failure.lock().clone().or_else(|| self.source.problem());
+        Err(format!("not registered with any director: {}", reason.as_deref().unwrap_or("connecting")))
+    }
+}
+
+impl Worker {
+    /// Serves one director. Never returns.
+    async fn serve(self: Arc<Self>, target: Target) {
+        let mut client = None;
+        tokio::select! {
+            () = async { self.stay_registered(&target, client.insert(self.connect(&target).await)).await } => {}
+            () = self.server.draining() => {}
+        }
+        // The client stays alive for the calls in flight.
+        pending().await
+    }
+
+    async fn connect(&self, target: &Target) -> Client {
+        loop {
+            match self.server.connect(target.clone(), self.config.clone()).await {
+                Ok(client) => return client,
+                Err(error) => sleep(self.on_failure(target, &error)).await,
+            }
+        }
+    }
+
+    async fn stay_registered(&self, target: &Target, client: &Client) {
+        let director = DirectorClient::new(client.clone()).with_metadata(self.metadata.clone());
+        let (mut connection, mut accepted) = (client.watch_connection(), None);
+        loop {
+            let pause = match director.register(self.name.clone(), self.run, self.tags.clone()).await {
+                Ok(lease_ms) => {
+                    if accepted.replace(Arc::clone(&self.status.accepted)).is_none() {
+                        tracing::info!(director = %target, worker = self.name, "registered with a director");
+                    }
+                    Duration::from_millis(lease_ms / 3).max(RENEWAL_INTERVAL_MIN)
+                }
+                Err(error) => {
+                    accepted = None;
+                    self.on_failure(target, &error)
+                }
+            };
+            // A registration belongs to its connection, so a new connection needs one at once.
+            if let Ok(state) = timeout(pause, connection.changed()).await {
+                let Some(state) = state else { return };
+                accepted = accepted.filter(|_| state.is_connected());
+            }
+        }
+    }
+
+    /// Reports a failure, and returns the pause before the next attempt. It is random, because all workers lose a
+    /// director at the same time.
+    fn on_failure(&self, target: &Target, error: &dyn fmt::Display) -> Duration {
+        static LOG: LogLimit = LogLimit::new();
+        let error = error.to_string().replace(char::is_control, " ");
+        if let Some(suppressed) = LOG.next_line("cannot register with a director") {
+            tracing::warn!(director = %target, error, suppressed, "cannot register with a director");
+        }
+        *self.status.last_failure.lock() = Some(format!("{target}: {error}"));
+        self.status.source.request_refresh();
+        RETRY_INTERVAL.mul_f64(0.5 + unit())
+    }
+}
+
+impl fmt::Debug for DialIn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DialIn").field("name", &self.name).field("directors", &self.directors).finish_non_exhaustive()
+    }
+}
+
+/// The average pause after a failed attempt to connect or to register.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(100);

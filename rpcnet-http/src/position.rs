@@ -1,0 +1,88 @@
+//! Maps the position in a resumable stream to the `id` of events, and the header `Last-Event-ID` back to it.
+//!
+//! An id is the JSON value of the argument with which the stream continues after the event.
+
+use std::collections::BTreeMap;
+
+use hyper::{HeaderMap, StatusCode};
+use rpcnet::{ErrorKind, reflection::MethodDescription};
+use serde_json::value::RawValue;
+
+use crate::problem::Problem;
+
+pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
+
+/// The source of the ids of a stream's events.
+pub(crate) enum Position {
+    /// The argument counts the items, and has this value for the next one.
+    Count(i128),
+    /// The items contain their position in the field with this name in Rust.
+    Cursor(String),
+}
+
+impl Position {
+    /// Applies the request's `Last-Event-ID` to `arguments`. Returns `None` if the stream is not resumable, or if the
+    /// arguments are invalid, which the server reports.
+    pub(crate) fn start(
+        method: &MethodDescription,
+        headers: &HeaderMap,
+        arguments: &mut String,
+    ) -> Result<Option<Self>, Problem> {
+        let Some(name) = &method.resume else { return Ok(None) };
+        let Some(mut values) = object(arguments) else { return Ok(None) };
+        let last = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
+        if let Some(id) = last {
+            let id = serde_json::from_slice(id.as_bytes()).map_err(|_| {
+                let message = "the header `Last-Event-ID` is not JSON: send the `id` of an event unchanged";
+                Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Serialization, message)
+            })?;
+            values.insert(name.clone(), id);
+        }
+        let position = match &method.cursor {
+            Some(field) => Some(Self::Cursor(field.clone())),
+            None => values.get(name).and_then(|count| count.get().parse().ok()).map(Self::Count),
+        };
+        if let Some(changed) = last.and_then(|_| serde_json::to_string(&values).ok()) {
+            *arguments = changed;
+        }
+        Ok(position)
+    }
+
+    /// Returns the id of the event for the next item.
+    pub(crate) fn id(&mut self, item: &str) -> Option<String> {
+        match self {
+            Self::Count(next) => {
+                *next = next.saturating_add(1);
+                Some(next.to_string())
+            }
+            Self::Cursor(field) => {
+                let fields = object(item)?;
+                let renamed =
+                    || fields.iter().find(|(name, _)| letters(name).eq(letters(field))).map(|(_, value)| value);
+                fields.get(field).or_else(renamed).map(|value| ascii(value.get()))
+            }
+        }
+    }
+}
+
+fn object(json: &str) -> Option<BTreeMap<String, &RawValue>> {
+    serde_json::from_str(json).ok()
+}
+
+/// Returns the part of a name that `#[serde(rename_all)]` does not change.
+fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|letter| !matches!(letter, '_' | '-')).flat_map(char::to_lowercase)
+}
+
+/// Returns the same JSON in one line of printable ASCII, which any HTTP client can send in a header.
+fn ascii(json: &str) -> String {
+    let mut line = String::new();
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            // JSON has control characters only as whitespace, and non-ASCII ones only in strings.
+            Ok(byte @ ..0x7f) => line.push(byte.max(b' ').into()),
+            _ => line += &format!("\\u{unit:04x}"),
+        }
+    }
+    line
+}

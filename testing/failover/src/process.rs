@@ -1,0 +1,20 @@
+//! Starts and signals processes.
+
+use std::{env, ffi::OsStr};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::{Child, Command};
+
+use crate::Outcome;
+
+/// Starts this program with `arguments`, behind the words of `wrapper`. The process is killed when it is dropped.
+pub(crate) fn start(wrapper: &[&str], arguments: &[&str]) -> Outcome<Child> {
+    let program = env::current_exe()?;
+    let words: Vec<&OsStr> = wrapper.iter().map(OsStr::new).chain([program.as_os_str()]).collect();
+    Ok(Command::new(words[0]).args(&words[1..]).args(arguments).kill_on_drop(true).spawn()?)
+}
+
+pub(crate) fn signal(child: &Child, signal: Signal) -> Outcome {
+    let id = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    Ok(kill_process(id.ok_or("the process has ended")?, signal)?)
+}

@@ -1,0 +1,187 @@
+//! Streams that continue on another server.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use rpcnet::{Channel, interceptors::Call, prelude::*};
+use rpcnet_cluster::{ClusterChannel, ClusterClient, TestCluster};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::tokens::{TokensClient, expect, failure, workers};
+
+async fn channel(cluster: &TestCluster, workers: usize) -> ClusterChannel {
+    let channel = cluster.channel("");
+    channel.wait_for_workers(workers).await.expect("open");
+    channel
+}
+
+fn kind(error: &CallError<String>) -> Option<(ErrorKind, Executed)> {
+    error.rpc_error().map(|error| (error.kind(), error.executed()))
+}
+
+#[test]
+fn each_item_arrives_once_whatever_happens_to_its_worker() {
+    workers(3).run(async |cluster| {
+        let mut tokens = TokensClient::new(channel(&cluster, 3).await).count(None, 0).await?;
+        let mut worker = expect(&mut tokens, 0..100).await;
+        for round in 1..=8 {
+            // Items that have arrived, but were not read, must not move the position.
+            sleep(Duration::from_millis(100)).await;
+            match round % 4 {
+                0 => cluster.kill(&worker).await,
+                1 => cluster.drain(&worker).await,
+                2 => cluster.pause(&worker).await,
+                _ => cluster.partition(&[&worker]).await,
+            }
+            let next = expect(&mut tokens, round * 100..(round + 1) * 100).await;
+            assert_ne!(next, worker);
+            assert_eq!(tokens.resumptions(), round);
+            cluster.heal().await;
+            cluster.restart(&std::mem::replace(&mut worker, next)).await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn cursor_is_taken_from_the_last_item() {
+    workers(2).run(async |cluster| {
+        let mut tokens = TokensClient::new(channel(&cluster, 2).await).follow(None).await?;
+        cluster.kill(&expect(&mut tokens, (0..20).step_by(2)).await).await;
+        expect(&mut tokens, (20..60).step_by(2)).await;
+        assert_eq!(tokens.resumptions(), 1);
+        Ok(())
+    });
+}
+
+#[test]
+fn leaves_a_draining_worker_without_a_pause_or_a_retry_budget() {
+    workers(2).run(async |cluster| {
+        let client = ClusterClient::builder(cluster.membership().clone(), cluster.node().client_config().build()?);
+        let channel = client.with_retry_budget(0.0, 0).start().channel("");
+        channel.wait_for_workers(2).await?;
+        let mut tokens = TokensClient::new(channel).count(None, 0).await?;
+        let (first, began) = (expect(&mut tokens, 0..10).await, Instant::now());
+        cluster.drain(&first).await;
+        let second = expect(&mut tokens, 10..20).await;
+        assert!(second != first && began.elapsed() < Duration::from_millis(150), "{:?}", began.elapsed());
+        cluster.membership().wait_until(|view| view.member_count() == 2).await?;
+        assert!(began.elapsed() < Duration::from_secs(3), "the endless stream has delayed the shutdown");
+
+        cluster.restart(&first).await;
+        cluster.membership().wait_until(|view| view.member_count() == 3).await?;
+        cluster.kill(&second).await;
+        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Connection, Executed::Yes)), "no budget");
+        Ok(())
+    });
+}
+
+#[test]
+fn stays_at_a_draining_worker_until_another_one_exists() {
+    workers(2).run(async |cluster| {
+        cluster.kill("b").await;
+        let mut tokens = TokensClient::new(channel(&cluster, 1).await).count(None, 0).await?;
+        expect(&mut tokens, 0..10).await;
+        cluster.drain("a").await;
+        assert_eq!(expect(&mut tokens, 10..300).await, "a");
+        cluster.restart("b").await;
+        assert_eq!(expect(&mut tokens, 300..600).await, "b");
+        Ok(())
+    });
+}
+
+#[test]
+fn application_errors_end_the_stream() {
+    workers(2).run(async |cluster| {
+        let client = TokensClient::new(channel(&cluster, 2).await);
+        let error = failure(client.count(Some(5), 0).await?).await;
+        assert_eq!(error.into_application().as_deref(), Some("told to fail"));
+
+        let mut tokens = client.forgetful(0).await?;
+        let worker = expect(&mut tokens, 0..5).await;
+        cluster.drain(&worker).await;
+        assert_eq!(expect(&mut tokens, 5..300).await, worker, "a failed move keeps the working stream");
+        cluster.kill(&worker).await;
+        assert_eq!(failure(tokens).await.into_application().as_deref(), Some("cursor too old"));
+        Ok(())
+    });
+}
+
+#[test]
+fn keeps_its_first_deadline() {
+    workers(2).run(async |cluster| {
+        let client = TokensClient::new(channel(&cluster, 2).await).with_timeout(Duration::from_secs(5));
+        let (began, mut tokens) = (Instant::now(), client.count(None, 0).await?);
+        cluster.kill(&expect(&mut tokens, 0..100).await).await;
+        expect(&mut tokens, 100..200).await;
+        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::DeadlineExceeded, Executed::Yes)));
+        assert!((4800..=5010).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
+        Ok(())
+    });
+}
+
+#[test]
+fn interceptors_see_one_call_and_each_attempt() {
+    workers(2).run(async |cluster| {
+        let (calls, attempts) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
+        let count = |counter: &Arc<AtomicU32>| {
+            let counter = Arc::clone(counter);
+            move |_: &mut Call| -> Result<(), RpcError> {
+                counter.fetch_add(1, Ordering::Relaxed);
+                Ok(())
+            }
+        };
+        let channel = channel(&cluster, 2).await.with_attempt_interceptor(count(&attempts));
+        let mut tokens = TokensClient::new(channel.with_interceptor(count(&calls))).count(Some(40), 0).await?;
+        cluster.drain(&expect(&mut tokens, 0..10).await).await;
+        expect(&mut tokens, 10..40).await;
+        assert_eq!(failure(tokens).await.into_application().as_deref(), Some("told to fail"));
+        assert_eq!((calls.load(Ordering::Relaxed), attempts.load(Ordering::Relaxed)), (1, 2));
+        Ok(())
+    });
+}
+
+#[test]
+fn position_that_overflows_is_not_resumed() {
+    workers(2).run(async |cluster| {
+        let mut tokens = TokensClient::new(channel(&cluster, 2).await).count(None, u32::MAX - 1).await?;
+        cluster.kill(&expect(&mut tokens, u32::MAX - 1..=u32::MAX).await).await;
+        let error = tokens.next().await.expect("an error").expect_err("no repeated item");
+        assert_eq!(kind(&error), Some((ErrorKind::Connection, Executed::Yes)));
+        Ok(())
+    });
+}
+
+#[test]
+fn single_client_resumes_when_its_server_is_back() {
+    workers(1).run(async |cluster| {
+        let config = cluster.node().client_config().with_wait_for_ready(true).build()?;
+        let mut tokens = TokensClient::connect(cluster.node().addr_of("a"), config).await?.count(None, 0).await?;
+        for round in 0..5 {
+            expect(&mut tokens, round * 50..(round + 1) * 50).await;
+            cluster.restart("a").await;
+        }
+        assert_eq!(tokens.resumptions(), 4);
+        Ok(())
+    });
+}
+
+#[test]
+fn gives_up_after_three_attempts_without_an_item() {
+    workers(1).run(async |cluster| {
+        let config = cluster.node().client_config().with_wait_for_ready(true).build()?;
+        let mut tokens = TokensClient::connect(cluster.node().addr_of("a"), config).await?.quiet(0).await?;
+        for _ in 0..2 {
+            cluster.restart("a").await;
+            assert!(timeout(Duration::from_secs(3), tokens.next()).await.is_err(), "the stream continues");
+        }
+        cluster.restart("a").await;
+        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Connection, Executed::Yes)));
+        Ok(())
+    });
+}

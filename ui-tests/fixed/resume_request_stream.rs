@@ -1,0 +1,11 @@
+use rpcnet::prelude::*;
+
+#[rpcnet::service]
+pub trait Story {
+    #[rpc(resume = from)]
+    async fn tokens(
+        &self,
+        from: u64,
+        prompts: Vec<String>,
+    ) -> Result<impl Stream<Item = Result<String, String>>, String>;
+}
