@@ -98,6 +98,8 @@ impl Path {
 
     /// Sets the idle timeout, after which either side closes the connection.
     pub(crate) fn set_idle_timeout(&self, idle_timeout: Duration) {
+        // A server learns the timeout before it has recorded its first packet.
+        self.active_at_ms.store(uptime_ms(), Ordering::Release);
         // A timeout of more than 24 days is treated as no timeout.
         let milliseconds = i32::try_from(idle_timeout.as_millis()).unwrap_or(0) as u32;
         self.idle_timeout_ms.store(milliseconds, Ordering::Relaxed);
