@@ -191,7 +191,7 @@ fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStream> {
     Some(match &method.options.cursor {
         None => quote_spanned!(span=> |arguments, _| <#ty as #private::ResumePosition>::advance(&mut arguments.#index)),
         Some(field) => quote_spanned! {span=>
-            |arguments, item| <#ty as #private::ResumeCursor<_>>::set(&mut arguments.#index, &item.#field)
+            |arguments, item| #private::ResumeCursor::set(&item.#field, &mut arguments.#index)
         },
     })
 }

@@ -50,22 +50,23 @@ positions!(u32 u64 usize i32 i64);
     note = "give the argument the type of the cursor, which must implement `Clone`, or an `Option` of it"
 )]
 pub trait ResumeCursor<F> {
-    /// Sets the argument, and returns `true`.
-    fn set(&mut self, field: &F) -> bool;
+    /// Sets the argument, and returns `true`. The field comes first, so that rustc knows both types when it reports a
+    /// mismatch.
+    fn set(field: &F, argument: &mut Self) -> bool;
 }
 
 #[diagnostic::do_not_recommend]
 impl<F: Clone> ResumeCursor<F> for F {
-    fn set(&mut self, field: &F) -> bool {
-        self.clone_from(field);
+    fn set(field: &F, argument: &mut Self) -> bool {
+        argument.clone_from(field);
         true
     }
 }
 
 #[diagnostic::do_not_recommend]
 impl<F: Clone> ResumeCursor<F> for Option<F> {
-    fn set(&mut self, field: &F) -> bool {
-        *self = Some(field.clone());
+    fn set(field: &F, argument: &mut Self) -> bool {
+        *argument = Some(field.clone());
         true
     }
 }

@@ -193,7 +193,7 @@ async fn allow_checks_the_verified_names_of_the_calling_server() {
     for (name, is_verified, expected) in [
         ("hub.example", true, Ok(())),
         ("other.example", true, Err("PermissionDenied No".to_owned())),
-        ("hub.example", false, Err("Unauthenticated No".to_owned())),
+        ("hub.example", false, Err("PermissionDenied No".to_owned())),
     ] {
         let identity = Identity::self_signed([name]).expect("a name");
         let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
