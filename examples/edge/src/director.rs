@@ -16,11 +16,15 @@ impl Model for Relay {
     }
 }
 
-/// Accepts a worker only for the site that its certificate names.
+/// Accepts a worker only for the site that its certificate names. Its name must start with the site, so that no
+/// site can take the names of another one.
 fn authorize(worker: &Registration<'_>) -> Result<Tags, String> {
     let site = worker.tags.get("site").ok_or("the tag `site` is missing")?;
     if !worker.identity.is_some_and(|identity| identity.has_name(&format!("{site}.edge.example"))) {
         return Err(format!("the certificate is not for the site `{site}`"));
+    }
+    if !worker.name.starts_with(&format!("{site}-")) {
+        return Err(format!("the name must start with `{site}-`"));
     }
     Tags::default().with("site", site).map_err(|error| error.to_string())
 }

@@ -28,7 +28,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let (director, in_berlin) = runtime.block_on(director::start(&cloud, &[&berlin, &lisbon]))?;
 
     let mut workers = BTreeMap::new();
-    for (name, identity) in [("gpu-1", &berlin), ("gpu-2", &berlin), ("gpu-3", &berlin), ("impostor", &lisbon)] {
+    for (name, identity) in [("berlin-1", &berlin), ("berlin-2", &berlin), ("berlin-3", &berlin), ("impostor", &lisbon)]
+    {
         let config = trusting().with_identity(identity.clone()).build()?;
         workers.insert(name, runtime.block_on(worker::start(name, "berlin", director.local_addr(), config))?);
     }

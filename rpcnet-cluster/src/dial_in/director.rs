@@ -69,7 +69,15 @@ type Authorize = dyn Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync
 
 struct Lease {
     worker: WorkerInfo,
+    /// The worker's number for the connection.
+    connection: u64,
     renewed_at: Instant,
+}
+
+impl Lease {
+    fn is_connected(&self) -> bool {
+        self.worker.dialed_in.as_ref().is_some_and(|peer| peer.0.is_connected())
+    }
 }
 
 impl DialInWorkers {
@@ -97,7 +105,13 @@ impl DialInWorkers {
 }
 
 impl Director for Registry {
-    async fn register(&self, name: String, run: u64, tags: BTreeMap<String, String>) -> Result<u64, String> {
+    async fn register(
+        &self,
+        name: String,
+        run: u64,
+        connection: u64,
+        tags: BTreeMap<String, String>,
+    ) -> Result<u64, String> {
         let call = Context::current();
         let Some((call, caller)) = call.as_ref().and_then(|call| Some((call, call.caller()?))) else {
             return Err("the director cannot call its clients: its server needs `with_calls_to_clients`".into());
@@ -113,13 +127,18 @@ impl Director for Registry {
         let worker = WorkerInfo { generation: run, dialed_in, ..WorkerInfo::new(id, addr) };
         let mut result = Ok(self.timeout.as_millis() as u64);
         self.workers.send_if_modified(|workers| {
-            let is_renewal = workers.get(&worker.id).is_some_and(|lease| lease.worker.dialed_in == worker.dialed_in);
+            let current = workers.get(&worker.id);
+            let is_renewal = current.is_some_and(|lease| lease.worker.dialed_in == worker.dialed_in);
+            // A worker may reach this director by several addresses. Its newest connection gets the calls.
+            let is_spare =
+                !is_renewal && current.is_some_and(|lease| lease.connection > connection && lease.is_connected());
             match granted
                 .and_then(|tags| if is_renewal { Ok(tags) } else { check_unused(workers, &worker).map(|()| tags) })
             {
+                Ok(_) if is_spare => false,
                 Ok(tags) => {
                     let worker = WorkerInfo { tags, ..worker };
-                    let lease = Lease { worker: worker.clone(), renewed_at: Instant::now() };
+                    let lease = Lease { worker: worker.clone(), connection, renewed_at: Instant::now() };
                     workers.insert(worker.id.clone(), lease).is_none_or(|before| before.worker != worker)
                 }
                 Err(reason) => {
@@ -137,9 +156,8 @@ fn check_unused(workers: &BTreeMap<NodeId, Lease>, new: &WorkerInfo) -> Result<(
     if workers.values().any(|lease| lease.worker.dialed_in == new.dialed_in) {
         return Err("this connection has registered a worker with another name".into());
     }
-    let is_connected = |worker: &WorkerInfo| worker.dialed_in.as_ref().is_some_and(|peer| peer.0.is_connected());
     match workers.get(&new.id) {
-        Some(Lease { worker, .. }) if worker.generation != new.generation && is_connected(worker) => {
+        Some(lease) if lease.worker.generation != new.generation && lease.is_connected() => {
             Err("another worker has this name: give each worker its own name".into())
         }
         _ => Ok(()),

@@ -18,9 +18,16 @@ pub use worker::DialIn;
 #[rpcnet::service(name = "rpcnet.cluster.Director")]
 trait Director {
     /// Registers the caller as a worker, or renews its registration. `run` is a random number that identifies its
-    /// process. Returns the time in milliseconds for which the registration is valid.
+    /// process, and `connection` is higher for its newer connections. Returns the time in milliseconds for which the
+    /// registration is valid.
     #[rpc(idempotent, timeout = "5s")]
-    async fn register(&self, name: String, run: u64, tags: BTreeMap<String, String>) -> Result<u64, String>;
+    async fn register(
+        &self,
+        name: String,
+        run: u64,
+        connection: u64,
+        tags: BTreeMap<String, String>,
+    ) -> Result<u64, String>;
 }
 
 /// The director's client for a connection that a worker has opened.

@@ -1,6 +1,15 @@
 //! The worker's side: stays connected to each director, and registered with it.
 
-use std::{collections::BTreeMap, fmt, future::pending, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    future::pending,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -125,6 +134,8 @@ struct Status {
     accepted: Arc<()>,
     last_failure: Mutex<Option<String>>,
     source: Arc<SourceStatus>,
+    /// The number for the next connection.
+    connections: AtomicU64,
 }
 
 impl Status {
@@ -161,8 +172,10 @@ impl Worker {
     async fn stay_registered(&self, target: &Target, client: &Client) {
         let director = DirectorClient::new(client.clone()).with_metadata(self.metadata.clone());
         let (mut connection, mut accepted) = (client.watch_connection(), None);
+        let next_number = || self.status.connections.fetch_add(1, Ordering::Relaxed);
+        let mut number = next_number();
         loop {
-            let pause = match director.register(self.name.clone(), self.run, self.tags.clone()).await {
+            let pause = match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
                 Ok(lease_ms) => {
                     if accepted.replace(Arc::clone(&self.status.accepted)).is_none() {
                         tracing::info!(director = %target, worker = self.name, "registered with a director");
@@ -178,6 +191,7 @@ impl Worker {
             if let Ok(state) = timeout(pause, connection.changed()).await {
                 let Some(state) = state else { return };
                 accepted = accepted.filter(|_| state.is_connected());
+                number = next_number();
             }
         }
     }

@@ -93,6 +93,8 @@ pub(crate) struct Origin {
     pub(crate) memory: Option<Weak<dyn ClientMemory>>,
     /// The state of the client for calls to the caller, if the caller serves.
     pub(crate) caller: Option<CallerHandle>,
+    /// The address in memory of the call's connection. Peers on a Unix socket have no other distinction.
+    pub(crate) connection: usize,
 }
 
 /// A reference to a client, whose type this module does not know.
@@ -327,6 +329,11 @@ impl Context {
     #[inline]
     pub(crate) fn was_queued(&self) -> bool {
         self.inner.is_queued.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the call has arrived on `connection`.
+    pub(crate) fn is_from<C>(&self, connection: &Arc<C>) -> bool {
+        self.inner.origin.connection == Arc::as_ptr(connection).addr()
     }
 
     pub(crate) fn caller_handle(&self) -> Option<&CallerHandle> {

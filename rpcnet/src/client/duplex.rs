@@ -20,7 +20,9 @@ impl Context {
     ///
     /// A client serves if it comes from [`Server::connect`](crate::Server::connect), and its server has
     /// [`with_calls_to_clients`](crate::ServerConfigBuilder::with_calls_to_clients). In that server's handlers, this is
-    /// the [client of the peer](crate::Peer::client). In the client's handlers, it is the client itself.
+    /// the [client of the peer](crate::Peer::client). In the client's handlers, it is the client itself. So a
+    /// caller that is shutting down gets no more callbacks: they fail, or go to the server that the client connects to
+    /// next.
     ///
     /// A handler's calls to its caller never wait for a permit, because the calls that hold the permits may be waiting
     /// for them. At the limit of calls, they fail with [`ErrorKind::Overloaded`]. Three quarters of the permits for

@@ -9,7 +9,7 @@ use tokio::{
 
 use super::{Server, ServerMonitor, ServerShared};
 use crate::{
-    Client, ClientConfig, PeerIdentity, RpcError, Target,
+    Client, ClientConfig, ErrorKind, PeerIdentity, RpcError, Target,
     carrier::{self, Connected},
     limits::{Accounts, Link, Share},
     proto::CloseCode,
@@ -198,7 +198,12 @@ impl<'a> Reverse<'a> {
             peers.insert(*self.key.insert(key), self.peer.clone());
         });
         let listed = async {
-            self.end(Some(drained.await));
+            let reason = drained.await;
+            if reason.kind() != ErrorKind::Draining {
+                // A peer that was silent for a while does not know that it gets no more calls on this connection.
+                session.send_go_away();
+            }
+            self.end(Some(reason));
             pending().await
         };
         tokio::select! {

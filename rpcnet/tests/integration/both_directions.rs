@@ -24,6 +24,7 @@ trait Chain {
     async fn wait_at_caller(&self) -> Result<Bytes, String>;
     #[rpc(allow = "hub.example")]
     async fn restricted(&self) -> Result<(), String>;
+    async fn names_of_caller(&self) -> Result<Vec<String>, String>;
 }
 
 struct MyChain;
@@ -53,6 +54,11 @@ impl Chain for MyChain {
 
     async fn restricted(&self) -> Result<(), String> {
         Ok(())
+    }
+
+    async fn names_of_caller(&self) -> Result<Vec<String>, String> {
+        let call = Context::current().ok_or("no call")?;
+        Ok(call.peer_identity().ok_or("no identity")?.names().map(str::to_owned).collect())
     }
 }
 
@@ -233,4 +239,46 @@ async fn stopped_server_does_not_connect_and_has_no_peers_to_wait_for() {
     let connected = device.server.connect(hub.server.local_addr(), relaxed_client().build().expect("valid")).await;
     assert!(connected.expect_err("it has stopped").to_string().contains("has stopped"));
     assert!(device.server.wait_for_peer(|_| true).await.is_none());
+}
+
+#[tokio::test]
+async fn server_has_no_id_of_a_trust_domain_from_another_authority() {
+    let (key, id) = (rcgen::KeyPair::generate().expect("a key"), "spiffe://prod/admin");
+    let mut params = rcgen::CertificateParams::new(["hub.example".to_owned()]).expect("a name");
+    params.subject_alt_names.push(rcgen::SanType::URI(id.try_into().expect("ASCII")));
+    let identity =
+        Identity::from_pem(params.self_signed(&key).expect("signed").pem(), key.serialize_pem()).expect("PEM");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let (hub, device) = (start(config.with_calls_to_clients(true)).await, start(ServerConfig::without_port()).await);
+    let authority = Identity::self_signed(["authority.example"]).expect("a name");
+    for (domain, expected) in [("test", &["hub.example", id][..]), ("prod", &["hub.example"])] {
+        let config = ClientConfig::trusting(&identity).with_server_name("hub.example");
+        let config = config.with_trust_domain(domain, authority.certificate_pem()).build().expect("valid");
+        let client = device.server.connect(hub.server.local_addr(), config).await.expect("a server");
+        let peer = hub.server.wait_for_peer(|_| true).await.expect("it runs");
+        assert_eq!(ChainClient::new(peer.client).names_of_caller().await.expect("names"), expected);
+        drop(client);
+        until("the peer is gone", || hub.server.peers().is_empty()).await;
+    }
+}
+
+#[test]
+fn call_of_a_handler_to_another_peer_waits_for_a_permit() {
+    on_each(async || {
+        let (way, other) = (Way::new(), Arc::new(std::sync::OnceLock::<Client>::new()));
+        let called = Arc::clone(&other);
+        let hub = Server::builder(way.configure(hub_config()).build().expect("valid")).register("fan out", move |_| {
+            let chain = ChainClient::new(called.get().expect("a peer").clone());
+            async move {
+                let results = futures::future::try_join_all((0..20).map(|_| chain.nest(0))).await;
+                results.map(|_| Bytes::new()).map_err(|error| RpcError::application(text(error)))
+            }
+        });
+        let hub = start_with(hub).await;
+        let device = start(ServerConfig::without_port().with_max_unary_calls_per_connection(4)).await;
+        let connect = || device.server.connect(way.target(&hub.server), relaxed_client().build().expect("valid"));
+        let _first = connect().await.expect("a server");
+        other.set(hub.server.wait_for_peer(|_| true).await.expect("it runs").client).expect("the first one");
+        connect().await.expect("a server").call("fan out", "").await.expect("no call is refused");
+    });
 }

@@ -12,6 +12,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, Signatu
 use super::certificate::{check_usage, first_issuers};
 use super::verification_error::{self, VerificationLog};
 use super::{names, spiffe};
+use crate::call::PeerIdentity;
 use crate::config::{ClientSettings, CurrentCertificates, Trust};
 
 /// Implements the verification of handshake signatures for a type with the field `provider`.
@@ -144,9 +145,14 @@ impl ServerCertificate {
     }
 
     /// Returns the names in a verified chain, or `None` if the client accepts any certificate.
-    pub(crate) fn identity(settings: &ClientSettings, chain: &[Vec<u8>]) -> Option<crate::PeerIdentity> {
+    pub(crate) fn identity(settings: &ClientSettings, chain: &[Vec<u8>]) -> Option<PeerIdentity> {
         let Trust::Certificates(trusted) = &settings.certificates.load().trust else { return None };
-        Some(super::client_auth::identity(trusted, &chain.first()?.as_slice().into()))
+        let certificate = chain.first()?.as_slice().into();
+        Some(match settings.server_spiffe_id {
+            Some(_) => super::client_auth::identity(trusted, &certificate),
+            // The general authorities have verified it, which are not trusted for the IDs of a trust domain.
+            None => PeerIdentity::new(names::identity(&certificate).names().filter(|name| !trusted.is_bound(name))),
+        })
     }
 
     /// Returns the reason why the client would reject the certificate now, or `None` if it would accept it. Authorities

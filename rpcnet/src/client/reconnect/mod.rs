@@ -107,8 +107,8 @@ impl ReconnectTask {
             self.managed.discard_request();
             self.managed.set(State::Connecting(reason));
             self.backoff.on_lost(since.elapsed());
-            if !has_keep_alive {
-                // The next connection is opened when a call needs it.
+            if !has_keep_alive && self.services.is_none() {
+                // The next connection is opened when a call needs it. A client that serves cannot know that.
                 self.managed.wait_for_demand().await;
             }
             connection = self.reconnect().await;

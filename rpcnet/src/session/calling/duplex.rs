@@ -58,7 +58,7 @@ impl Connection {
 
     /// Returns whether the current task makes a callback.
     pub(super) fn is_callback(&self) -> bool {
-        self.duplex.is_some() && Context::current().is_some_and(|call| call.peer_addr() == Some(self.remote_addr()))
+        self.duplex.is_some() && Context::current().is_some_and(|call| call.is_from(&self.shared.carrier))
     }
 
     /// Waits for the permit of a stream, unless it is for a callback.

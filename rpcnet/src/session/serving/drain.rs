@@ -45,7 +45,7 @@ pub(super) struct Drain {
     pub(super) used_response_stream: AtomicBool,
     /// Whether the lanes must end. No calls are in flight then.
     pub(super) ends_lanes: AtomicBool,
-    /// Notified when the client should replace this connection because of its age.
+    /// Notified when the client should replace this connection, for example because of its age.
     pub(super) replaced: Notify,
 }
 
@@ -93,9 +93,14 @@ impl Session {
         OpenStream { session: self, id }
     }
 
+    /// Asks the client to use another connection.
+    pub(crate) fn send_go_away(&self) {
+        self.drain.replaced.notify_one();
+    }
+
     /// Asks the client to use another connection, and waits until this one can be closed.
     pub(crate) async fn replace(&self) -> CloseCode {
-        self.drain.replaced.notify_one();
+        self.send_go_away();
         self.deliver_responses().await
     }
 

@@ -150,6 +150,7 @@ impl Session {
             response_bytes_max: Some(self.response_bytes_max()),
             memory: Some(Arc::downgrade(&self.share) as _),
             caller: self.duplex().map(|duplex| duplex.caller.clone()),
+            connection: Arc::as_ptr(&self.carrier).addr(),
         }
     }
 

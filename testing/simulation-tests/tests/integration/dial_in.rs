@@ -245,3 +245,64 @@ fn invalid_settings_are_errors_at_the_start() {
         Ok(())
     });
 }
+
+/// Returns a cluster with a device that serves the test's host, and neither makes calls nor sends keep-alives.
+fn quiet_device() -> TestClusterBuilder {
+    TestCluster::builder().with_time_limit(Duration::from_secs(20)).with_node("device", async |node| {
+        let server = Server::builder(ServerConfig::without_port().with_simulated_network().build()?);
+        let server = server.service(TokensServer::new(MyTokens("device".into()))).start().await?;
+        let config = node.client_config().with_wait_for_ready(true).with_keep_alive_interval(None).build()?;
+        let _client = server.connect(node.addr_of("test"), config).await?;
+        node.serve(&server).await
+    })
+}
+
+#[test]
+fn quiet_device_reconnects_after_a_pause_while_its_stream_continues() {
+    quiet_device().run(async |cluster| {
+        let (server, _) = start_director(cluster.node(), accept_all(), None).await?;
+        let peer = server.wait_for_peer(|_| true).await.ok_or("stopped")?;
+        let mut tokens = TokensClient::new(peer.client).count(None, 0).await?;
+        expect(&mut tokens, 0..10).await;
+        cluster.pause("device").await;
+        until(|| server.peers().is_empty()).await;
+        cluster.resume("device").await;
+        let peer = server.wait_for_peer(|_| true).await.ok_or("stopped")?;
+        assert_eq!(TokensClient::new(peer.client).name().await?, "device");
+        expect(&mut tokens, 10..500).await;
+        Ok(())
+    });
+}
+
+#[test]
+fn worker_with_two_connections_to_a_director_keeps_using_one() {
+    let worker = async |node: TestNode| {
+        let server = Server::builder(ServerConfig::without_port().with_simulated_network().build()?).start().await?;
+        let worker = DialIn::new("a", node.client_config().build()?).with_director(node.addr_of("test"));
+        worker.with_director("test:7443").start(&server)?;
+        node.serve(&server).await
+    };
+    TestCluster::builder().with_time_limit(Duration::from_secs(20)).with_node("a", worker).run(async |cluster| {
+        let (server, client) = start_director(cluster.node(), accept_all(), None).await?;
+        until(|| server.peers().len() == 2).await;
+        sleep(Duration::from_secs(1)).await;
+        let addr = || client.all_workers()[0].addr();
+        let first = addr();
+        for _ in 0..500 {
+            sleep(Duration::from_millis(5)).await;
+            assert_eq!(addr(), first);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn quiet_device_reconnects_when_the_hub_closes_its_connection() {
+    quiet_device().run(async |cluster| {
+        let (server, _) = start_director(cluster.node(), accept_all(), None).await?;
+        server.wait_for_peer(|_| true).await.ok_or("stopped")?.client.close().await;
+        let peer = server.wait_for_peer(|peer| peer.client.is_connected()).await.ok_or("stopped")?;
+        assert_eq!(TokensClient::new(peer.client).name().await?, "device");
+        Ok(())
+    });
+}
