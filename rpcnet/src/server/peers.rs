@@ -183,7 +183,8 @@ impl<'a> Reverse<'a> {
             return refuse(CloseCode::Protocol, "protocol violation: it responds, but has not offered to serve");
         }
         let share = Share::new(&server.peers.responses, Arc::clone(&carrier) as _, None);
-        let settings = CallingSettings::of_server(&server.config, Direction::Reverse(share));
+        let settings =
+            CallingSettings::of_server(&server.config, Direction::Reverse(share, server.host.application.clone()));
         let load_reports = LoadReports::new(Arc::clone(&self.load) as _);
         let opened = Connection::open((carrier, responses), settings, &load_reports, |_| pending());
         let connection = match timeout(server.config.settings().handshake_timeout, opened).await {

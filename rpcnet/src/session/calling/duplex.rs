@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use tokio::task::unconstrained;
+use tokio::{runtime::Handle, task::unconstrained};
 
 use super::Connection;
 use crate::{
@@ -21,8 +21,9 @@ pub(crate) enum Direction {
     Forward,
     /// This end has opened the connection, and offers to serve the peer, which has these names.
     Offered(Option<PeerIdentity>),
-    /// This end calls a client that has offered to serve. Its responses count towards the share.
-    Reverse(Arc<Share>),
+    /// This end calls a client that has offered to serve. Its responses count towards the share. The lanes run on the
+    /// application's runtime, near their callers, so that threads wake each other once for a batch and not for each call.
+    Reverse(Arc<Share>, Handle),
 }
 
 /// The state that a calling half needs if the peer makes calls, too.

@@ -59,7 +59,7 @@ pub struct Connection {
     /// A hash of the id of the cluster node that the server belongs to.
     node: Option<u64>,
     schemas: ServerSchemas,
-    /// The runtime of the connection's tasks.
+    /// The runtime of the lanes' tasks.
     runtime: runtime::Handle,
     /// A semaphore without permits, which is closed when the connection is dropped.
     dropped: Arc<Semaphore>,

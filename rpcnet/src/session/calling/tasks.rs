@@ -69,12 +69,12 @@ impl Connection {
         W: Future<Output = RpcError> + Send + 'static,
     {
         let (mut control, send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
-        let (incoming, share) = match settings.direction {
+        let (incoming, share, runtime) = match settings.direction {
             Direction::Offered(identity) if send.is_some() => {
-                (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None)
+                (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None, Handle::current())
             }
-            Direction::Reverse(share) => (None, Some(share)),
-            Direction::Forward | Direction::Offered(_) => (None, None),
+            Direction::Reverse(share, application) => (None, Some(share), application),
+            Direction::Forward | Direction::Offered(_) => (None, None, Handle::current()),
         };
         let duplex = send.map(|control| Box::new(Mutex::new(Duplex { control, incoming })));
         let permits = Arc::new(match duplex {
@@ -97,8 +97,8 @@ impl Connection {
             share,
             ended: Semaphore::new(0),
         });
-        shared.spawn_lane(driver);
-        let (task, lanes) = (Arc::clone(&shared), settings.lanes);
+        shared.spawn_lane(driver, &runtime);
+        let (task, lanes, lane_runtime) = (Arc::clone(&shared), settings.lanes, runtime.clone());
         let (probe_interval, waits) = (settings.probe_interval, settings.waits_for_silent_server);
         #[cfg(feature = "metrics")]
         let counted = (
@@ -111,7 +111,7 @@ impl Connection {
                 error = task.carrier.peer_gone() => error,
                 error = task.accept_responses(&mut acceptor) => error,
                 error = read_control(&mut control, &task.permits) => error,
-                Err(error) = task.open_lanes(lanes) => error,
+                Err(error) = task.open_lanes(lanes, &lane_runtime) => error,
                 error = watch => error,
             };
             task.close(&error);
@@ -124,7 +124,7 @@ impl Connection {
             stream_permits,
             node: hello.node(),
             schemas,
-            runtime: Handle::current(),
+            runtime,
             dropped: Arc::new(Semaphore::new(0)),
             duplex,
             request_bytes_max: usize::try_from(hello.message_bytes_max)
@@ -189,9 +189,9 @@ async fn open_lane(
 
 impl Shared {
     /// Runs a lane in its own task, because it is woken for every call. When the lane ends, closes the connection.
-    fn spawn_lane(self: &Arc<Self>, mut driver: Driver) {
+    fn spawn_lane(self: &Arc<Self>, mut driver: Driver, runtime: &Handle) {
         let shared = Arc::clone(self);
-        tokio::spawn(async move {
+        runtime.spawn(async move {
             let error = driver.run().await;
             // The connection stays open if it is draining, because a server that shuts down ends each lane before it
             // closes the connection.
@@ -202,12 +202,12 @@ impl Shared {
     }
 
     /// Opens the other lanes when calls overlap for the first time.
-    async fn open_lanes(self: &Arc<Self>, count: Option<usize>) -> Result<Infallible, RpcError> {
+    async fn open_lanes(self: &Arc<Self>, count: Option<usize>, runtime: &Handle) -> Result<Infallible, RpcError> {
         self.lanes.wait_overlap().await;
         let mut others = Vec::new();
         for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.path())) {
             let (lane, driver) = open_lane(&self.carrier, &self.permits, &self.load_reports).await?;
-            self.spawn_lane(driver);
+            self.spawn_lane(driver, runtime);
             others.push(lane);
         }
         self.lanes.add(others);
