@@ -348,7 +348,17 @@ impl<T, E> ResponseStream<T, E> {
         self.resumptions
     }
 
+    /// Returns the next item of a resumable stream, and records that the stream would continue after it.
+    #[inline(never)]
     fn poll_resumable(&mut self, cx: &mut task::Context<'_>) -> Poll<Option<Result<T, CallError<E>>>> {
+        let item = self.poll_with(cx, Self::poll_across_calls);
+        if let (Some(resume), Poll::Ready(Some(Ok(item)))) = (&mut self.resume, &item) {
+            resume.get_mut().advance(item);
+        }
+        item
+    }
+
+    fn poll_across_calls(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
         let Some(resume) = self.resume.as_mut().map(Mutex::get_mut) else { return Poll::Ready(None) };
         let item = resume.poll_item(&mut self.raw, cx, &mut || {
             self.resumptions = self.resumptions.saturating_add(1);
@@ -359,22 +369,28 @@ impl<T, E> ResponseStream<T, E> {
         if has_ended || matches!(item, Poll::Ready(None | Some(Err(_)))) {
             self.resume = None;
         }
-        item.map(|item| item.map(|item| self.decode_body(item)))
+        item
     }
 
-    fn decode_body(&mut self, item: Result<Body, RpcError>) -> Result<T, CallError<E>> {
-        let message = item.map_err(self.decode_error)?;
-        let item = (self.decode)((&message).into(), &mut self.lists, self.message_bytes_max);
-        self.deliver(item)
-    }
-
-    /// Returns an item for the caller, after which the stream would be resumed.
+    /// Decodes an item that is already in the buffer, or else the one that `poll_body` returns.
     #[inline]
-    fn deliver(&mut self, item: Result<T, RpcError>) -> Result<T, CallError<E>> {
-        if let (Some(resume), Ok(item)) = (&mut self.resume, &item) {
-            resume.get_mut().advance(item);
+    fn poll_with(
+        &mut self,
+        cx: &mut task::Context<'_>,
+        poll_body: impl FnOnce(&mut Self, &mut task::Context<'_>) -> PolledItem,
+    ) -> Poll<Option<Result<T, CallError<E>>>> {
+        if let Some(item) =
+            self.raw.item_in_place(|item| (self.decode)(item.into(), &mut self.lists, self.message_bytes_max))
+        {
+            return Poll::Ready(Some(item.map_err(|error| self.fail(error))));
         }
-        item.map_err(|error| self.fail(error))
+        poll_body(self, cx).map(|item| {
+            item.map(|item| match item {
+                Ok(message) => (self.decode)((&message).into(), &mut self.lists, self.message_bytes_max)
+                    .map_err(|error| self.fail(error)),
+                Err(error) => Err((self.decode_error)(error)),
+            })
+        })
     }
 
     /// Cancels the call because an item can't be decoded.
@@ -394,16 +410,10 @@ impl<T, E> Stream for ResponseStream<T, E> {
     type Item = Result<T, CallError<E>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        if let Some(item) =
-            this.raw.item_in_place(|item| (this.decode)(item.into(), &mut this.lists, this.message_bytes_max))
-        {
-            return Poll::Ready(Some(this.deliver(item)));
+        match self.resume {
+            None => self.poll_with(cx, |this, cx| this.raw.poll_body(cx)),
+            Some(_) => self.poll_resumable(cx),
         }
-        if this.resume.is_some() {
-            return this.poll_resumable(cx);
-        }
-        this.raw.poll_body(cx).map(|item| item.map(|item| this.decode_body(item)))
     }
 }
 
