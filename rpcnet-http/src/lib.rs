@@ -55,8 +55,8 @@
 //! errors that the handler has returned, the `details`. `executed` says whether the handler has run: `no`, `maybe` or
 //! `yes`.
 //!
-//! The items of a [resumable](macro@rpcnet::service#resumable-streams) stream have an `id`. To continue after one, repeat
-//! the request with the header `Last-Event-ID`. A `cursor` field must not be renamed, except by `rename_all`.
+//! The items of a [resumable](macro@rpcnet::service#resumable-streams) stream have an `id`. To continue after one,
+//! repeat the request with the header `Last-Event-ID`. A `cursor` field must not be renamed, except by `rename_all`.
 //!
 //! | status | kind |
 //! |---|---|

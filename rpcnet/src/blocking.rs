@@ -93,7 +93,8 @@ impl Drop for OwnRuntime {
 /// Another thread reads the iterator, slightly ahead of the connection. If it panics, the call is cancelled.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not an iterator of `{T}` that can be sent",
-    note = "pass a `Vec` or an iterator that is `Send + 'static`; convert one of `Result`s with `rpcnet::fallible_requests`"
+    note = "pass a `Vec` or an iterator that is `Send + 'static`; convert one of `Result`s with \
+            `rpcnet::fallible_requests`"
 )]
 pub trait BlockingRequests<T>: 'static {
     /// Returns the requests, and the text of an error that cancels the call.
@@ -116,8 +117,8 @@ where
     }
 }
 
-/// An [`Iterator`] over the responses to a [blocking client](macro@crate::service#blocking-clients). It ends, resumes and
-/// cancels its call like a [`ResponseStream`].
+/// An [`Iterator`] over the responses to a [blocking client](macro@crate::service#blocking-clients). It ends, resumes
+/// and cancels its call like a [`ResponseStream`].
 #[must_use = "dropping it cancels the call"]
 pub struct BlockingResponses<T, E> {
     stream: ResponseStream<T, E>,

@@ -17,7 +17,7 @@ use rpcnet::{ClientConfig, Identity};
 
 use model::{ModelBlockingClient, Token};
 
-const PROMPT: &str = "each word of this answer arrives once and in order although two workers go away";
+const PROMPT: &str = "each word of this answer arrives once and in order although two of its workers stop";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let runtime = tokio::runtime::Runtime::new()?;

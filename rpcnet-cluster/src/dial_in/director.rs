@@ -83,9 +83,9 @@ impl Lease {
 impl DialInWorkers {
     /// Creates a source without workers.
     ///
-    /// `authorize` returns the tags that a worker gets, or the reason for refusing it, which the worker logs. Tags decide
-    /// which calls a worker receives, so check them, and its name, against its identity. The function also runs for each
-    /// renewal, and must not block.
+    /// `authorize` returns the tags that a worker gets, or the reason for refusing it, which the worker logs. Tags
+    /// decide which calls a worker receives, so check them, and its name, against its identity. The function also runs
+    /// for each renewal, and must not block.
     pub fn new(authorize: impl Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync + 'static) -> Self {
         Self(Registry { authorize: Arc::new(authorize), timeout: TIMEOUT, workers: watch::Sender::default() })
     }

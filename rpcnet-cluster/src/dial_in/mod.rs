@@ -1,7 +1,8 @@
 //! Workers that connect to their directors, because they cannot be reached.
 //!
-//! A [`worker`] serves on the connections that it opens, and registers on each of them. The [`director`] grants a lease,
-//! which the worker renews. So a dead worker is noticed even while it gets no calls, and NATs keep their mappings.
+//! A [`worker`] serves on the connections that it opens, and registers on each of them. The [`director`] grants a
+//! lease, which the worker renews. So a dead worker is noticed even while it gets no calls, and NATs keep their
+//! mappings.
 
 mod director;
 mod worker;

@@ -49,8 +49,8 @@ impl TestClusterBuilder {
         self
     }
 
-    /// Adds a host that runs `program`, such as a director, or a worker with other tags. The host stops when the program
-    /// returns, and its error fails the test.
+    /// Adds a host that runs `program`, such as a director, or a worker with other tags. The host stops when the
+    /// program returns, and its error fails the test.
     pub fn with_node(
         mut self,
         name: impl Into<String>,

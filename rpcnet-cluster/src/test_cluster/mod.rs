@@ -1,7 +1,7 @@
 //! Clusters for unit tests, on turmoil's simulated network.
 //!
-//! Each [`node`] is a host of the simulation, and so is the test. The [`builder`] advances the time in steps, and applies
-//! the test's [`faults`] between them.
+//! Each [`node`] is a host of the simulation, and so is the test. The [`builder`] advances the time in steps, and
+//! applies the test's [`faults`] between them.
 
 mod builder;
 mod faults;
@@ -54,8 +54,8 @@ pub type TestResult = Result<(), Box<dyn std::error::Error>>;
 /// # Seeds
 ///
 /// Each run has a random seed, which a failure prints. `TEST_CLUSTER_SEED` in the environment repeats it. The seed
-/// determines latencies, the order in which hosts run, and the choices of gossip and load balancing. It does not determine
-/// TLS keys or the order within `tokio::select!`, so a failure that depends on a race may need several runs.
+/// determines latencies, the order in which hosts run, and the choices of gossip and load balancing. It does not
+/// determine TLS keys or the order within `tokio::select!`, so a failure that depends on a race may need several runs.
 ///
 /// # Panics
 ///

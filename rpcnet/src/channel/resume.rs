@@ -1,7 +1,8 @@
 //! Continues a stream of responses on another connection.
 //!
 //! The client keeps the arguments, and updates one of them for each item that the caller receives. Servers keep no
-//! state, and see an ordinary call. The interceptors of the call see one stream, and those of attempts see each part.
+//! state, and see an ordinary call. The interceptors of the call see one stream, and interceptors of attempts see each
+//! part.
 
 use std::{
     mem,

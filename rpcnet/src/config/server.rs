@@ -235,8 +235,7 @@ impl ServerConfigBuilder {
         /// [`with_client_ca_cert`](Self::with_client_ca_cert).
         pub fn with_client_auth_optional(optional: bool) => client_auth.optional = optional;
 
-        /// Sets whether the server can call those of its clients that [serve](crate::Server::connect) (default:
-        /// `false`).
+        /// Sets whether the server can call clients that [serve](crate::Server::connect) (default: `false`).
         ///
         /// A handler gets its caller from [`Context::caller`](crate::Context::caller), and
         /// [`Server::peers`](crate::Server::peers) lists all of them. Their responses have the same size limit as

@@ -45,7 +45,7 @@ struct Log {
     never_ran: Vec<(u32, u32)>,
     ends: Vec<Ended>,
     violations: Vec<String>,
-    /// The number of hosts whose calls have ended, and of those that have shut down.
+    /// The number of hosts whose calls have ended, and of hosts that have shut down.
     called: usize,
     stopped: usize,
 }

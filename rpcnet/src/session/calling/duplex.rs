@@ -22,7 +22,8 @@ pub(crate) enum Direction {
     /// This end has opened the connection, and offers to serve the peer, which has these names.
     Offered(Option<PeerIdentity>),
     /// This end calls a client that has offered to serve. Its responses count towards the share. The lanes run on the
-    /// application's runtime, near their callers, so that threads wake each other once for a batch and not for each call.
+    /// application's runtime, near their callers, so that threads wake each other once for a batch and not for each
+    /// call.
     Reverse(Arc<Share>, Handle),
 }
 

@@ -33,7 +33,8 @@ macro_rules! everywhere {
         mod over_carriers {
             $(#[test]
             fn $cell() {
-                crate::common::carriers::in_both_directions(async || super::$cell(crate::failures::table::connected().await).await);
+                let cell = async || super::$cell(crate::failures::table::connected().await).await;
+                crate::common::carriers::in_both_directions(cell);
             })+
         }
 
