@@ -7,6 +7,7 @@ use rpcnet::{
     ResponseStream, Server, ServerConfig, ServerConfigBuilder, Target, prelude::*, stream,
 };
 use tokio::{
+    runtime::Handle,
     sync::{mpsc, oneshot},
     task::JoinHandle,
 };
@@ -72,7 +73,7 @@ pub async fn over_proxy(idle: Duration) -> (Table<Client>, BlackHole) {
 
 /// Starts a server whose handlers run on a different runtime than the client.
 pub async fn served_on(handlers: &tokio::runtime::Runtime) -> Table<Client> {
-    let started = handlers.spawn(start(Way::new(), |config| config, true)).await.expect("no panic");
+    let started = start_on(handlers.handle(), Way::new(), |config| config, true).await;
     let target = started.way.target(&started.listener);
     started.connect(target, ClientConfig::development()).await
 }
@@ -88,6 +89,16 @@ struct Started {
 }
 
 async fn start(way: Way, configure: impl Fn(ServerConfigBuilder) -> ServerConfigBuilder, has_service: bool) -> Started {
+    start_on(&Handle::current(), way, configure, has_service).await
+}
+
+/// Starts the called server on the runtime `handlers`, and a calling one on the current runtime.
+async fn start_on(
+    handlers: &Handle,
+    way: Way,
+    configure: impl Fn(ServerConfigBuilder) -> ServerConfigBuilder,
+    has_service: bool,
+) -> Started {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let listening =
         way.configure(ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone()));
@@ -98,7 +109,7 @@ async fn start(way: Way, configure: impl Fn(ServerConfigBuilder) -> ServerConfig
     };
     let ((service, observed), server) = (ends(), builder(config.with_max_message_size(100_000)));
     let server = if has_service { server.service(service) } else { server.service(crate::common::probe().0) };
-    let server = Arc::new(server.start().await.expect("a free port"));
+    let server = Arc::new(handlers.spawn(server.start()).await.expect("no panic").expect("a free port"));
     let listener = match calling {
         Some(calling) => Arc::new(calling.start().await.expect("a free port")),
         None => Arc::clone(&server),
