@@ -2,9 +2,9 @@
 
 use std::{fs, path::Path};
 
-/// The files that may read the wall clock. `driver` derives the number of a node's current run (its generation) from
-/// it, and `snapshot` stores the time of a snapshot.
-const READERS: [&str; 2] = ["src/driver/mod.rs", "src/snapshot.rs"];
+/// The files that may read the wall clock. `environment` provides the date for the number of a node's current run
+/// (its generation), and `snapshot` stores the time of a snapshot.
+const READERS: [&str; 2] = ["src/environment.rs", "src/snapshot.rs"];
 
 #[test]
 fn only_generations_and_snapshots_read_the_wall_clock() {

@@ -102,7 +102,7 @@ fn the_expansion_of_an_invalid_service_defines_all_names() {
     assert_eq!(
         names.to_token_stream().to_string(),
         "pub (crate) use __Greeting_refused :: \
-         { Greeting , GreetingHandler , GreetingMethods , GreetingClient , GreetingServer } ;"
+         { Greeting , GreetingHandler , GreetingMethods , GreetingClient , GreetingServer , } ;"
     );
 }
 
