@@ -180,6 +180,8 @@ mod tests {
     impl Fields {
         fn collect() -> (Self, DefaultGuard) {
             let fields = Self::default();
+            // With a single subscriber, `tracing` lets the first thread that reaches a call site disable it for all.
+            let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
             let guard = set_default(tracing_subscriber::registry().with(fields.clone()));
             (fields, guard)
         }

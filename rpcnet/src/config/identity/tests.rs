@@ -154,6 +154,8 @@ fn an_expired_issuer_in_the_chain_is_accepted_with_a_warning() {
         issuer.distinguished_name.push(rcgen::DnType::CommonName, "old root");
         let file = TemporaryFile::new("chain", format!("{certificate}{}", self_signed(&issuer).certificate));
         let log = Log::default();
+        // With a single subscriber, `tracing` lets the first thread that reaches a call site disable it for all.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
         let identity = tracing::subscriber::with_default(log.clone(), || Identity::from_pem(file.0.as_path(), key));
         identity.expect("clients may not need the issuer");
         let message = log.0.lock().join("\n");

@@ -31,6 +31,8 @@ impl Fields {
     /// Collects the spans of this thread until the guard is dropped.
     fn collect() -> (Self, DefaultGuard) {
         let fields = Self::default();
+        // With a single subscriber, `tracing` lets the first thread that reaches a call site disable it for all.
+        let _second = tracing::Dispatch::new(NoSubscriber::new());
         let guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(fields.clone()));
         (fields, guard)
     }
