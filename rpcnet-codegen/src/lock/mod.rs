@@ -66,7 +66,8 @@ fn method(method: &Method, locked: &Value, definitions: &Value, errors: &mut Err
         let reason = "existing clients cannot read the response, because it was changed to or from a stream";
         return report(&method.original.sig.output, reason, NEW_METHOD, errors);
     }
-    if method.options.idempotent.is_none() && *locked.get("idempotent") == Value::True {
+    let is_idempotent = method.options.idempotent.is_some() || method.options.resume.is_some();
+    if !is_idempotent && *locked.get("idempotent") == Value::True {
         let reason = "existing clients may send a call twice, because the method was `idempotent`";
         report(method.ident(), reason, NEW_METHOD, errors);
     }

@@ -197,6 +197,20 @@ fn one_of_the_cfg_variants_of_a_method_must_match_the_locked_version() {
     check("added: u8", "other: u8", &["do not send `added`"]);
 }
 
+#[test]
+fn resumable_method_matches_its_locked_version_which_is_idempotent() {
+    let lock = r#"[{"name": "T", "methods": [{"name": "f", "streams_responses": true, "idempotent": true,
+        "arguments": [{"name": "from", "type": {"primitive": "u64"}}]}]}]"#;
+    let is_accepted = |option: &str| {
+        let method = "async fn f(&self, from: u64) -> Result<impl Stream<Item = Result<A, E>>, E>";
+        let item = format!("trait T {{ {option} {method}; }}");
+        let attribute = "lock = \"schema.lock\"".parse().expect("tokens");
+        rpcnet_codegen::expand_service(attribute, item.parse().expect("tokens"), |_| Some(lock.to_owned())).is_ok()
+    };
+    assert!(is_accepted("#[rpc(resume = from)]"));
+    assert!(!is_accepted(""));
+}
+
 /// Checks that changing a method to `new` causes the errors `expected`. In the locked version, the argument, the
 /// response, the error and the streamed requests all have the type `old`, in the JSON format of the lock file.
 fn check_types(old: &str, new: &str, expected: &[&str]) {
