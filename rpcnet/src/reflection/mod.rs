@@ -40,7 +40,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use schema::{
-    EnumRepresentation, Field, Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+    EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
+    TypeDefinition, Variant,
 };
 
 use crate::Service;

@@ -98,7 +98,7 @@ impl fmt::Debug for Schema {
 /// Returns the version of a description: the hashes of the service's name, and of everything that affects
 /// compatibility.
 pub(crate) fn version(description: &ServiceDescription) -> SchemaVersion {
-    let fingerprint = method_id(&description.without_documentation().to_string());
+    let fingerprint = method_id(&format!("{:#}", description.without_documentation()));
     SchemaVersion { service: method_id(&description.name), fingerprint }
 }
 

@@ -4,55 +4,32 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use super::encoded::Encoded;
+
 /// A service: its methods, and the types that they use.
 ///
 /// Its `Display` implementation prints a trait, followed by the structs and enums.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Encoded", into = "Encoded")]
 #[non_exhaustive]
 pub struct ServiceDescription {
     /// The name of the service on the wire.
     pub name: String,
     /// The documentation of the trait.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub documentation: String,
     /// The methods, in the order in which the trait declares them.
     pub methods: Vec<MethodDescription>,
     /// The structs and enums, keyed by name.
     pub types: BTreeMap<String, TypeDefinition>,
+    /// The documentation of the structs and enums that derive `JsonSchema`, keyed by name.
+    pub type_documentation: BTreeMap<String, String>,
 }
 
 impl ServiceDescription {
     /// Creates a description without methods.
     pub(crate) fn new(name: &str, documentation: &str) -> Self {
-        let (methods, types) = (Vec::new(), BTreeMap::new());
-        Self { name: name.to_owned(), documentation: documentation.to_owned(), methods, types }
-    }
-
-    /// Returns the description without the parts that do not affect compatibility: documentation, timeouts, allowed
-    /// callers, how streams resume, and the reasons of [`Type::Opaque`]. Sorts the methods by name.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn without_documentation(&self) -> Self {
-        let mut description = self.clone();
-        description.documentation.clear();
-        for method in &mut description.methods {
-            (method.documentation, method.timeout, method.allowed_callers) = Default::default();
-            (method.resume, method.cursor) = (None, None);
-            method.arguments.iter_mut().for_each(|argument| argument.ty.remove_reasons());
-            method.requests.iter_mut().for_each(Type::remove_reasons);
-            method.response.remove_reasons();
-            method.error.remove_reasons();
-        }
-        for definition in description.types.values_mut() {
-            match definition {
-                TypeDefinition::Struct(fields) => fields.remove_reasons(),
-                TypeDefinition::Enum { variants, .. } => {
-                    variants.iter_mut().for_each(|variant| variant.fields.remove_reasons());
-                }
-            }
-        }
-        description.methods.sort_by(|left, right| left.name.cmp(&right.name));
-        description
+        let (methods, types, type_documentation) = Default::default();
+        Self { name: name.to_owned(), documentation: documentation.to_owned(), methods, types, type_documentation }
     }
 }
 
@@ -129,18 +106,6 @@ pub enum Type {
     },
 }
 
-impl Type {
-    fn remove_reasons(&mut self) {
-        match self {
-            Self::Opaque { reason, .. } => reason.clear(),
-            Self::Optional(part) | Self::List(part) | Self::Array(part, _) => part.remove_reasons(),
-            Self::Tuple(parts) => parts.iter_mut().for_each(Self::remove_reasons),
-            Self::Map(key, value) => [key, value].into_iter().for_each(|part| part.remove_reasons()),
-            Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) => {}
-        }
-    }
-}
-
 /// A primitive Rust type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -199,17 +164,6 @@ pub enum Fields {
     Opaque,
 }
 
-impl Fields {
-    fn remove_reasons(&mut self) {
-        match self {
-            Self::Unit | Self::Opaque => {}
-            Self::Newtype(ty) => ty.remove_reasons(),
-            Self::Tuple(types) => types.iter_mut().for_each(Type::remove_reasons),
-            Self::Named(fields) => fields.iter_mut().for_each(|field| field.ty.remove_reasons()),
-        }
-    }
-}
-
 /// A field with a name, or an argument.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -233,17 +187,51 @@ pub struct Field {
     /// `#[serde(deny_unknown_fields)]`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub denies_unknown: bool,
+    /// Whether the entries of the field's value stand beside the other fields, because of `#[serde(flatten)]`. `name`
+    /// is then not on the wire. The type is a map, an enum, or an `Option` of a struct or enum. The fields of a
+    /// flattened struct are listed as fields of its parent.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub flattened: bool,
+    /// The name with which the field is serialized, if it differs from `name`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub written_as: Option<String>,
+    /// Whether serialized values may lack the field, because of `skip_serializing` or `skip_serializing_if`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub omitted: bool,
+    /// The documentation of the field, if its type derives `JsonSchema`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub documentation: String,
+}
+
+impl Field {
+    /// Creates a field that can be omitted if its type is an `Option`.
+    pub(super) fn new(name: &str, ty: Type) -> Self {
+        let (name, optional) = (name.to_owned(), matches!(ty, Type::Optional(_)));
+        let (uncertain, aliases, denies_unknown, flattened, written_as, omitted, documentation) = Default::default();
+        Self { name, ty, optional, uncertain, aliases, denies_unknown, flattened, written_as, omitted, documentation }
+    }
 }
 
 /// A variant of an enum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Variant {
-    /// The name on the wire. The name `_` stands for all unknown names, which are decoded as the variant with
-    /// `#[serde(other)]`.
+    /// The name on the wire, or [`OTHER_VARIANTS`]. In an untagged enum, the name is not on the wire.
     pub name: String,
     /// The data of the variant.
     pub fields: Fields,
+    /// The name with which the variant is serialized, if it differs from `name`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub written_as: Option<String>,
+    /// The documentation of the variant, if its enum derives `JsonSchema`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub documentation: String,
+}
+
+impl Variant {
+    pub(super) fn new(name: &str, fields: Fields) -> Self {
+        Self { name: name.to_owned(), fields, written_as: None, documentation: String::new() }
+    }
 }
 
 /// How an enum value identifies its variant. See serde's [enum
@@ -258,11 +246,16 @@ pub enum EnumRepresentation {
     Internal(String),
     /// `{"tag": "Variant", "content": data}`, with the names of both fields.
     Adjacent(String, String),
+    /// Only the data. A value belongs to the first variant that accepts it.
+    Untagged,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// The name of the [`Variant`] that stands for all unknown variants.
-pub(super) const OTHER_VARIANTS: &str = "_";
+/// The name of the [`Variant`] that stands for all unknown names, which are decoded as the variant with
+/// `#[serde(other)]`. It is not a tag, and is never sent.
+///
+/// Its fields are [`Fields::Unit`] if all real variants are listed, and [`Fields::Opaque`] if their names are unknown.
+pub const OTHER_VARIANTS: &str = "_";

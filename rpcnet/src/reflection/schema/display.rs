@@ -1,9 +1,12 @@
 //! Formats descriptions as Rust code.
+//!
+//! The fingerprint of a service is the hash of the alternate format, `{:#}`, so that format must not change.
 
 use std::fmt::{self, Display, Formatter};
 
 use super::description::{
-    EnumRepresentation, Field, Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+    EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
+    TypeDefinition, Variant,
 };
 
 impl Display for ServiceDescription {
@@ -19,6 +22,7 @@ impl Display for ServiceDescription {
         f.write_str("}")?;
         for (name, definition) in &self.types {
             f.write_str("\n\n")?;
+            documentation(f, "", self.type_documentation.get(name).map_or("", String::as_str))?;
             definition.format(f, name)?;
         }
         Ok(())
@@ -94,20 +98,47 @@ impl TypeDefinition {
             Self::Enum { tagging, variants } => {
                 match tagging {
                     EnumRepresentation::External => {}
+                    EnumRepresentation::Untagged => writeln!(f, "#[serde(untagged)]")?,
                     EnumRepresentation::Internal(tag) => writeln!(f, "#[serde(tag = {tag:?})]")?,
                     EnumRepresentation::Adjacent(tag, content) => {
                         writeln!(f, "#[serde(tag = {tag:?}, content = {content:?})]")?
                     }
                 }
                 writeln!(f, "enum {name} {{")?;
-                for Variant { name, fields } in variants {
-                    write!(f, "{INDENT}{name}")?;
-                    fields.format(f, INDENT)?;
-                    writeln!(f, ",")?;
-                }
+                variants.iter().try_for_each(|variant| variant.format(f))?;
                 f.write_str("}")
             }
         }
+    }
+}
+
+impl Variant {
+    fn format(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if self.name == OTHER_VARIANTS && !f.alternate() {
+            let unknown = if self.fields == Fields::Opaque { "The variants are unknown. " } else { "" };
+            return writeln!(f, "{INDENT}// {unknown}Other names are accepted, because of `#[serde(other)]`.");
+        }
+        documentation(f, INDENT, &self.documentation)?;
+        attributes(f, INDENT, [renaming(self.written_as.as_deref())])?;
+        write!(f, "{INDENT}{}", self.name)?;
+        self.fields.format(f, INDENT)?;
+        writeln!(f, ",")
+    }
+}
+
+impl Field {
+    fn format(&self, f: &mut Formatter<'_>, indent: &str) -> fmt::Result {
+        let Self { name, ty, .. } = self;
+        documentation(f, indent, &self.documentation)?;
+        let has_default = self.optional && !self.flattened && !matches!(ty, Type::Optional(_));
+        let options = [
+            has_default.then(|| "default".to_owned()),
+            self.flattened.then(|| "flatten".to_owned()),
+            renaming(self.written_as.as_deref()),
+            self.omitted.then(|| "skip_serializing_if = \"…\"".to_owned()),
+        ];
+        attributes(f, indent, options)?;
+        writeln!(f, "{indent}{name}: {ty},")
     }
 }
 
@@ -119,12 +150,7 @@ impl Fields {
             Self::Tuple(elements) => tuple(f, elements),
             Self::Named(fields) => {
                 writeln!(f, " {{")?;
-                for Field { name, ty, optional, .. } in fields {
-                    if *optional && !matches!(ty, Type::Optional(_)) {
-                        writeln!(f, "{indent}{INDENT}#[serde(default)]")?;
-                    }
-                    writeln!(f, "{indent}{INDENT}{name}: {ty},")?;
-                }
+                fields.iter().try_for_each(|field| field.format(f, &format!("{indent}{INDENT}")))?;
                 write!(f, "{indent}}}")
             }
             Self::Opaque => f.write_str(" { /* unknown */ }"),
@@ -142,4 +168,14 @@ fn tuple(f: &mut Formatter<'_>, elements: &[Type]) -> fmt::Result {
 
 fn documentation(f: &mut Formatter<'_>, indent: &str, text: &str) -> fmt::Result {
     text.lines().try_for_each(|line| writeln!(f, "{}", format!("{indent}/// {line}").trim_end()))
+}
+
+fn renaming(written_as: Option<&str>) -> Option<String> {
+    written_as.map(|name| format!("rename(serialize = {name:?})"))
+}
+
+/// Writes a line with serde's attribute, if there are any options.
+fn attributes(f: &mut Formatter<'_>, indent: &str, options: impl IntoIterator<Item = Option<String>>) -> fmt::Result {
+    let options: Vec<_> = options.into_iter().flatten().collect();
+    if options.is_empty() { Ok(()) } else { writeln!(f, "{indent}#[serde({})]", options.join(", ")) }
 }

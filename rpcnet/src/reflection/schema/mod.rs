@@ -7,17 +7,22 @@ mod access;
 mod compatibility;
 mod description;
 mod display;
+mod encoded;
 mod names;
+mod parts;
 mod probe;
+mod reduced;
 mod sample;
 mod subset;
 #[cfg(test)]
 mod tests;
 mod types;
+mod warnings;
 
 pub(crate) use compatibility::{Difference, Effect};
 pub use description::{
-    EnumRepresentation, Field, Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+    EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
+    TypeDefinition, Variant,
 };
 pub(crate) use types::TypeTable;
 

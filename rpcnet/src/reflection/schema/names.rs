@@ -28,7 +28,7 @@ const CONTAINERS: [&str; 5] =
 /// Returns whether `c` can be part of a path. Braces occur in `{{closure}}`, the module of types that are defined
 /// inside a closure.
 fn is_in_path(c: char) -> bool {
-    c.is_alphanumeric() || matches!(c, '_' | ':' | '{' | '}')
+    !c.is_ascii() || c.is_alphanumeric() || matches!(c, '_' | ':' | '{' | '}')
 }
 
 #[cfg(test)]
@@ -42,6 +42,7 @@ mod tests {
             ("alloc::string::String", "String"),
             ("alloc::vec::Vec<shop::Item>", "Vec<Item>"),
             ("(u8, core::option::Option<a::b::C<d::E, f::G>>)", "(u8, Option<C<E, G>>)"),
+            ("नमस्ते::Größe<商店::注文>", "Größe<注文>"),
             ("[a::B; 3]", "[B; 3]"),
             ("a::b::{{closure}}::C", "C"),
         ];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::description::{Fields, MethodDescription, ServiceDescription, Type, TypeDefinition};
+use super::description::{MethodDescription, ServiceDescription, Type, TypeDefinition};
 
 impl ServiceDescription {
     /// Returns the description of a single method, with only the types that it uses. `None` if the service has no such
@@ -10,13 +10,11 @@ impl ServiceDescription {
     pub fn method(&self, name: &str) -> Option<Self> {
         let method = self.methods.iter().find(|method| method.name == name)?;
         let mut types = BTreeMap::new();
-        for argument in &method.arguments {
-            self.add(&argument.ty, &mut types);
-        }
-        for ty in method.requests.iter().chain([&method.response, &method.error]) {
-            self.add(ty, &mut types);
-        }
-        Some(Self { methods: vec![method.clone()], types, ..Self::new(&self.name, &self.documentation) })
+        method.parts().for_each(|ty| self.add(ty, &mut types));
+        let mut type_documentation = self.type_documentation.clone();
+        type_documentation.retain(|name, _| types.contains_key(name));
+        let methods = vec![method.clone()];
+        Some(Self { methods, types, type_documentation, ..Self::new(&self.name, &self.documentation) })
     }
 
     /// Returns the names of the methods that are the same in `other`, including all types that they use.
@@ -43,32 +41,8 @@ impl ServiceDescription {
                         unvisited.extend(definition.parts());
                     }
                 }
-                Type::Optional(part) | Type::List(part) | Type::Array(part, _) => unvisited.push(part),
-                Type::Tuple(parts) => unvisited.extend(parts),
-                Type::Map(key, value) => unvisited.extend([&**key, value]),
-                Type::Primitive(_) | Type::Binary | Type::Text(_) | Type::Opaque { .. } => {}
+                _ => unvisited.extend(ty.parts()),
             }
-        }
-    }
-}
-
-impl TypeDefinition {
-    /// Returns the types of all fields.
-    fn parts(&self) -> Vec<&Type> {
-        match self {
-            Self::Struct(fields) => fields.parts(),
-            Self::Enum { variants, .. } => variants.iter().flat_map(|variant| variant.fields.parts()).collect(),
-        }
-    }
-}
-
-impl Fields {
-    fn parts(&self) -> Vec<&Type> {
-        match self {
-            Self::Unit | Self::Opaque => Vec::new(),
-            Self::Newtype(ty) => vec![ty],
-            Self::Tuple(types) => types.iter().collect(),
-            Self::Named(fields) => fields.iter().map(|field| &field.ty).collect(),
         }
     }
 }

@@ -22,7 +22,7 @@ fn check<T: DeserializeOwned>(ty: &str, definitions: &str) {
     let mut table = TypeTable::default();
     assert_eq!(table.describe::<T>().to_string(), ty);
     let service = ServiceDescription { types: table.into_definitions(), ..ServiceDescription::new("", "") };
-    let text = service.to_string();
+    let text = format!("{service:#}");
     let text = text.strip_prefix("trait  {\n}").expect("an empty trait").trim();
     assert_eq!(text, definitions.trim());
 }

@@ -13,6 +13,7 @@ use super::{
     names::short_name,
     probe::{Found, Outcome, Probe, Search, Shape, Step, Stop},
     sample::Samples,
+    warnings::UNREACHED,
 };
 
 /// The maximum nesting depth of a type. This limits recursive types with `#[serde(transparent)]`, which cannot be
@@ -40,15 +41,7 @@ impl TypeTable {
 
     /// Describes an argument, which can be omitted if its type is an `Option`.
     pub(crate) fn describe_field<T: DeserializeOwned>(&mut self, name: &str) -> Field {
-        let ty = self.describe::<T>();
-        Field {
-            name: name.to_owned(),
-            optional: matches!(ty, Type::Optional(_)),
-            ty,
-            uncertain: false,
-            aliases: Vec::new(),
-            denies_unknown: false,
-        }
+        Field::new(name, self.describe::<T>())
     }
 
     pub(crate) fn into_definitions(self) -> BTreeMap<String, TypeDefinition> {
@@ -80,7 +73,7 @@ impl Walk<'_> {
     fn describe(&mut self) -> Type {
         let found = match self.find() {
             Ok(found) => found,
-            Err(reason) => return Type::Opaque { name: "?".into(), reason },
+            Err(reason) => return Type::Opaque { name: UNREACHED.into(), reason },
         };
         match found.shape {
             Shape::Primitive(primitive) => Type::Primitive(primitive),
@@ -177,7 +170,7 @@ impl Walk<'_> {
             // An `Option` is required if it has `with` or `deserialize_with`.
             let optional = !is_required && (is_complete || matches!(ty, Type::Optional(_)));
             let uncertain = !optional && !is_required;
-            Field { name: (*name).to_owned(), ty, optional, uncertain, aliases, denies_unknown }
+            Field { optional, uncertain, aliases, denies_unknown, ..Field::new(name, ty) }
         };
         names.iter().map(field).collect()
     }
@@ -224,14 +217,14 @@ impl Walk<'_> {
             Ok(Shape::StructVariant(fields)) => Fields::Named(walk.fields(fields)),
             _ => Fields::Opaque,
         });
-        Variant { name: name.to_owned(), fields }
+        Variant::new(name, fields)
     }
 
     /// Returns a variant that stands for all unknown names, if the enum has a variant with `#[serde(other)]`. `step`
     /// must select a variant with an unknown name, which only such an enum accepts.
     fn other_variants(&mut self, step: Step) -> Option<Variant> {
         let is_decoded = self.within(step, |walk| walk.find()).is_ok();
-        is_decoded.then(|| Variant { name: OTHER_VARIANTS.to_owned(), fields: Fields::Unit })
+        is_decoded.then(|| Variant::new(OTHER_VARIANTS, Fields::Unit))
     }
 
     fn internally_tagged(&mut self) -> TypeDefinition {
@@ -243,7 +236,7 @@ impl Walk<'_> {
             // A variant with `#[serde(other)]` accepts all names.
             _ => &[OTHER_VARIANTS],
         };
-        let variants = names.iter().map(|name| Variant { name: (*name).to_owned(), fields: Fields::Opaque });
+        let variants = names.iter().map(|name| Variant::new(name, Fields::Opaque));
         TypeDefinition::Enum { tagging: EnumRepresentation::Internal(tag), variants: variants.collect() }
     }
 
@@ -269,7 +262,7 @@ impl Walk<'_> {
                 Ok(_) => Fields::Newtype(walk.describe()),
                 Err(_) => Fields::Opaque,
             });
-            Variant { name: (*variant).to_owned(), fields }
+            Variant::new(variant, fields)
         });
         let mut variants: Vec<_> = variants.collect();
         variants.extend(self.other_variants(Step::Content { tag, content, variant: UNKNOWN }));

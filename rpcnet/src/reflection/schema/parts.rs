@@ -1,0 +1,88 @@
+//! Lists the direct parts of methods, definitions and types.
+
+use super::description::{Field, Fields, MethodDescription, Type, TypeDefinition};
+
+impl MethodDescription {
+    /// Returns the types of the arguments, the streamed requests, the response and the error, in this order.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &Type> {
+        let arguments = self.arguments.iter().map(|argument| &argument.ty);
+        arguments.chain(&self.requests).chain([&self.response, &self.error])
+    }
+
+    pub(super) fn parts_mut(&mut self) -> impl Iterator<Item = &mut Type> {
+        let arguments = self.arguments.iter_mut().map(|argument| &mut argument.ty);
+        arguments.chain(&mut self.requests).chain([&mut self.response, &mut self.error])
+    }
+}
+
+impl TypeDefinition {
+    /// Returns the fields of a struct, or those of each variant.
+    pub(super) fn data(&self) -> Vec<&Fields> {
+        match self {
+            Self::Struct(fields) => vec![fields],
+            Self::Enum { variants, .. } => variants.iter().map(|variant| &variant.fields).collect(),
+        }
+    }
+
+    pub(super) fn data_mut(&mut self) -> Vec<&mut Fields> {
+        match self {
+            Self::Struct(fields) => vec![fields],
+            Self::Enum { variants, .. } => variants.iter_mut().map(|variant| &mut variant.fields).collect(),
+        }
+    }
+
+    /// Returns the types of all fields.
+    pub(super) fn parts(&self) -> impl Iterator<Item = &Type> {
+        self.data().into_iter().flat_map(Fields::parts)
+    }
+}
+
+impl Fields {
+    /// Returns the fields that have names.
+    pub(super) fn named(&self) -> &[Field] {
+        if let Self::Named(fields) = self { fields } else { &[] }
+    }
+
+    pub(super) fn named_mut(&mut self) -> &mut [Field] {
+        if let Self::Named(fields) = self { fields } else { &mut [] }
+    }
+
+    pub(super) fn parts(&self) -> Vec<&Type> {
+        match self {
+            Self::Unit | Self::Opaque => Vec::new(),
+            Self::Newtype(ty) => vec![ty],
+            Self::Tuple(types) => types.iter().collect(),
+            Self::Named(fields) => fields.iter().map(|field| &field.ty).collect(),
+        }
+    }
+
+    pub(super) fn parts_mut(&mut self) -> Vec<&mut Type> {
+        match self {
+            Self::Unit | Self::Opaque => Vec::new(),
+            Self::Newtype(ty) => vec![ty],
+            Self::Tuple(types) => types.iter_mut().collect(),
+            Self::Named(fields) => fields.iter_mut().map(|field| &mut field.ty).collect(),
+        }
+    }
+}
+
+impl Type {
+    /// Returns the types inside a container. Does not look into named types.
+    pub(super) fn parts(&self) -> Vec<&Self> {
+        match self {
+            Self::Optional(part) | Self::List(part) | Self::Array(part, _) => vec![part],
+            Self::Tuple(parts) => parts.iter().collect(),
+            Self::Map(key, value) => vec![key, value],
+            Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) | Self::Opaque { .. } => Vec::new(),
+        }
+    }
+
+    pub(super) fn parts_mut(&mut self) -> Vec<&mut Self> {
+        match self {
+            Self::Optional(part) | Self::List(part) | Self::Array(part, _) => vec![part],
+            Self::Tuple(parts) => parts.iter_mut().collect(),
+            Self::Map(key, value) => vec![key, value],
+            Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) | Self::Opaque { .. } => Vec::new(),
+        }
+    }
+}
