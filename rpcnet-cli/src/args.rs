@@ -9,6 +9,7 @@ use crate::{
     call::Call,
     cluster::Cluster,
     describe::{Describe, List},
+    generate::Gen,
     new::New,
     output::Format,
     probe::Probe,
@@ -37,7 +38,7 @@ pub(crate) enum Command {
     Bench(Bench),
     Schema(Schema),
     Cluster(Cluster),
-    Gen(rpcnet_gen::__command::Args),
+    Gen(Gen),
     /// Print a script that completes commands and options in a shell
     Completions {
         shell: clap_complete::Shell,

@@ -9,6 +9,7 @@ mod connection;
 mod converted;
 mod describe;
 mod duration;
+mod generate;
 mod json_text;
 mod metadata;
 mod new;
@@ -64,7 +65,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
             clap_complete::generate(shell, &mut Args::command(), "rpcnet", &mut script);
             io::stdout().write_all(&script)?;
         }
-        Command::Gen(generate) => return Ok(generate.run()),
+        Command::Gen(generate) => return runtime.block_on(generate.run()),
         Command::Cluster(cluster) => runtime.block_on(cluster.run(format))?,
         Command::Bench(bench) => output::print(format, &bench.runtime()?.block_on(bench.run())?)?,
         Command::Describe(describe) => output::print(format, &runtime.block_on(describe.run())?)?,

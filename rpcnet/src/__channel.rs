@@ -25,6 +25,11 @@ pub fn read_pem(pem: &Pem, role: PemRole) -> Result<PemText, ConfigError> {
     pem.clone().read(role)
 }
 
+/// Returns the id of the method with this full name.
+pub fn method_id(name: &str) -> u64 {
+    crate::call::method_id(name)
+}
+
 /// Encodes the message of a raw call.
 pub fn encode_message(value: &impl Serialize) -> Result<Vec<u8>, RpcError> {
     let mut message = Vec::new();

@@ -1,6 +1,6 @@
 //! `rpcnet schema`, which compares versions of services, and shows which of them are in use.
 
-mod source;
+pub(crate) mod source;
 mod usage;
 
 use std::{error::Error, fmt, fs, path::PathBuf};

@@ -14,7 +14,7 @@ use crate::{
 
 /// The place from which a version of the services is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(crate) enum Source {
     /// The address of a server with the reflection service.
     Server(String),
     File(String),
@@ -39,8 +39,16 @@ impl FromStr for Source {
 impl Source {
     /// Returns the services, sorted by name and without documentation.
     pub(super) async fn read(&self, options: &ConnectionOptions) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
+        self.read_documented(options).await.map(normalized)
+    }
+
+    /// Returns the services as the source describes them.
+    pub(crate) async fn read_documented(
+        &self,
+        options: &ConnectionOptions,
+    ) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
         let (name, text) = match self {
-            Self::Server(target) => return of_server(&options.connect(target).await?).await,
+            Self::Server(target) => return application_services(&options.connect(target).await?).await,
             Self::File(path) => {
                 let text = read_text(Path::new(path)).map_err(|error| match error.kind() {
                     io::ErrorKind::NotFound => {
@@ -54,25 +62,27 @@ impl Source {
             }
             Self::Git(object) => (object, git_show(object)?),
         };
-        let mut services: Vec<ServiceDescription> =
-            serde_json::from_str(&text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))?;
-        normalize(&mut services);
-        Ok(services)
+        Ok(serde_json::from_str(&text).map_err(|error| format!("`{name}` is not a schema lock file: {error}"))?)
     }
 }
 
-/// Returns the services of a server, except for rpcnet's own.
+/// Returns the services of a server as a lock file contains them.
 pub(super) async fn of_server(connection: &Connection) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
+    application_services(connection).await.map(normalized)
+}
+
+/// Returns the services of a server, except for rpcnet's own.
+async fn application_services(connection: &Connection) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
     let mut services = describe_all(connection).await?;
     services.retain(|service| !service.name.starts_with("rpcnet."));
-    normalize(&mut services);
     Ok(services)
 }
 
 /// Makes descriptions from different sources comparable.
-fn normalize(services: &mut [ServiceDescription]) {
+fn normalized(mut services: Vec<ServiceDescription>) -> Vec<ServiceDescription> {
     services.iter_mut().for_each(|service| *service = service.without_documentation());
     services.sort_by(|left, right| left.name.cmp(&right.name));
+    services
 }
 
 /// Returns the content of a file in a git revision.

@@ -1,0 +1,115 @@
+//! `rpcnet gen`, which writes code for Rust, TypeScript and Python.
+
+mod file;
+mod names;
+mod python;
+mod types;
+mod typescript;
+
+use std::{
+    error::Error,
+    io::{self, Write},
+    path::PathBuf,
+    process::ExitCode,
+};
+
+use rpcnet::reflection::{MethodDescription, ServiceDescription};
+
+use self::file::GeneratedFile;
+use crate::{connection::ConnectionOptions, output::printable, schema::source::Source};
+
+/// Generate client and server code: Rust from service definitions, or another language from their descriptions
+#[derive(Debug, clap::Args)]
+#[command(version, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub(crate) struct Gen {
+    #[command(subcommand)]
+    language: Option<Language>,
+
+    #[command(flatten)]
+    rust: Option<rpcnet_gen::__command::Args>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Language {
+    /// Write a TypeScript module with types, clients and handler interfaces
+    Typescript(Module),
+    /// Write a Python module with types, clients and handler protocols
+    Python(Module),
+}
+
+// Not a doc comment, because clap would use it as the description of both commands.
+#[derive(Debug, clap::Args)]
+struct Module {
+    /// Lock file, server such as `localhost:7443`, or file in a git revision, such as `main:schema.lock`
+    #[arg(short, long, value_name = "SOURCE", default_value = "schema.lock")]
+    input: Source,
+
+    /// File to write
+    #[arg(short, long, value_name = "FILE")]
+    output: PathBuf,
+
+    /// Service to generate; can be repeated [default: all]
+    #[arg(long = "service", value_name = "NAME")]
+    services: Vec<String>,
+
+    /// Write nothing; print a diff and fail if the generated code is outdated
+    #[arg(long)]
+    check: bool,
+
+    #[command(flatten)]
+    options: ConnectionOptions,
+}
+
+/// Returns the code for services whose types have passed [`types::unify`].
+type Generator = fn(&[ServiceDescription]) -> Result<String, String>;
+
+impl Gen {
+    pub(crate) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
+        match self.language {
+            Some(Language::Typescript(module)) => module.run("//", typescript::generate).await,
+            Some(Language::Python(module)) => module.run("#", python::generate).await,
+            None => Ok(self.rust.ok_or("pass `--input FILE`, or a language")?.run()),
+        }
+    }
+}
+
+impl Module {
+    /// Writes or checks the module. `comment` starts a comment in its language.
+    async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
+        let mut services = select(self.input.read_documented(&self.options).await?, &self.services)?;
+        types::unify(&mut services)?;
+        let file = GeneratedFile::new(self.output, comment, &generate(&services)?)?;
+        let (mut stdout, path) = (io::stdout(), printable(&file.path.to_string_lossy()));
+        if file.is_current() {
+            writeln!(stdout, "{path} is up to date")?;
+        } else if self.check {
+            writeln!(stdout, "{}{path} is outdated: run the command without --check", printable(&file.diff()))?;
+            return Ok(ExitCode::FAILURE);
+        } else {
+            file.write()?;
+            writeln!(stdout, "wrote {path}")?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Returns the services with the given names, or all if there are none. Sorts services and methods by name, as lock
+/// files do.
+fn select(mut services: Vec<ServiceDescription>, names: &[String]) -> Result<Vec<ServiceDescription>, String> {
+    services.sort_by(|left, right| left.name.cmp(&right.name));
+    let known: Vec<_> = services.iter().map(|service| &*service.name).collect();
+    if known.is_empty() {
+        return Err("the input describes no service".into());
+    }
+    if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
+        return Err(format!("the input has no service `{name}`: it has {}", known.join(", ")));
+    }
+    services.retain(|service| names.is_empty() || names.contains(&service.name));
+    services.iter_mut().for_each(|service| service.methods.sort_by(|left, right| left.name.cmp(&right.name)));
+    Ok(services)
+}
+
+/// Returns the id of a method on the wire.
+fn method_id(service: &ServiceDescription, method: &MethodDescription) -> u64 {
+    rpcnet::__channel::method_id(&format!("{}.{}", service.name, method.name))
+}
