@@ -36,6 +36,7 @@ pub(crate) async fn start<F: Future<Output = Outcome<Server>>>(
     config: ServerConfigBuilder,
     start: impl FnOnce(ServerConfigBuilder) -> F,
 ) -> Outcome<Arc<Server>> {
+    let config = config.with_allowed_origins(std::env::var("ORIGIN"));
     if name() != "unix" {
         let server = Arc::new(start(config.with_tcp_fallback(["tcp", "wss"].contains(&name().as_str()))).await?);
         if name() == "stream" {

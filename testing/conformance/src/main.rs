@@ -6,6 +6,8 @@ mod cases;
 #[cfg(not(feature = "basic"))]
 mod changes;
 mod handler;
+#[cfg(feature = "carriers")]
+mod host;
 #[cfg(not(feature = "basic"))]
 mod pair;
 #[cfg(feature = "carriers")]
@@ -29,6 +31,8 @@ const USAGE: &str = "usage:
   conformance server [ADDRESS]          serve on a loopback address, by default on a free port
   conformance client ADDRESS [CASE...]  run cases against a server
   conformance client --list
+  conformance host [CASE...]            run the basic cases against a program that dials in
+  conformance host --list
   conformance pair PROGRAM [CASE...]    run the cluster and hand-over cases with another build of this program
   conformance pair --list";
 
@@ -54,6 +58,10 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
             let address = address.parse().map_err(|_| format!("`{address}` is not an IP address with a port"))?;
             return runner::run(&cases::all(), names, address).await;
         }
+        #[cfg(feature = "carriers")]
+        ["host", "--list"] => runner::list(&cases::basic())?,
+        #[cfg(feature = "carriers")]
+        ["host", ref names @ ..] => return host::run(names).await,
         #[cfg(not(feature = "basic"))]
         ["pair", "--list"] => runner::list(pair::CASES)?,
         #[cfg(not(feature = "basic"))]

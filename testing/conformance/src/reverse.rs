@@ -11,13 +11,13 @@ use std::{
 
 use rpcnet::{Client, RpcError, Server, ServerBuilder};
 
-use crate::{Outcome, carrier, cases::client_config, server};
+use crate::{Outcome, carrier, cases::client_config, host, server};
 
 /// A server's reference to itself, which is set when it has started.
 pub(crate) type Own = Arc<OnceLock<Weak<Server>>>;
 
 pub(crate) fn is_selected() -> bool {
-    std::env::var("DIRECTION").is_ok_and(|direction| direction == "reverse")
+    host::dialer().is_some() || std::env::var("DIRECTION").is_ok_and(|direction| direction == "reverse")
 }
 
 /// Adds the method `dial`.
@@ -39,12 +39,22 @@ async fn dial(server: Option<Arc<Server>>, port: &str) -> Outcome {
     Ok(())
 }
 
+/// Starts a server that calls its clients.
+pub(crate) async fn calling_server(is_compressed: bool) -> Outcome<Arc<Server>> {
+    let config = server::config().with_mutual_compression(is_compressed).with_calls_to_clients(true);
+    carrier::start(config, async |config| Ok(Server::builder(config.build()?).start().await?)).await
+}
+
 /// Returns a client for a connection that the server at `called` has opened.
 pub(crate) async fn connection(called: SocketAddr, is_compressed: bool) -> Outcome<Client> {
-    let config = server::config().with_mutual_compression(is_compressed).with_calls_to_clients(true);
-    let calling = carrier::start(config, async |config| Ok(Server::builder(config.build()?).start().await?)).await?;
-    let control = Client::connect(carrier::target(called)?, client_config().build()?).await?;
-    control.call("dial", calling.local_addr().port().to_string()).await?;
+    let calling = calling_server(is_compressed).await?;
+    let port = calling.local_addr().port();
+    if let Some(dialer) = host::dialer() {
+        dialer.dial(port, called.port()).await?;
+    } else {
+        let control = Client::connect(carrier::target(called)?, client_config().build()?).await?;
+        control.call("dial", port.to_string()).await?;
+    }
     let peer = calling.wait_for_peer(|_| true).await.ok_or("the server has stopped")?;
     // The server runs until the process ends.
     mem::forget(calling);

@@ -20,11 +20,13 @@ use crate::{
     service::{ConformanceClient, Failure},
 };
 
+pub(crate) fn basic() -> Vec<Case<SocketAddr>> {
+    [calls::CASES, messages::CASES, lifetime::CASES].concat()
+}
+
 pub(crate) fn all() -> Vec<Case<SocketAddr>> {
     [
-        calls::CASES,
-        messages::CASES,
-        lifetime::CASES,
+        &*basic(),
         #[cfg(not(feature = "basic"))]
         optional::CASES,
         #[cfg(not(feature = "basic"))]
