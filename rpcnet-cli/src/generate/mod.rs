@@ -77,6 +77,9 @@ impl Module {
     /// Writes or checks the module. `comment` starts a comment in its language.
     async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
         let mut services = select(self.input.read_documented(&self.options).await?, &self.services)?;
+        for warning in services.iter().flat_map(ServiceDescription::warnings) {
+            writeln!(io::stderr(), "warning: {}", printable(&warning))?;
+        }
         types::unify(&mut services)?;
         let file = GeneratedFile::new(self.output, comment, &generate(&services)?)?;
         let (mut stdout, path) = (io::stdout(), printable(&file.path.to_string_lossy()));

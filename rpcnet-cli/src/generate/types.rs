@@ -36,6 +36,9 @@ fn first_conflict(service: &ServiceDescription, known: &BTreeMap<String, TypeDef
 fn rename(service: &mut ServiceDescription, old: &str, new: &str) {
     let renamed = |name: String| if name == old { new.to_owned() } else { name };
     service.types = mem::take(&mut service.types).into_iter().map(|(name, value)| (renamed(name), value)).collect();
+    if let Some(documentation) = service.type_documentation.remove(old) {
+        service.type_documentation.insert(new.to_owned(), documentation);
+    }
     references(service).into_iter().for_each(|name| *name = renamed(mem::take(name)));
 }
 
