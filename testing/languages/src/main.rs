@@ -1,0 +1,68 @@
+//! Serves the types and faults that clients in other languages are tested with. The README describes its output.
+
+mod behaviour;
+mod gateway;
+mod patterns;
+mod relay;
+
+use std::{
+    env,
+    error::Error,
+    fs,
+    io::{self, Write},
+};
+
+use rpcnet::{Identity, prelude::*};
+use rpcnet_cluster::{ClusterClient, DialInWorkers};
+
+use crate::{
+    behaviour::{BehaviourServer, CallbackServer, Faults, Shouter},
+    patterns::{Mirror, PatternsServer},
+    relay::Relay,
+};
+
+type Outcome<T = ()> = Result<T, Box<dyn Error>>;
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let directory = tempfile::tempdir()?;
+    let (ca, socket) = (directory.path().join("ca.pem"), directory.path().join("socket"));
+    let identity = Identity::self_signed(["localhost", "127.0.0.1"])?;
+    fs::write(&ca, identity.certificate_pem())?;
+    let config = ServerConfig::builder()
+        .with_bind_addr("127.0.0.1:0")
+        .with_identity(identity)
+        .with_io_threads(1)
+        .with_tcp_fallback(true)
+        .with_plaintext_websocket("127.0.0.1:0")
+        .with_unix_socket(&socket)
+        .with_allowed_origins(env::var("ORIGIN"))
+        .with_calls_to_clients(true);
+
+    let (relay, workers) = (Relay::default(), DialInWorkers::new(|worker| Ok(worker.tags.clone())));
+    let server = Server::builder(config.build()?).service(workers.service());
+    let cluster = ClusterClient::new(workers, ClientConfig::development().build()?);
+    let server = server
+        .service(PatternsServer::new(Mirror))
+        .service(BehaviourServer::new(Faults::new(relay.clone(), cluster)))
+        .service(CallbackServer::new(Shouter))
+        .reflection()
+        .start()
+        .await?;
+
+    let (secure, plain) = (server.local_addr(), server.plaintext_websocket_addr().ok_or("no WebSocket listener")?);
+    let gateway = gateway::start(secure).await?;
+    let targets = serde_json::json!({
+        "tcp": format!("tcp://{secure}"),
+        "wss": format!("wss://{secure}"),
+        "ws": format!("ws://{plain}"),
+        "unix": format!("unix:{}", socket.display()),
+        "fragile_tcp": format!("tcp://{}", relay.listen(secure).await?),
+        "fragile_ws": format!("ws://{}", relay.listen(plain).await?),
+        "http": format!("http://{}", gateway.local_addr()),
+        "ca": ca,
+    });
+    writeln!(io::stdout(), "{targets}")?;
+    tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await??;
+    Ok(())
+}
