@@ -1,0 +1,97 @@
+// Reads and writes the numbers of the protocol: little-endian integers, and QUIC's variable-length integers.
+
+import { Violation } from "./errors.js";
+
+export const EMPTY: Uint8Array = new Uint8Array(0);
+export const utf8 = new TextEncoder();
+export const lossyUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+const KEPT_BYTES_MAX = 64 * 1024; // An empty queue frees a larger buffer.
+
+/** A queue of bytes. It never overwrites bytes, so the views that it returns stay valid. */
+export class ByteQueue {
+  length = 0;
+  #bytes = EMPTY;
+  #start = 0;
+
+  push(bytes: Uint8Array): this {
+    const end = this.#grow(bytes.length);
+    this.#bytes.set(bytes, end);
+    return this;
+  }
+
+  /** Appends a little-endian integer. */
+  uint(value: number, size: number): this {
+    const end = this.#grow(size);
+    for (let index = 0; index < size; index++, value = Math.floor(value / 256)) this.#bytes[end + index] = value;
+    return this;
+  }
+
+  varints(...values: number[]): this {
+    for (const value of values) {
+      const order = value < 2 ** 6 ? 0 : value < 2 ** 14 ? 1 : value < 2 ** 30 ? 2 : 3;
+      const end = this.#grow(1 << order);
+      this.#bytes[end] = order << 6;
+      for (let at = end + (1 << order) - 1, rest = value; rest >= 1; at--, rest /= 256) this.#bytes[at] |= rest % 256;
+    }
+    return this;
+  }
+
+  peek(index: number): number {
+    return this.#bytes[this.#start + index];
+  }
+
+  take(size = this.length): Uint8Array {
+    const taken = this.#bytes.subarray(this.#start, (this.#start += size));
+    if ((this.length -= size) === 0 && this.#bytes.length > KEPT_BYTES_MAX) [this.#bytes, this.#start] = [EMPTY, 0];
+    return taken;
+  }
+
+  /** Appends zeros, and returns their position. */
+  #grow(size: number): number {
+    if (this.#start + this.length + size > this.#bytes.length) {
+      const doubled = Math.min(2 * this.#bytes.length, KEPT_BYTES_MAX);
+      const bytes = new Uint8Array(Math.max(2 * this.length + size, doubled, 64));
+      bytes.set(this.#bytes.subarray(this.#start, this.#start + this.length));
+      [this.#bytes, this.#start] = [bytes, 0];
+    }
+    return this.#start + (this.length += size) - size;
+  }
+}
+
+/** Reads the peer's bytes. Integers above 2^53 are rounded. */
+export class Reader {
+  position = 0;
+
+  constructor(readonly bytes: Uint8Array) {}
+
+  get left(): number {
+    return this.bytes.length - this.position;
+  }
+
+  take(size = this.left): Uint8Array {
+    return this.bytes.subarray(this.#advance(size), this.position);
+  }
+
+  uint(size: number): number {
+    let value = 0;
+    for (const start = this.#advance(size); size > 0; size--) value = value * 256 + this.bytes[start + size - 1];
+    return value;
+  }
+
+  varint(): number {
+    const first = this.uint(1);
+    let value = first & 0x3f;
+    for (let left = (1 << (first >> 6)) - 1; left > 0; left--) value = value * 256 + this.uint(1);
+    return value;
+  }
+
+  /** Skips `prefix` if it comes next, and returns whether it did. */
+  skip(prefix: Uint8Array): boolean {
+    return prefix.every((byte, index) => this.bytes[this.position + index] === byte) && !!this.take(prefix.length);
+  }
+
+  #advance(size: number): number {
+    if (size > this.left) throw new Violation("a frame is too short");
+    return (this.position += size) - size;
+  }
+}

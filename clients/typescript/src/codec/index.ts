@@ -1,0 +1,152 @@
+// The codecs from which generated code builds those of its types. This file has the structs and enums.
+
+import type { Entries, Wire } from "./msgpack.js";
+import { type Codec, entriesOf, expected, firstThatFits, unit, within } from "./values.js";
+
+export * from "./values.js";
+
+/** A variant or a field. `name` is the name in TypeScript, and the one that Rust reads. */
+export interface Member {
+  name: string;
+  codec?: Codec<unknown>; // Missing for a variant without data.
+  writtenAs?: string; // The name that Rust writes, if it differs.
+  optional?: boolean; // Rust accepts a value without the field.
+  omitted?: boolean; // Rust may write a value without the field.
+  flattened?: boolean; // The entries of the field stand beside those of its struct.
+}
+type Field = Member & { codec: Codec<unknown> };
+type Properties = Record<string, unknown>;
+
+/** Returns a property, unless all objects inherit it, such as `constructor`. */
+function get(object: unknown, name: string): unknown {
+  if (typeof object !== "object" || object === null) expected("an object");
+  return name in Object.prototype && !Object.hasOwn(object, name) ? undefined : (object as Properties)[name];
+}
+
+/** Adds the entries of a flattened value. A variant without data is its name with a null. */
+function merge(entries: Entries, wire: Wire, fields: Field[] = []): Entries {
+  for (const [key, item] of typeof wire === "string" ? [[wire, null]] : entriesOf(wire ?? new Map())) {
+    const isTaken = entries.has(key) || fields.some(({ name, flattened }) => name === key && !flattened);
+    entries.set(isTaken ? expected("flattened keys that differ from all other fields") : key, item);
+  }
+  return entries;
+}
+
+const without = (entries: Entries, keys: Set<Wire>) => new Map([...entries].filter(([key]) => !keys.has(key)));
+
+/** Returns the codec of a struct. Flattened fields must be the last ones, and a map the last of these. */
+export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Codec<T> => ({
+  encode(value) {
+    const entries: Entries = new Map();
+    if (typeof value !== "object" || value === null) expected("an object");
+    for (const { name, codec, optional, flattened } of fields) {
+      try {
+        const item = get(value, name);
+        if (item === undefined && !optional) expected("a value");
+        if (item === undefined) continue;
+        if (flattened) merge(entries, codec.encode(item), fields);
+        else entries.set(name, codec.encode(item));
+      } catch (error) {
+        within(name, error);
+      }
+    }
+    return entries;
+  },
+  decode(wire, outer) {
+    const [entries, taken, properties] = [entriesOf(wire), outer ?? new Set<Wire>(), [] as [string, unknown][]];
+    for (const { name, codec, writtenAs = name, optional, omitted, flattened } of fields) {
+      try {
+        const key = entries.has(writtenAs) ? writtenAs : name;
+        if (flattened) properties.push([name, codec.decode(without(entries, taken), taken)]);
+        else if (entries.has(key) && taken.add(key)) properties.push([name, codec.decode(entries.get(key) as Wire)]);
+        else if (!optional && !omitted) expected("a value");
+      } catch (error) {
+        within(name, error);
+      }
+    }
+    if (unknown === "denied" && !outer && taken.size < entries.size) expected("no unknown fields");
+    // An unknown argument may be a missing one that was renamed.
+    const mayBeRenamed = unknown === "arguments" && properties.length < fields.length;
+    if (mayBeRenamed && [...without(entries, taken).values()].some((item) => item !== null))
+      expected("known arguments");
+    return Object.fromEntries(properties) as T; // This creates even a property named `__proto__`.
+  },
+});
+
+/** The tag of variants that were added to an enum with `#[serde(other)]` after the code was generated. */
+export const UNKNOWN = "(unknown)";
+
+/** Returns functions that find a variant by its tag, and by its name on the wire. */
+function finders(variants: Member[], acceptsOther = false): ((name: unknown) => Member)[] {
+  const tags = new Map<unknown, Member>(variants.map((variant) => [variant.name, variant]));
+  const names = new Map([...tags, ...variants.map((variant) => [variant.writtenAs ?? variant.name, variant] as const)]);
+  const fail = () => expected(`one of the variants ${[...tags.keys()].join(", ")}`);
+  const other = (name: unknown) => (acceptsOther && typeof name === "string" ? { name: UNKNOWN } : fail());
+  return [(tag) => tags.get(tag) ?? fail(), (name) => names.get(name) ?? other(name)];
+}
+
+const tagged = <T>(
+  { name, codec }: Member,
+  data: Wire | undefined,
+  tag = "tag",
+  content = "value",
+  taken?: Set<Wire>,
+) => (codec ? { [tag]: name, [content]: codec.decode(data ?? null, taken) } : { [tag]: name }) as T;
+
+/** Returns the codec of an enum with serde's default representation. Without any data, its values are strings. */
+export function external<T>(variants: Member[], acceptsOther?: boolean): Codec<T> {
+  const [[byTag, byName], hasData] = [finders(variants, acceptsOther), variants.some((variant) => variant.codec)];
+  const isVariant = ([key]: Wire[]) => variants.some(({ name, writtenAs }) => key === (writtenAs ?? name));
+  return {
+    encode(value) {
+      const { name, codec } = byTag(hasData ? get(value, "tag") : value);
+      return codec ? new Map([[name, codec.encode(get(value, "value"))]]) : name;
+    },
+    decode(wire, taken) {
+      const entries: Wire[][] = wire instanceof Map ? [...wire] : [[wire]];
+      const [name, data] =
+        (taken ? entries.find(isVariant) : entries.length === 1 && entries[0]) || expected("a variant");
+      taken?.add(name);
+      return hasData ? tagged(byName(name), data) : (byName(name).name as T);
+    },
+  };
+}
+
+/** Returns the codec of an enum with `#[serde(tag)]`, whose variants are structs, or with a `content` as well. */
+export function withTag<T>([tag, content]: string[], variants: Member[], acceptsOther?: boolean): Codec<T> {
+  const [byTag, byName] = finders(variants, acceptsOther);
+  return {
+    encode(value) {
+      const { name, codec } = byTag(get(value, tag));
+      const entries: Entries = new Map([[tag, name]]);
+      if (!codec) return entries;
+      return content === undefined
+        ? merge(entries, codec.encode(value))
+        : entries.set(content, codec.encode(get(value, content)));
+    },
+    decode(wire, taken) {
+      const [entries, variant] = [entriesOf(wire), byName(entriesOf(wire).get(tag))];
+      taken?.add(tag).add(content ?? tag);
+      if (content !== undefined) return tagged(variant, entries.get(content), tag, content);
+      return {
+        [tag]: variant.name,
+        ...(variant.codec?.decode(without(entries, new Set([tag])), taken) as object),
+      } as T;
+    },
+  };
+}
+
+/** Returns the codec of an enum with `#[serde(untagged)]`. Like serde, it decodes the first variant that fits. */
+export function untagged<T>(variants: Member[]): Codec<T> {
+  const [byTag] = finders(variants);
+  const decode = (variant: Member, wire: Wire, taken?: Set<Wire>) =>
+    tagged<T>(variant, variant.codec ? wire : unit.decode(wire), "tag", "value", taken);
+  return {
+    encode: (value) => byTag(get(value, "tag")).codec?.encode(get(value, "value")) ?? null,
+    decode: (wire, taken) =>
+      firstThatFits(
+        variants.map((variant) => decode.bind(null, variant, wire)),
+        taken,
+      ),
+  };
+}

@@ -1,0 +1,164 @@
+// The codecs of Rust's primitive types and collections. They check every value, and never change one.
+
+import { type Entries, Float, Float32, SOME_NULL, type Wire } from "./msgpack.js";
+
+/** Converts between the values of a type and wire values. Both directions throw if a value does not fit. */
+export interface Codec<T> {
+  encode(value: T): Wire;
+  /** With `taken`, the value is flattened: it may use only some entries of `wire`, and adds their keys to the set. */
+  decode(wire: Wire, taken?: Set<Wire>): T;
+}
+
+/** Throws the error for a value that does not fit its type. It leaves out the value, which may be secret. */
+export function expected(what: string): never {
+  throw new TypeError(`expected ${what}`);
+}
+
+/** Adds a field, a variant or an index to the error that has occurred in it. */
+export function within(place: string | number, error: unknown): never {
+  throw error instanceof TypeError ? new TypeError(`${place}: ${error.message}`) : error;
+}
+
+export const entriesOf = (wire: Wire): Entries => (wire instanceof Map ? wire : expected("a map"));
+const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Surrogate}/u.test(value);
+const isWhole = (value: number) => Number.isSafeInteger(value) && !Object.is(value, -0);
+
+function checked<T extends Wire>(what: string, fits: (value: T) => boolean, read = (wire: Wire) => wire): Codec<T> {
+  const encode = (value: T) => (fits(value) ? value : expected(what));
+  return { encode, decode: (wire) => encode(read(wire) as T) };
+}
+
+function small(min: number, end: number): Codec<number> {
+  const fits = (value: number) => Number.isInteger(value) && value >= min && value < end;
+  return checked(`an integer from ${min} to ${end - 1}`, fits, (wire) =>
+    typeof wire === "bigint" ? Number(wire) : wire,
+  );
+}
+
+function big(min: bigint, end: bigint): Codec<bigint> {
+  const fits = (value: bigint) => typeof value === "bigint" && value >= min && value < end;
+  return checked(`a bigint from ${min} to ${end - 1n}`, fits, (wire) =>
+    typeof wire === "number" ? BigInt(wire) : wire,
+  );
+}
+
+export const unit = checked<null>("null", (value) => value === null);
+export const bool = checked<boolean>("a boolean", (value) => typeof value === "boolean");
+export const string = checked<string>("a string without lone surrogates", isText);
+export const char = checked<string>("one character", (value) => isText(value) && /^.$/su.test(value));
+export const [u8, u16, u32] = [8, 16, 32].map((bits) => small(0, 2 ** bits));
+export const [i8, i16, i32] = [7, 15, 31].map((bits) => small(-(2 ** bits), 2 ** bits));
+export const [u64, u128] = [64n, 128n].map((bits) => big(0n, 1n << bits));
+export const [i64, i128] = [63n, 127n].map((bits) => big(-1n << bits, 1n << bits));
+
+export const f64: Codec<number> = {
+  encode: (value) => (typeof value === "number" ? new Float(value) : expected("a number")),
+  decode: (wire) => (wire instanceof Float || isWhole(Number(i64.decode(wire))) ? Number(wire) : expected("a float")),
+};
+export const f32: Codec<number> = {
+  encode: (value) =>
+    isFinite(value) > isFinite(Math.fround(value)) ? expected("an f32") : new Float32(f64.encode(value)),
+  decode: f64.decode,
+};
+export const bytes: Codec<Uint8Array> = {
+  encode: (value) => (value instanceof Uint8Array ? value : expected("a Uint8Array")),
+  decode: (wire) => new Uint8Array(wire instanceof Uint8Array ? wire : list(u8).decode(wire)), // Frees the record.
+};
+
+/** Returns the codec of the result of a method without one. It discards what a handler returns. */
+export const nothing: Codec<void> = { encode: () => null, decode: (wire) => void unit.decode(wire) };
+
+/** Returns the codec of an `Option` whose content is never null. */
+export const option = <T>(content: Codec<T>): Codec<T | null> => ({
+  encode: (value) => (value === null || value === undefined ? null : content.encode(value)),
+  decode(wire, taken) {
+    if (!taken) return wire === null ? null : content.decode(wire);
+    return firstThatFits<T | null>([(own) => content.decode(wire, own), () => null], taken);
+  },
+});
+
+/** Returns the codec of an `Option` whose content can be null. `Some(value)` is `{ some: value }`. */
+export const nestedOption = <T>(content: Codec<T>): Codec<{ some: T } | null> =>
+  option({
+    encode(value) {
+      const wire = "some" in Object(value) ? content.encode(value.some) : expected("null or { some: value }");
+      return wire === SOME_NULL ? expected("at most one Some around null") : (wire ?? SOME_NULL);
+    },
+    decode: (wire, taken) => ({ some: content.decode(wire === SOME_NULL ? null : wire, taken) }),
+  });
+
+/** Returns the result of the first decoder that succeeds. Only its keys are added to `taken`. */
+export function firstThatFits<T>(decoders: ((taken?: Set<Wire>) => T)[], taken?: Set<Wire>): T {
+  for (const decode of decoders) {
+    try {
+      const own = taken && new Set<Wire>();
+      const value = decode(own);
+      own?.forEach((key) => taken?.add(key));
+      return value;
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+    }
+  }
+  expected("a value that fits one of the untagged variants");
+}
+
+function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, length?: number): Codec<T> {
+  function convert(items: unknown, direction: "encode" | "decode"): unknown[] {
+    if (!Array.isArray(items) || items.length !== (length ?? items.length))
+      expected(`an array of ${length ?? "any"} items`);
+    const converted: unknown[] = [];
+    try {
+      for (const item of items) converted.push(at(converted.length)[direction](item));
+    } catch (error) {
+      within(converted.length, error);
+    }
+    return converted;
+  }
+  return {
+    encode: (value) => convert(value, "encode") as Wire[],
+    decode: (wire) => convert(wire instanceof Uint8Array ? [...wire] : wire, "decode") as T,
+  };
+}
+
+/** Returns the codec of a sequence, or of an array with a fixed `length`. */
+export const list = <T>(element: Codec<T>, length?: number): Codec<T[]> => sequence(() => element, length);
+export const tuple = <T extends unknown[]>(...elements: { [I in keyof T]: Codec<T[I]> }): Codec<T> =>
+  sequence((index) => elements[index], elements.length);
+
+export const map = <K, V>(keys: Codec<K>, values: Codec<V>): Codec<Map<K, V>> => ({
+  encode(value) {
+    if (!(value instanceof Map)) expected("a Map");
+    const entries = new Map(Array.from(value, ([key, item]): [Wire, Wire] => [keys.encode(key), values.encode(item)]));
+    return entries.size === value.size ? entries : expected("a Map without equal keys");
+  },
+  decode: (wire) => new Map(Array.from(entriesOf(wire), ([key, item]) => [keys.decode(key), values.decode(item)])),
+});
+
+/** Returns a codec that is created at its first use, so that types can refer to each other. */
+export const lazy = <T>(create: () => Codec<T>, codec?: Codec<T>): Codec<T> => ({
+  encode: (value) => (codec ??= create()).encode(value),
+  decode: (wire, taken) => (codec ??= create()).decode(wire, taken),
+});
+
+/** The codec of types without a description. Its values are JSON's, as far as these are exact. */
+export const opaque: Codec<unknown> = {
+  encode(value) {
+    if (value === null || value === SOME_NULL || typeof value === "boolean") return value;
+    if (value instanceof Float || value instanceof Uint8Array) return value;
+    if (typeof value === "string") return string.encode(value);
+    if (typeof value === "bigint") return (value < 0 ? i128 : u128).encode(value);
+    if (typeof value === "number") return isWhole(value) ? BigInt(value) : new Float(value);
+    if (Array.isArray(value)) return list(opaque).encode(value);
+    if (value instanceof Map) return map(opaque, opaque).encode(value);
+    if (!value || ![null, Object.prototype].includes(Object.getPrototypeOf(value))) expected("plain data");
+    return opaque.encode(new Map(Object.entries(value).filter((entry) => entry[1] !== undefined)));
+  },
+  decode(wire) {
+    if (wire instanceof Float) return isWhole(Number(wire)) ? wire : Number(wire);
+    if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
+    if (wire instanceof Uint8Array) return bytes.decode(wire);
+    if (!(wire instanceof Map)) return Array.isArray(wire) ? list(opaque).decode(wire) : wire;
+    const entries = map(opaque, opaque).decode(wire);
+    return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
+  },
+};

@@ -1,0 +1,52 @@
+import { pack, unpack } from "./codec/msgpack.js";
+import type { Codec } from "./codec/values.js";
+import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
+
+/** The properties of a method with arguments `A`, a value or items `R`, an error `E`, and requests `Q`. */
+export interface Definition<A, R, E, Q> {
+  name: string; // `Service.method`
+  id: bigint;
+  args: Codec<A>;
+  requests?: Codec<Q>;
+  response: Codec<R>;
+  error: Codec<E>;
+  streamsResponses?: boolean;
+  idempotent?: boolean;
+  timeout?: number; // In milliseconds.
+  resume?(args: A, item: R): A; // Returns the arguments with which a stream continues after an item.
+}
+
+/** A method of a service, as generated code describes it. */
+export class Method<A = unknown, R = unknown, E = unknown, Q = unknown> {
+  readonly idBytes = new Uint8Array(8);
+
+  constructor(readonly definition: Definition<A, R, E, Q>) {
+    new DataView(this.idBytes.buffer).setBigUint64(0, definition.id, true);
+  }
+
+  /** Returns whether a call of this method has failed with the handler's own error. */
+  isError(error: unknown): error is ApplicationError<E> {
+    return error instanceof ApplicationError && error.method === this.definition.name;
+  }
+
+  /** Returns an error for the handler of this method to throw. */
+  error(value: E, errorClass?: ErrorClass): ApplicationError<E> {
+    return new ApplicationError(this.definition.name, value, errorClass);
+  }
+}
+
+export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8Array {
+  try {
+    return pack(codec.encode(value));
+  } catch (error) {
+    throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`);
+  }
+}
+
+export function decode<T>(codec: Codec<T>, message: Uint8Array): T {
+  try {
+    return codec.decode(unpack(message));
+  } catch (error) {
+    throw new RpcError("serialization", "yes", `cannot decode a message: ${messageOf(error)}`);
+  }
+}

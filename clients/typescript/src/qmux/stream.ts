@@ -1,0 +1,109 @@
+import { ByteQueue } from "../bytes.js";
+import { RpcError, Violation } from "../errors.js";
+
+export const STREAM_WINDOW = 1024 * 1024;
+const QUEUED_BYTES_MAX = 128 * 1024; // The number of unsent bytes at which a writer waits.
+const CLOSED = new RpcError("cancelled", "maybe", "the call has ended");
+
+/** A limit of bytes or of streams that this end grants. */
+export class Window {
+  used = 0;
+  #limit = 0; // The part of `released` that the peer knows.
+  released = 0;
+
+  constructor(readonly size: number) {}
+
+  take(amount: number): void {
+    if ((this.used += amount) > this.size + this.#limit) throw new Violation("it exceeded a limit of flow control");
+  }
+
+  /** Whether the peer should be told. Peers expect that at most a tenth is withheld. */
+  get isDue(): boolean {
+    return this.released - this.#limit >= Math.max(1, Math.floor(this.size / 10));
+  }
+
+  /** Moves the window, and returns the limit to announce. */
+  advance(): number {
+    return this.size + (this.#limit = this.released);
+  }
+}
+
+/** Both directions of a stream of QMux. Its user must call `close`, after which the connection can forget it. */
+export class Stream {
+  onEnd?: () => void; // Called when the peer ends, resets or stops the stream, and when the connection ends.
+  readonly incoming = new ByteQueue();
+  readonly window = new Window(STREAM_WINDOW);
+  hasEnded = false; // Whether the peer has finished or reset its direction.
+  error?: RpcError; // Why no more data arrives, unless the peer has finished.
+  isClosed = false;
+  isStopSent = false;
+  readonly outgoing = new ByteQueue();
+  sent = 0; // The number of bytes that the socket has taken.
+  limit = 0; // The offset up to which the peer has raised its window.
+  end?: "finish" | "reset"; // How this end's direction ends.
+  isEndSent = false;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(
+    readonly id: number,
+    readonly schedule: (stream: Stream) => void,
+  ) {
+    if (id % 4 === 2) this.hasEnded = true;
+    if (id % 4 === 3) [this.end, this.isEndSent] = ["finish", true];
+  }
+
+  changed(): Promise<void> {
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  notify(): void {
+    while (this.#waiting.length > 0) this.#waiting.shift()?.();
+  }
+
+  /** Removes bytes from `incoming`, so that the peer may send more. */
+  read(size: number): Uint8Array {
+    this.window.released += size;
+    if (this.window.isDue) this.schedule(this);
+    return this.incoming.take(size);
+  }
+
+  /** Returns the queue to which data is appended. The data is discarded if this direction has ended. */
+  write(): ByteQueue {
+    this.schedule(this);
+    return this.end ? new ByteQueue() : this.outgoing;
+  }
+
+  get isFull(): boolean {
+    return this.outgoing.length >= QUEUED_BYTES_MAX;
+  }
+
+  /** Waits until the stream has room for more data. Returns `false` if this direction has ended. */
+  async writable(): Promise<boolean> {
+    while (this.isFull) await this.changed();
+    return !this.end;
+  }
+
+  /** Ends this direction after the data that was written. */
+  finish(): void {
+    this.end ??= "finish";
+    this.schedule(this);
+  }
+
+  /** Aborts this direction, and discards the unsent data. */
+  reset(): void {
+    if (!this.isEndSent) this.end = "reset";
+    this.outgoing.take();
+    this.schedule(this);
+    this.notify();
+  }
+
+  /** Stops reading, and resets this direction unless it is finished. Readers fail with `error`. */
+  close(error = CLOSED): void {
+    if (this.isClosed) return;
+    [this.isClosed, this.error, this.onEnd] = [true, error, undefined];
+    this.incoming.take();
+    if (!this.end) this.reset();
+    this.schedule(this);
+    this.notify();
+  }
+}

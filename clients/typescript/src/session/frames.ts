@@ -1,0 +1,125 @@
+// The frames of rpcnet/1, as docs/WIRE.md describes them.
+
+import { ByteQueue, EMPTY, Reader, utf8 } from "../bytes.js";
+import { RpcError, tooLarge, Violation } from "../errors.js";
+import type { Stream } from "../qmux/stream.js";
+
+export const StreamKind = { control: 1, lane: 2, call: 3, response: 4, streaming: 5 };
+export const [HELLO, PING, PONG, GO_AWAY, CANCEL] = [0x81, 0x02, 0x03, 0x84, 0x12];
+export const [REQUEST, RESPONSE, LANE, STARTED, FRAGMENT, MESSAGE, END] = [0x90, 0x91, 0x92, 0x93, 0xa0, 0xa1, 0xa2];
+export const Status = { ok: 0x00, application: 0x01 };
+export const Refused = { unknown: 0x10, overloaded: 0x11, draining: 0x12, size: 0x13, malformed: 0x14, field: 0x16 };
+export const Failed = { internal: 0x20, cancelled: 0x21, deadline: 0x22, size: 0x23, stopped: 0x24 };
+export const PART_BYTES_MAX = 64 * 1024; // The largest message on a lane, and the largest fragment.
+const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + 16 * 1024;
+const [MAGIC, VERSION, DUPLEX] = [utf8.encode("rpcn"), 1, 1 << 4];
+const [METADATA, ERROR_CLASS] = [0x01, 0x07];
+export const NO_FIELDS = Uint8Array.of(0);
+
+export type Frame = { type: number; payload: Reader };
+export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boolean };
+export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
+export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
+
+function pollFrame(stream: Stream): Frame | undefined {
+  const { incoming } = stream;
+  if (incoming.length < 4) return undefined;
+  const size = incoming.peek(1) | (incoming.peek(2) << 8) | (incoming.peek(3) << 16);
+  if (size > PAYLOAD_BYTES_MAX) throw new Violation("a frame is too long");
+  if (incoming.length >= 4 + size)
+    return { type: incoming.peek(0), payload: new Reader(stream.read(4 + size).subarray(4)) };
+}
+
+/** Waits for more data. Throws if the stream has ended. */
+function moreData(stream: Stream): Promise<void> {
+  if (stream.error) throw stream.error;
+  if (stream.hasEnded) throw new RpcError("truncated", "maybe", "the stream ended before it was complete");
+  return stream.changed();
+}
+
+/** Passes frames to their handlers until the stream ends. With `replies`, it waits while the peer does not read. */
+export async function eachFrame(stream: Stream, handlers: Record<number, (payload: Reader) => void>, replies = false) {
+  for (;;) {
+    const frame = pollFrame(stream);
+    if (frame && frame.type in handlers) handlers[frame.type](frame.payload);
+    else if (frame && frame.type >= 0x80) throw new Violation(`unexpected frame ${frame.type}`);
+    else if (!frame && stream.hasEnded && !stream.error && stream.incoming.length === 0) return;
+    else if (!frame) await moreData(stream);
+    if (replies && stream.isFull) await stream.writable();
+  }
+}
+
+/** Returns the next frame that cannot be ignored. It must have one of these types. */
+export async function nextFrame(stream: Stream, ...types: number[]): Promise<Frame> {
+  for (;;) {
+    const frame = pollFrame(stream);
+    if (!frame) await moreData(stream);
+    else if (types.includes(frame.type)) return frame;
+    else if (frame.type >= 0x80) throw new Violation(`unexpected frame ${frame.type}`);
+  }
+}
+
+export async function readKind(stream: Stream): Promise<number> {
+  while (stream.incoming.length === 0) await moreData(stream);
+  return stream.read(1)[0];
+}
+
+/** Reads a message of up to `limit` bytes, whose first frame may have been read. */
+export async function readMessage(stream: Stream, limit: number, frame?: Frame): Promise<Uint8Array> {
+  for (const parts = new ByteQueue(); ; frame = undefined) {
+    const { type, payload } = frame ?? (await nextFrame(stream, FRAGMENT, MESSAGE));
+    if (parts.length + payload.left > limit) throw tooLarge(limit, "yes");
+    if (type === MESSAGE) return parts.length > 0 ? parts.push(payload.bytes).take() : payload.bytes;
+    parts.push(payload.bytes);
+  }
+}
+
+/** Writes the head of a frame, and returns the queue for its payload. */
+export const putFrame = (stream: Stream, type: number, size: number) => stream.write().uint(type + size * 256, 4);
+
+export function putMessage(stream: Stream, message: Uint8Array): void {
+  for (; message.length > PART_BYTES_MAX; message = message.subarray(PART_BYTES_MAX)) {
+    putFrame(stream, FRAGMENT, PART_BYTES_MAX).push(message.subarray(0, PART_BYTES_MAX));
+  }
+  putFrame(stream, MESSAGE, message.length).push(message);
+}
+
+export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello): void {
+  const out = putFrame(stream, HELLO, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
+  out.uint(messageBytesMax, 8).uint(isDuplex ? DUPLEX : 0, 4);
+}
+
+/** Reads the peer's hello. Returns `undefined` if there is no common version. */
+export async function readHello(stream: Stream): Promise<Hello | undefined> {
+  const { payload } = await nextFrame(stream, HELLO);
+  if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
+  if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
+  const [callsMax, messageBytesMax] = [payload.uint(4), payload.uint(8)];
+  return { callsMax, messageBytesMax, isDuplex: payload.left >= 4 && (payload.uint(4) & DUPLEX) !== 0 };
+}
+
+/** Encodes the flags and the fields of a head. */
+export function encodeFields(metadata = EMPTY, errorClass = 0): Uint8Array {
+  const fields = new ByteQueue();
+  if (metadata.length > 0) fields.uint(METADATA, 1).uint(metadata.length, 2).push(metadata);
+  if (errorClass > 0) fields.uint(ERROR_CLASS, 1).uint(1, 2).uint(errorClass, 1);
+  return fields.length > 0 ? new ByteQueue().uint(1, 1).uint(fields.length, 2).push(fields.take()).take() : NO_FIELDS;
+}
+
+/** Reads the flags and the fields of a head. Rows and all critical fields are unsupported. */
+export function readFields(reader: Reader): Fields {
+  const flags = reader.uint(1);
+  if (flags > 3) throw new Violation("a head has unknown flags");
+  const fields: Fields = { isUnsupported: flags > 1 };
+  for (const list = flags & 1 && new Reader(reader.take(reader.uint(2))); list && list.left > 0;) {
+    const [tag, value] = [list.uint(1), list.take(list.uint(2))];
+    if (tag === METADATA) fields.metadata = value;
+    if (tag === ERROR_CLASS) fields.errorClass = value[0];
+    fields.isUnsupported ||= tag >= 0x80;
+  }
+  return fields;
+}
+
+export function readResponse(reader: Reader): Response {
+  return { id: reader.uint(4), status: reader.uint(1), fields: readFields(reader), message: reader.take() };
+}

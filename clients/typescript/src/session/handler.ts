@@ -1,0 +1,98 @@
+// An incoming call, and what its handler sees of it.
+
+import { EMPTY, type Reader, utf8 } from "../bytes.js";
+import { statusError, Violation } from "../errors.js";
+import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
+import type { Method } from "../method.js";
+import { DELAY_MAX } from "./call.js";
+import { encodeFields, Failed, readFields } from "./frames.js";
+
+/** What a handler knows about its call. */
+export interface Context {
+  /** Aborted when the call is cancelled, its deadline passes, or the connection is lost. */
+  readonly signal: AbortSignal;
+  readonly metadata: Metadata;
+  /** Returns the milliseconds until the deadline, or `undefined` if there is none. */
+  timeLeft(): number | undefined;
+  /** Adds metadata to the response, or to the start of a stream. Throws if it is invalid. */
+  setMetadata(metadata: MetadataInit): void;
+}
+
+/** The items that a handler or a caller provides. */
+export type Items<T> = AsyncIterable<T> | Iterable<T>;
+type Handle<A, R, Q> = (args: A, context: Context, requests: AsyncIterable<Q>) => R | Items<R> | Promise<R | Items<R>>;
+export type Route = { method: Method; handle: Handle<unknown, unknown, unknown> };
+/** The handlers of a service, as a generated `serve…` function returns them. */
+export type Service = Route[];
+
+/** Joins a method and its handler. Generated code calls this. */
+export const route = <A, R, E, Q>(method: Method<A, R, E, Q>, handle: Handle<A, R, Q>) => ({ method, handle }) as Route;
+
+export function iteratorOf<T>(items: unknown): AsyncIterator<T> | Iterator<T> {
+  const iterable = items as AsyncIterable<T> & Iterable<T>;
+  return iterable[Symbol.asyncIterator]?.() ?? iterable[Symbol.iterator]();
+}
+
+/** An incoming call. It has exactly one reply, which a cancellation or the deadline sends in place of the handler. */
+export class Invocation implements Context {
+  readonly id: number;
+  readonly methodId: bigint;
+  readonly metadata: Metadata;
+  readonly isUnsupported: boolean;
+  hasReplied = false;
+  readonly #send: (status: number, fields: Uint8Array, message: Uint8Array) => void;
+  readonly #deadline?: number;
+  readonly #timer?: ReturnType<typeof setTimeout>;
+  readonly #controller = new AbortController();
+  readonly signal = this.#controller.signal;
+  #responseMetadata = EMPTY;
+
+  constructor(head: Reader, send: (status: number, fields: Uint8Array, message: Uint8Array) => void) {
+    const [id, timeLeft, low, high, fields] = [
+      head.uint(4),
+      head.uint(4),
+      head.uint(4),
+      head.uint(4),
+      readFields(head),
+    ];
+    const metadata = decodeMetadata(fields.metadata ?? EMPTY);
+    if (!metadata) throw new Violation("a request has invalid metadata");
+    [this.id, this.methodId, this.metadata] = [id, (BigInt(high) << 32n) | BigInt(low), metadata];
+    [this.isUnsupported, this.#send] = [fields.isUnsupported, send];
+    // The handler stops a little early, so that the caller gets the reply before its own deadline.
+    const time = timeLeft - Math.min(timeLeft / 32, 100);
+    if (time > 0) this.#deadline = performance.now() + time;
+    if (time > 0 && time <= DELAY_MAX) this.#timer = setTimeout(() => this.abort(Failed.deadline), time);
+  }
+
+  timeLeft(): number | undefined {
+    return this.#deadline && Math.max(0, this.#deadline - performance.now());
+  }
+
+  setMetadata(metadata: MetadataInit): void {
+    this.#responseMetadata = encodeMetadata(decodeMetadata(this.#responseMetadata), metadata);
+  }
+
+  /** Returns the flags and fields for a head, with the metadata that was set since the last head. */
+  takeFields(errorClass?: number): Uint8Array {
+    const fields = encodeFields(this.#responseMetadata, errorClass);
+    this.#responseMetadata = EMPTY;
+    return fields;
+  }
+
+  /** Sends the reply, unless there was one. Text is a description for people. */
+  reply(status: number, message: Uint8Array | string = EMPTY, errorClass?: number): void {
+    if (this.hasReplied) return;
+    this.hasReplied = true;
+    clearTimeout(this.#timer);
+    const encoded = typeof message === "string" ? utf8.encode(message.slice(0, 1000)) : message;
+    this.#send(status, this.takeFields(errorClass), encoded);
+  }
+
+  /** Replies in place of the handler, and tells it to stop. */
+  abort(status = Failed.cancelled): void {
+    if (this.hasReplied) return;
+    this.reply(status);
+    this.#controller.abort(statusError(status, ""));
+  }
+}

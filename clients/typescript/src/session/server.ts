@@ -1,0 +1,175 @@
+// The serving half of a connection on which both ends make calls.
+
+import { EMPTY, type Reader } from "../bytes.js";
+import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
+import { decode, encode, type Method } from "../method.js";
+import { UNIDIRECTIONAL } from "../qmux/mux.js";
+import type { Stream } from "../qmux/stream.js";
+import type { Connection } from "./connection.js";
+import { CANCEL, eachFrame, END, Failed, FRAGMENT, GO_AWAY, LANE, MESSAGE, nextFrame, PING, PONG } from "./frames.js";
+import { NO_FIELDS, PART_BYTES_MAX, putFrame, putHello, putMessage, readHello, readKind } from "./frames.js";
+import { readMessage, Refused, REQUEST, RESPONSE, STARTED, Status, StreamKind } from "./frames.js";
+import { Invocation, iteratorOf } from "./handler.js";
+
+const CALLS_MAX = 4096;
+
+export class Server {
+  isDone = false; // Whether the peer makes no more calls, and has all responses.
+  #control?: Stream;
+  #responseBytesMax?: number; // Set by the peer's hello.
+  #goAway?: number; // The milliseconds that the go-away frame announces, once it is due.
+  readonly #running = [0, 0]; // The unary and the streaming calls, until their handlers return or their replies leave.
+
+  constructor(readonly connection: Connection) {}
+
+  /** Asks the peer to make no more calls. It must be called at most once. */
+  goAway(timeLeft: number): void {
+    this.#goAway = timeLeft;
+    if (this.#control && this.#responseBytesMax !== undefined) putFrame(this.#control, GO_AWAY, 4).uint(timeLeft, 4);
+  }
+
+  /** Serves a bidirectional stream that the peer has opened. */
+  async accept(stream: Stream): Promise<void> {
+    const kind = await readKind(stream);
+    if (kind === StreamKind.control && !this.#control) return this.#serveControl((this.#control = stream));
+    if (this.#responseBytesMax === undefined) throw new Violation("it opened a stream before the hellos");
+    if (kind === StreamKind.lane) return this.#serveLane(stream);
+    if (kind !== StreamKind.call && kind !== StreamKind.streaming) throw new Violation("unexpected kind of stream");
+    const call = new Invocation((await nextFrame(stream, REQUEST)).payload, (...reply) => replyOn(stream, 0, ...reply));
+    stream.onEnd = () => call.abort(); // The peer keeps its direction open until it has the response.
+    try {
+      if (stream.hasEnded || stream.error) return;
+      const message = await readMessage(stream, this.connection.settings.maxMessageSize);
+      await this.#run(call, message, kind === StreamKind.streaming ? stream : undefined);
+    } catch (error) {
+      if (!(error instanceof RpcError) || error.kind !== "messageTooLarge") throw error;
+      call.reply(Refused.size);
+    } finally {
+      call.abort();
+    }
+  }
+
+  async #serveControl(control: Stream): Promise<void> {
+    const [hello, messageBytesMax] = [await readHello(control), this.connection.settings.maxMessageSize];
+    if (!hello) throw new Violation("its second hello has another version");
+    this.#responseBytesMax = hello.messageBytesMax;
+    putHello(control, { callsMax: CALLS_MAX, messageBytesMax, isDuplex: true });
+    if (this.#goAway !== undefined) this.goAway(this.#goAway);
+    await eachFrame(control, { [PING]: ({ bytes }) => putFrame(control, PONG, bytes.length).push(bytes) }, true);
+    this.isDone = true;
+    this.connection.update();
+    await closed(control);
+  }
+
+  async #serveLane(lane: Stream): Promise<void> {
+    const calls = new Map<number, Invocation>();
+    const onRequest = (payload: Reader) => {
+      const call: Invocation = new Invocation(payload, (status, fields, message) => {
+        calls.delete(call.id);
+        if (message.length <= PART_BYTES_MAX) putResponse(lane, call.id, status, fields, message);
+        else void this.#replyLarge(lane, call.id, (stream) => replyOn(stream, call.id, status, fields, message));
+      });
+      if (call.id >= CALLS_MAX || calls.has(call.id)) throw new Violation("it used an invalid call id");
+      calls.set(call.id, call);
+      void this.#run(call, payload.take());
+    };
+    try {
+      await eachFrame(lane, { [REQUEST]: onRequest, [CANCEL]: (id) => calls.get(id.uint(4))?.abort() }, true);
+      await closed(lane); // A peer that has finished its direction still gets its responses.
+    } finally {
+      calls.forEach((call) => call.abort());
+    }
+  }
+
+  async #replyLarge(lane: Stream, id: number, reply: (stream: Stream) => void): Promise<void> {
+    const stream = this.connection.mux.open(UNIDIRECTIONAL);
+    stream.write().uint(StreamKind.response, 1);
+    putFrame(stream, LANE, 8).uint(lane.id, 8);
+    reply(stream);
+    this.#running[0]++;
+    while (stream.outgoing.length > 0) await stream.changed();
+    this.#running[0]--;
+    if (stream.end === "reset") putResponse(lane, id, Failed.cancelled, NO_FIELDS, EMPTY); // The peer has stopped it.
+  }
+
+  /** Runs the handler, and replies. `stream` is the stream of a streaming call. */
+  async #run(call: Invocation, message: Uint8Array, stream?: Stream): Promise<void> {
+    const [{ routes, maxMessageSize, onHandlerError }, shape] = [this.connection.settings, stream ? 1 : 0];
+    const route = routes?.get(call.methodId);
+    if (call.isUnsupported || !route) return call.reply(route ? Refused.field : Refused.unknown);
+    if (message.length > maxMessageSize) return call.reply(Refused.size);
+    if (call.hasReplied || this.#running[shape] >= CALLS_MAX) return call.reply(Refused.overloaded);
+    const [{ method }, { name, args, requests, streamsResponses, error: errors }] = [route, route.method.definition];
+    if (!(requests || streamsResponses) !== !stream) return call.reply(Refused.malformed, "wrong kind of call");
+    let hasStarted = false;
+    const respond = async (decoded: unknown) => {
+      hasStarted = true;
+      const result = await route.handle(decoded, call, this.#requests(method, stream));
+      if (stream && streamsResponses) await this.#sendItems(call, method, stream, result);
+      else call.reply(Status.ok, this.#limited(call, encode(method.definition.response, result, "yes")));
+    };
+    this.#running[shape]++;
+    try {
+      await respond(decode(args, message)).catch((error) => {
+        if (!method.isError(error)) throw error;
+        const errorClass = error.errorClass && CLASSES.indexOf(error.errorClass) + 1;
+        call.reply(Status.application, this.#limited(call, encode(errors, error.value, "yes")), errorClass);
+      });
+    } catch (error) {
+      if (hasStarted && !call.hasReplied) queueMicrotask(() => onHandlerError(error, name));
+      call.reply(hasStarted ? Failed.internal : Refused.malformed, hasStarted ? "" : messageOf(error));
+    }
+    this.#running[shape]--;
+  }
+
+  /** Fails the call if a message is too large for the peer. */
+  #limited(call: Invocation, message: Uint8Array): Uint8Array {
+    if (message.length > (this.#responseBytesMax ?? 0)) call.abort(Failed.size);
+    return message;
+  }
+
+  /** Yields the requests of a streaming call. Ends regularly only if all of them have arrived. */
+  async *#requests({ definition: { requests } }: Method, stream?: Stream): AsyncGenerator<unknown> {
+    try {
+      for (let frame; requests && stream && (frame = await nextFrame(stream, FRAGMENT, MESSAGE, END)).type !== END;) {
+        yield decode(requests, await readMessage(stream, this.connection.settings.maxMessageSize, frame));
+      }
+    } catch (error) {
+      throw this.connection.check(error);
+    }
+  }
+
+  async #sendItems(call: Invocation, { definition }: Method, stream: Stream, items: unknown): Promise<void> {
+    const [iterator, fields] = [iteratorOf(items), call.takeFields()];
+    putFrame(stream, STARTED, fields.length).push(fields);
+    try {
+      while (await stream.writable()) {
+        const { done, value } = await iterator.next();
+        if (done) return call.reply(Status.ok);
+        putMessage(stream, this.#limited(call, encode(definition.response, value, "yes")));
+      }
+    } finally {
+      await iterator.return?.();
+    }
+  }
+}
+
+/** Waits until the peer stops a stream, or the connection ends. */
+async function closed(stream: Stream): Promise<void> {
+  while (!stream.end) await stream.changed();
+}
+
+function putResponse(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {
+  putFrame(stream, RESPONSE, 5 + fields.length + message.length)
+    .uint(id, 4)
+    .uint(status, 1)
+    .push(fields)
+    .push(message);
+}
+
+function replyOn(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {
+  putResponse(stream, id, status, fields, EMPTY);
+  putMessage(stream, message);
+  stream.finish();
+  stream.close();
+}
