@@ -1,0 +1,289 @@
+//! Translates types into TypeScript's types, and into expressions for their codecs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rpcnet::reflection::{
+    EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+};
+
+use super::{
+    syntax::{block, comment, indent, literal, property},
+    untagged,
+};
+use crate::generate::{names::Scope, types};
+
+/// A type in TypeScript, and its codec.
+pub(super) struct Typed {
+    pub(super) ty: String,
+    pub(super) codec: String,
+}
+
+impl Typed {
+    pub(super) fn new(ty: impl Into<String>, codec: impl Into<String>) -> Self {
+        Self { ty: ty.into(), codec: codec.into() }
+    }
+
+    fn opaque() -> Self {
+        Self::new("unknown", "codec.opaque")
+    }
+}
+
+/// The structs and enums of a module.
+pub(super) struct Types<'a> {
+    definitions: BTreeMap<&'a str, &'a TypeDefinition>,
+    documentation: BTreeMap<&'a String, &'a String>,
+    /// The identifiers of each type and of its codec.
+    names: BTreeMap<&'a str, (String, String)>,
+}
+
+/// The value of `codec.UNKNOWN`.
+const UNKNOWN_TAG: &str = "(unknown)";
+
+impl<'a> Types<'a> {
+    pub(super) fn new(services: &'a [ServiceDescription], scope: &mut Scope) -> Self {
+        let definitions = types::all(services);
+        let names: Vec<_> = definitions.keys().map(|name| (*name, scope.add(name))).collect();
+        let names = names.into_iter().map(|(name, ty)| (name, (ty.clone(), scope.add(&format!("{ty}Codec")))));
+        let documentation = services.iter().flat_map(|service| &service.type_documentation).collect();
+        Self { names: names.collect(), definitions, documentation }
+    }
+
+    /// Returns the declarations of all types and their codecs.
+    pub(super) fn declarations(&self) -> Result<String, String> {
+        let declare = |(name, (ty, codec)): (&&str, &(String, String))| {
+            let typed = self.definition(name).map_err(|problem| format!("cannot generate `{name}`: {problem}"))?;
+            let documentation = comment(self.documentation.get(&(*name).to_owned()).map_or("", |text| text));
+            let declaration = match self.definitions.get(name) {
+                Some(TypeDefinition::Struct(Fields::Named(fields))) if !fields.is_empty() => {
+                    format!("interface {ty} {}", typed.ty)
+                }
+                _ => format!("type {ty} ={}{};", if typed.ty.starts_with('\n') { "" } else { " " }, typed.ty),
+            };
+            let codec = format!("const {codec}: rpcnet.Codec<{ty}> = codec.lazy<{ty}>(() => {});", typed.codec);
+            Ok(format!("\n{documentation}export {declaration}\nexport {codec}\n"))
+        };
+        self.names.iter().map(declare).collect()
+    }
+
+    /// Returns the definition of a type, through all newtypes. [`types::unify`] has refused endless ones.
+    pub(super) fn definition_of(&self, ty: &'a Type) -> Option<&'a TypeDefinition> {
+        let Type::Named(name) = self.resolve(ty) else { return None };
+        self.definitions.get(&**name).copied()
+    }
+
+    /// Returns the type within all newtypes.
+    pub(super) fn resolve(&self, ty: &'a Type) -> &'a Type {
+        let Type::Named(name) = ty else { return ty };
+        match self.definitions.get(&**name) {
+            Some(TypeDefinition::Struct(Fields::Newtype(inner))) => self.resolve(inner),
+            _ => ty,
+        }
+    }
+
+    /// Returns whether a type becomes `unknown`.
+    pub(super) fn is_opaque(&self, ty: &'a Type) -> bool {
+        matches!(self.resolve(ty), Type::Opaque { .. }) || self.definition_of(ty).is_some_and(is_hidden)
+    }
+
+    /// Returns whether a value of the type can be nil on the wire.
+    pub(super) fn can_be_nil(&self, ty: &'a Type) -> bool {
+        let (mut unvisited, mut seen) = (vec![ty], BTreeSet::new());
+        while let Some(ty) = unvisited.pop() {
+            match (self.resolve(ty), self.definition_of(ty)) {
+                (Type::Optional(_) | Type::Primitive(Primitive::Unit), _) => return true,
+                (_, Some(TypeDefinition::Struct(Fields::Unit))) => return true,
+                _ if self.is_opaque(ty) => return true,
+                (Type::Named(name), Some(TypeDefinition::Enum { tagging: EnumRepresentation::Untagged, variants }))
+                    if seen.insert(name) =>
+                {
+                    for variant in variants {
+                        match &variant.fields {
+                            Fields::Unit => return true,
+                            Fields::Newtype(ty) => unvisited.push(ty),
+                            _ => {}
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        false
+    }
+
+    pub(super) fn of(&self, ty: &'a Type) -> Result<Typed, String> {
+        let list = |element: &'a Type, length: String| -> Result<Typed, String> {
+            let Typed { ty, codec } = self.of(element)?;
+            let ty = if matches!(element, Type::Optional(_)) { format!("({ty})") } else { ty };
+            Ok(Typed::new(format!("{ty}[]"), format!("codec.list({codec}{length})")))
+        };
+        Ok(match ty {
+            Type::Primitive(primitive) => of_primitive(*primitive)?,
+            Type::Text(_) => of_primitive(Primitive::Str)?,
+            Type::Binary => Typed::new("Uint8Array", "codec.bytes"),
+            Type::List(element) if **element == Type::Primitive(Primitive::U8) => self.of(&Type::Binary)?,
+            Type::List(element) => list(element, String::new())?,
+            Type::Array(element, length) => list(element, format!(", {length}"))?,
+            Type::Optional(content) if self.is_opaque(content) => Typed::opaque(),
+            Type::Optional(content) => match (self.of(content)?, self.can_be_nil(content)) {
+                (Typed { ty, codec }, false) => Typed::new(format!("{ty} | null"), format!("codec.option({codec})")),
+                (Typed { ty, codec }, true) => {
+                    Typed::new(format!("{{ some: {ty} }} | null"), format!("codec.nestedOption({codec})"))
+                }
+            },
+            Type::Tuple(elements) => self.tuple(elements)?,
+            Type::Map(key, value) => {
+                let (key, value) = (self.of(key)?, self.of(value)?);
+                let codec = format!("codec.map({}, {})", key.codec, value.codec);
+                Typed::new(format!("Map<{}, {}>", key.ty, value.ty), codec)
+            }
+            Type::Named(name) => {
+                let (ty, codec) = self.names.get(&**name).ok_or_else(|| format!("`{name}` is not defined"))?;
+                Typed::new(ty, codec)
+            }
+            Type::Opaque { .. } => Typed::opaque(),
+            _ => return Err(UNSUPPORTED.into()),
+        })
+    }
+
+    fn tuple(&self, elements: &'a [Type]) -> Result<Typed, String> {
+        let typed = elements.iter().map(|element| self.of(element).map(|typed| (typed.ty, typed.codec)));
+        let (types, codecs): (Vec<_>, Vec<_>) = typed.collect::<Result<_, _>>()?;
+        Ok(Typed::new(format!("[{}]", types.join(", ")), format!("codec.tuple({})", codecs.join(", "))))
+    }
+
+    /// Translates named fields. `unknown` is the second argument of `codec.struct`, if there is one.
+    pub(super) fn object(&self, fields: &'a [Field], unknown: Option<&str>) -> Result<Typed, String> {
+        let (mut properties, mut members, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for field in fields {
+            if !names.insert(&field.name) {
+                return Err(format!("two fields have the name `{}`: rename one", field.name));
+            }
+            let Typed { ty, codec } = self.of(&field.ty)?;
+            let (optional, name) = (field.optional || field.uncertain, property(&field.name));
+            let mark = if optional || field.omitted { "?" } else { "" };
+            properties.push(format!("{}{name}{mark}: {ty};", comment(&field.documentation)));
+            let flags = [("optional", optional), ("omitted", field.omitted), ("flattened", field.flattened)];
+            let flags: Vec<_> = flags.iter().filter(|flag| flag.1).map(|flag| format!(", {}: true", flag.0)).collect();
+            // A flattened map takes all entries that are left.
+            let takes_all = matches!(self.resolve(&field.ty), Type::Map(..)) || self.is_opaque(&field.ty);
+            let order = if field.flattened { 1 + u8::from(takes_all) } else { 0 };
+            members.push((order, member(&field.name, field.written_as.as_deref(), Some(&codec), &flags.concat())));
+        }
+        if members.iter().filter(|(order, _)| *order == 2).count() > 1 {
+            return Err("the entries of two flattened maps cannot be told apart: remove one `flatten`".into());
+        }
+        members.sort_by_key(|(order, _)| *order);
+        let unknown = unknown.or(fields.iter().any(|field| field.denies_unknown).then_some("denied"));
+        let unknown = unknown.map(|unknown| format!(", {}", literal(unknown))).unwrap_or_default();
+        let members = block("[", members.into_iter().map(|(_, member)| member), "]");
+        let ty = if fields.is_empty() { "object".to_owned() } else { block("{", properties, "}") };
+        Ok(Typed::new(ty, format!("codec.struct({members}{unknown})")))
+    }
+
+    /// Returns `None` if there are no fields.
+    fn fields(&self, fields: &'a Fields) -> Result<Option<Typed>, String> {
+        match fields {
+            Fields::Unit => Ok(None),
+            Fields::Newtype(ty) => self.of(ty).map(Some),
+            Fields::Tuple(types) => self.tuple(types).map(Some),
+            Fields::Named(fields) => self.object(fields, None).map(Some),
+            _ => Err(UNSUPPORTED.into()),
+        }
+    }
+
+    fn definition(&self, name: &str) -> Result<Typed, String> {
+        match self.definitions.get(name) {
+            Some(definition) if is_hidden(definition) => Ok(Typed::opaque()),
+            Some(TypeDefinition::Struct(fields)) => {
+                self.fields(fields)?.map_or_else(|| of_primitive(Primitive::Unit), Ok)
+            }
+            Some(TypeDefinition::Enum { tagging, variants }) => self.enumeration(tagging, variants),
+            _ => Err(UNSUPPORTED.into()),
+        }
+    }
+
+    fn enumeration(&self, tagging: &EnumRepresentation, variants: &'a [Variant]) -> Result<Typed, String> {
+        let is_plain = variants.iter().all(|variant| variant.fields == Fields::Unit);
+        let (tag, content, function) = match tagging {
+            EnumRepresentation::External => ((!is_plain).then_some("tag"), Some("value"), "external(".to_owned()),
+            EnumRepresentation::Internal(tag) => (Some(&**tag), None, format!("withTag([{}], ", literal(tag))),
+            EnumRepresentation::Adjacent(tag, content) => {
+                (Some(&**tag), Some(&**content), format!("withTag([{}, {}], ", literal(tag), literal(content)))
+            }
+            EnumRepresentation::Untagged => {
+                untagged::check(self, variants)?;
+                (Some("tag"), Some("value"), "untagged(".to_owned())
+            }
+            _ => return Err(UNSUPPORTED.into()),
+        };
+        let (mut alternatives, mut members, mut accepts_other) = (String::new(), Vec::new(), "");
+        for variant in variants {
+            let is_other = variant.name == OTHER_VARIANTS;
+            let data = match (content, tag) {
+                (None, Some(tag)) => self.beside_tag(&variant.fields, tag)?,
+                _ => self.fields(&variant.fields)?,
+            };
+            let name = literal(if is_other { UNKNOWN_TAG } else { &variant.name });
+            let alternative = match (tag.map(property), content.map(property), &data) {
+                (None, ..) => name,
+                (Some(tag), _, None) => format!("{{ {tag}: {name} }}"),
+                (Some(tag), None, Some(data)) => format!("({{ {tag}: {name} }} & {})", data.ty),
+                (Some(tag), Some(content), Some(data)) => format!("{{ {tag}: {name}; {content}: {} }}", data.ty),
+            };
+            alternatives.extend(["\n", &indent(&format!("{}| {alternative}", comment(&variant.documentation)))]);
+            if is_other {
+                accepts_other = ", true";
+            } else {
+                let codec = data.as_ref().map(|data| &*data.codec);
+                members.push(member(&variant.name, variant.written_as.as_deref(), codec, ""));
+            }
+        }
+        let ty = if variants.is_empty() { "never".to_owned() } else { alternatives };
+        Ok(Typed::new(ty, format!("codec.{function}{}{accepts_other})", block("[", members, "]"))))
+    }
+
+    /// Translates the data of a variant whose entries stand beside the tag. Data other than a struct is in `value`.
+    fn beside_tag(&self, fields: &'a Fields, tag: &str) -> Result<Option<Typed>, String> {
+        let Fields::Newtype(ty) = fields else { return self.fields(fields) };
+        match (self.resolve(ty), self.definition_of(ty)) {
+            (_, Some(TypeDefinition::Struct(Fields::Named(_)))) => self.fields(fields),
+            (Type::Primitive(Primitive::Unit), _) | (_, Some(TypeDefinition::Struct(Fields::Unit))) => Ok(None),
+            _ => {
+                let (Typed { ty, codec }, name) = (self.of(ty)?, if tag == "value" { "data" } else { "value" });
+                let member = member(name, None, Some(&codec), ", flattened: true");
+                Ok(Some(Typed::new(format!("{{ {name}: {ty} }}"), format!("codec.struct([{member}])"))))
+            }
+        }
+    }
+}
+
+const UNSUPPORTED: &str = "it has a type that this version cannot translate: update `rpcnet`";
+
+/// Returns whether a part of the definition itself is not described.
+fn is_hidden(definition: &TypeDefinition) -> bool {
+    match definition {
+        TypeDefinition::Enum { variants, .. } => variants.iter().any(|variant| variant.fields == Fields::Opaque),
+        other => *other == TypeDefinition::Struct(Fields::Opaque),
+    }
+}
+
+/// Returns the description of a field or variant for a codec.
+fn member(name: &str, written_as: Option<&str>, codec: Option<&str>, flags: &str) -> String {
+    let written_as = written_as.map(|name| format!(", writtenAs: {}", literal(name))).unwrap_or_default();
+    let codec = codec.map(|codec| format!(", codec: {codec}")).unwrap_or_default();
+    format!("{{ name: {}{written_as}{codec}{flags} }},", literal(name))
+}
+
+fn of_primitive(primitive: Primitive) -> Result<Typed, String> {
+    use Primitive::{Bool, Char, F32, F64, I8, I16, I32, I64, I128, Str, U8, U16, U32, U64, U128, Unit};
+    let ty = match primitive {
+        Bool => "boolean",
+        I8 | I16 | I32 | U8 | U16 | U32 | F32 | F64 => "number",
+        I64 | I128 | U64 | U128 => "bigint",
+        Char | Str => "string",
+        Unit => "null",
+        _ => return Err(UNSUPPORTED.into()),
+    };
+    let name = if primitive == Str { "string".to_owned() } else { format!("{primitive:?}").to_lowercase() };
+    Ok(Typed::new(ty, format!("codec.{name}")))
+}

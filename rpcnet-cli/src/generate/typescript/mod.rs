@@ -1,0 +1,33 @@
+//! Generates a TypeScript module for the npm package in `clients/typescript`.
+
+mod definitions;
+mod service;
+mod syntax;
+#[cfg(test)]
+mod tests;
+mod untagged;
+
+use rpcnet::reflection::ServiceDescription;
+
+use self::definitions::Types;
+use super::names::Scope;
+
+const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n\nconst { codec } = rpcnet;\n";
+
+/// The keywords of TypeScript, and the names that the module uses itself.
+const RESERVED: &str = "any arguments as async await bigint boolean break case catch class const continue debugger \
+    declare default delete do else enum eval export extends false finally for function globalThis if implements import \
+    in infer instanceof interface intrinsic is keyof let never new null number object of package private protected \
+    public readonly return static string super switch symbol this throw true try type typeof undefined unique unknown \
+    var void while with yield AsyncIterable Map Object Promise Record Uint8Array args client codec context exports \
+    handler item options requests require rpcnet";
+
+pub(super) fn generate(services: &[ServiceDescription]) -> Result<String, String> {
+    let mut scope = Scope::new(RESERVED.split_whitespace());
+    let types = Types::new(services, &mut scope);
+    let mut parts = vec![IMPORTS.to_owned(), types.declarations()?];
+    for service in services {
+        parts.push(service::generate(service, &types, &mut scope)?);
+    }
+    Ok(parts.concat())
+}

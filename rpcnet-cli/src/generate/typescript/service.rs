@@ -1,0 +1,142 @@
+//! Generates the methods, the client and the handler interface of a service.
+
+use rpcnet::reflection::{Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition};
+
+use super::{
+    definitions::{Typed, Types},
+    syntax::{block, camel_case, comment, literal},
+};
+use crate::generate::{method_id, names::Scope};
+
+/// The code of one method, for each of the declarations of its service.
+struct Parts {
+    description: String,
+    client: String,
+    handler: String,
+    route: String,
+}
+
+pub(super) fn generate<'a>(
+    service: &'a ServiceDescription,
+    types: &Types<'a>,
+    scope: &mut Scope,
+) -> Result<String, String> {
+    let name = scope.add(&service.name);
+    let [client, handler, serve] =
+        [format!("{name}Client"), format!("{name}Handler"), format!("serve{name}")].map(|name| scope.add(&name));
+    // An object with a method `then` could not be the result of a promise.
+    let mut members = Scope::new(["constructor", "then"]);
+    let mut methods = Vec::new();
+    for method in &service.methods {
+        let parts = parts(service, method, &name, &members.add(&camel_case(&method.name)), types);
+        methods
+            .push(parts.map_err(|problem| format!("cannot generate `{}.{}`: {problem}", service.name, method.name))?);
+    }
+
+    let each = |part: fn(&Parts) -> &String| methods.iter().map(part).cloned();
+    let constructor =
+        "readonly #client: rpcnet.Client;\n\nconstructor(client: rpcnet.Client) {\n  this.#client = client;\n}";
+    let descriptions = block("{", each(|parts| &parts.description), "}");
+    let calls = block("{", [constructor.to_owned()].into_iter().chain(each(|parts| &parts.client)), "}");
+    let signatures = block("{", each(|parts| &parts.handler), "}");
+    let routes = block("{", [format!("return {};", block("[", each(|parts| &parts.route), "]"))], "}");
+    let documentation = comment(&service.documentation);
+    Ok(format!(
+        "\n/** The methods of the service. They recognize and create its application errors. */\n\
+         export const {name} = {descriptions};\n\n\
+         {documentation}export class {client} {calls}\n\n\
+         {documentation}export interface {handler} {signatures}\n\n\
+         /** Returns the service for the option `services` of `connect`. */\n\
+         export function {serve}(handler: {handler}): rpcnet.Service {routes}\n"
+    ))
+}
+
+/// Generates a method that has the identifier `name` in the constant `methods`.
+fn parts<'a>(
+    service: &ServiceDescription,
+    method: &'a MethodDescription,
+    methods: &str,
+    name: &str,
+    types: &Types<'a>,
+) -> Result<Parts, String> {
+    let mut args = types.object(&method.arguments, Some("arguments"))?;
+    if method.arguments.is_empty() {
+        // This refuses options that are passed in place of the arguments.
+        args.ty = "Record<string, never>".into();
+    }
+    let response = match method.response {
+        Type::Primitive(Primitive::Unit) if !method.streams_responses => Typed::new("void", "codec.nothing"),
+        _ => types.of(&method.response)?,
+    };
+    let (error, requests) = (types.of(&method.error)?, method.requests.as_ref().map(|ty| types.of(ty)).transpose()?);
+
+    let properties = [
+        Some(format!("name: {},", literal(&format!("{}.{}", service.name, method.name)))),
+        Some(format!("id: {:#018x}n,", method_id(service, method))),
+        Some(format!("args: {},", args.codec)),
+        requests.as_ref().map(|requests| format!("requests: {},", requests.codec)),
+        Some(format!("response: {},", response.codec)),
+        Some(format!("error: {},", error.codec)),
+        method.streams_responses.then(|| "streamsResponses: true,".into()),
+        (method.idempotent || method.resume.is_some()).then(|| "idempotent: true,".into()),
+        method.timeout.map(|timeout| format!("timeout: {},", timeout.as_micros().div_ceil(1000))),
+        method.resume.as_ref().map(|argument| resume(method, argument, types)).transpose()?,
+    ];
+    let (arguments, value, request) = (&args.ty, &response.ty, requests.as_ref().map_or("never", |typed| &typed.ty));
+    let properties = block("{", properties.into_iter().flatten(), "}");
+    let description =
+        format!("{name}: new rpcnet.Method<{arguments}, {value}, {}, {request}>({properties}),", error.ty);
+
+    let if_requests = |code: String| if requests.is_some() { code } else { String::new() };
+    let passed = if_requests(", requests".into());
+    let (function, returned, result) = match method.streams_responses {
+        true => ("stream", format!("rpcnet.ResponseStream<{value}>"), format!("rpcnet.Items<{value}>")),
+        false => ("call", format!("Promise<{value}>"), value.clone()),
+    };
+    let is_optional = requests.is_none() && method.arguments.iter().all(|argument| argument.optional);
+    let default = if is_optional { " = {}" } else { "" };
+    let documentation = comment(&method.documentation);
+    let client = format!(
+        "\n{documentation}{name}(args: {arguments}{default}{}, options?: rpcnet.CallOptions): {returned} {{\n  \
+         return this.#client.{function}({methods}.{name}, args, options{passed});\n}}",
+        if_requests(format!(", requests: rpcnet.Items<{request}>")),
+    );
+    // Without quotes, `new` would declare a constructor.
+    let key = if name == "new" { literal(name) } else { name.to_owned() };
+    let handler = format!(
+        "{documentation}{key}(args: {arguments}{}, context: rpcnet.Context): {result} | Promise<{result}>;",
+        if_requests(format!(", requests: AsyncIterable<{request}>")),
+    );
+    let route =
+        format!("rpcnet.route({methods}.{name}, (args, context{passed}) => handler.{name}(args{passed}, context)),");
+    Ok(Parts { description, client, handler, route })
+}
+
+/// Returns the property with the function that sets the argument `name` after each item.
+fn resume<'a>(method: &'a MethodDescription, name: &str, types: &Types<'a>) -> Result<String, String> {
+    let argument = method.arguments.iter().find(|argument| argument.name == name);
+    let (argument, key) = (argument.ok_or_else(|| format!("it has no argument `{name}`"))?, literal(name));
+    let Some(cursor) = &method.cursor else {
+        let one = if types.of(&argument.ty)?.ty == "bigint" { "1n" } else { "1" };
+        return Ok(format!("resume: (args) => ({{ ...args, [{key}]: args[{key}] + {one} }}),"));
+    };
+    let fields = match types.definition_of(&method.response) {
+        Some(TypeDefinition::Struct(Fields::Named(fields))) => &**fields,
+        _ => &[],
+    };
+    // The cursor may be the name in Rust of a field with `rename_all`.
+    let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let field = fields.iter().find(|field| field.name == *cursor);
+    let field = field.or_else(|| fields.iter().find(|field| letters(&field.name) == letters(cursor)));
+    let field = field
+        .filter(|field| !field.omitted || matches!(field.ty, Type::Optional(_)))
+        .ok_or_else(|| format!("its items are not described with a field `{cursor}` that is always sent"))?;
+    let mut value = format!("item[{}]", literal(&field.name));
+    if field.optional || field.uncertain || field.omitted {
+        value.push_str(if matches!(field.ty, Type::Optional(_)) { " ?? null" } else { "!" });
+    }
+    if argument.ty != field.ty && types.can_be_nil(&field.ty) && !types.is_opaque(&field.ty) {
+        value = format!("{{ some: {value} }}");
+    }
+    Ok(format!("resume: (args, item) => ({{ ...args, [{key}]: {value} }}),"))
+}
