@@ -1,0 +1,13 @@
+"""Calls and serves rpcnet services. `rpcnet gen python` writes the typed clients and handlers that use this package."""
+
+from ._blocking import BlockingClient, BlockingStream, BlockingStub
+from ._call import Config, Context, Method, Service
+from ._client import Client, Stub
+from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
+from ._messages import Pairs, Some, UnknownVariant
+from ._streaming import ResponseStream
+from ._worker import Worker
+
+__all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
+__all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "RpcError"]
+__all__ += ["Context", "Method", "Pairs", "Service", "Some", "UnknownVariant", "Worker"]

@@ -1,0 +1,99 @@
+"""The errors of calls, and their statuses on the wire."""
+
+from enum import Enum, IntEnum
+from typing import Generic, TypeVar
+
+E = TypeVar("E")
+
+
+class Executed(Enum):
+    """Whether the handler of a failed call has run."""
+
+    NO, MAYBE, YES = range(3)
+
+
+class ErrorKind(Enum):
+    """The cause of an `RpcError`."""
+
+    APPLICATION, CONNECTION, TRUNCATED, TLS, CONFIGURATION, SERIALIZATION, DEADLINE_EXCEEDED, UNKNOWN_METHOD = range(8)
+    OVERLOADED, UNAUTHENTICATED, PERMISSION_DENIED, RESOURCE_EXHAUSTED, DRAINING, MESSAGE_TOO_LARGE = range(8, 14)
+    CANCELLED, INTERNAL, PROTOCOL = range(14, 17)
+
+
+class ErrorClass(IntEnum):
+    """The class of an application error, for metrics, load balancing and HTTP statuses."""
+
+    INVALID, NOT_FOUND, CONFLICT, DENIED, UNAVAILABLE, INTERNAL = range(1, 7)
+
+
+class RpcError(Exception):
+    """A failed call. `executed` tells whether it is safe to repeat."""
+
+    def __init__(self, kind: ErrorKind, executed: Executed, message: str) -> None:
+        self.kind, self.executed, self.message = kind, executed, message
+
+    def __str__(self) -> str:
+        return self.message
+
+    def with_executed(self, executed: Executed) -> "RpcError":
+        return RpcError(self.kind, executed, self.message)
+
+
+class ApplicationError(RpcError, Generic[E]):
+    """The handler's own error, whose value is `error`. Handlers raise it, and callers catch it."""
+
+    def __init__(self, error: E, error_class: ErrorClass | None = None) -> None:
+        super().__init__(ErrorKind.APPLICATION, Executed.YES, f"the handler returned an error: {error!r}")
+        self.error, self.error_class = error, error_class
+
+
+class Violation(RpcError):
+    """Input that violates the protocol. It closes the connection with QUIC's `code`, or with rpcnet's code 0x01."""
+
+    def __init__(self, what: str, code: int | None = None) -> None:
+        super().__init__(ErrorKind.PROTOCOL, Executed.MAYBE, f"the peer violated the protocol: {what}")
+        self.code = code
+
+
+class Status(IntEnum):
+    OK, APPLICATION = range(2)
+    UNKNOWN_METHOD, OVERLOADED, DRAINING, REQUEST_TOO_LARGE, MALFORMED, EXPIRED, UNSUPPORTED = range(0x10, 0x17)
+    CANCELLED_BEFORE_START, UNAUTHENTICATED, PERMISSION_DENIED, RESOURCE_EXHAUSTED = range(0x17, 0x1B)
+    INTERNAL, CANCELLED, DEADLINE_EXCEEDED, RESPONSE_TOO_LARGE, STOPPED, DISCARDED = range(0x20, 0x26)
+
+
+_FAILURES: dict[int, tuple[ErrorKind, str]] = {
+    Status.UNKNOWN_METHOD: (ErrorKind.UNKNOWN_METHOD, "the server has no such method: check its version"),
+    Status.OVERLOADED: (ErrorKind.OVERLOADED, "the server is at its limit of calls or memory: retry later"),
+    Status.DRAINING: (ErrorKind.DRAINING, "the server is shutting down: use another server"),
+    Status.REQUEST_TOO_LARGE: (ErrorKind.MESSAGE_TOO_LARGE, "the request is too large for the server"),
+    Status.MALFORMED: (ErrorKind.SERIALIZATION, "the server could not decode the arguments: check its version"),
+    Status.EXPIRED: (ErrorKind.DEADLINE_EXCEEDED, "the deadline had passed before the handler started"),
+    Status.UNSUPPORTED: (ErrorKind.PROTOCOL, "the server does not support a feature of the call: update it"),
+    Status.CANCELLED_BEFORE_START: (ErrorKind.CANCELLED, "the call was cancelled before its handler ran"),
+    Status.UNAUTHENTICATED: (ErrorKind.UNAUTHENTICATED, "the server does not accept the caller's credentials"),
+    Status.PERMISSION_DENIED: (ErrorKind.PERMISSION_DENIED, "the server does not permit this call"),
+    Status.RESOURCE_EXHAUSTED: (ErrorKind.RESOURCE_EXHAUSTED, "the caller has exceeded its quota: retry later"),
+    Status.INTERNAL: (ErrorKind.INTERNAL, "the handler failed: see the log of the server"),
+    Status.CANCELLED: (ErrorKind.CANCELLED, "the call was cancelled and its handler stopped"),
+    Status.DEADLINE_EXCEEDED: (ErrorKind.DEADLINE_EXCEEDED, "the deadline passed and the handler was stopped"),
+    Status.RESPONSE_TOO_LARGE: (ErrorKind.MESSAGE_TOO_LARGE, "the response is too large: raise `max_message_size`"),
+    Status.STOPPED: (ErrorKind.CONNECTION, "the server stopped before the handler had finished"),
+    Status.DISCARDED: (ErrorKind.OVERLOADED, "the server discarded the response: read responses faster"),
+}
+
+
+def from_status(status: int, detail: bytes = b"") -> RpcError:
+    """Returns the error for a status other than OK and APPLICATION."""
+    kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
+    text = "".join(c if c.isprintable() else " " for c in detail[:1024].decode(errors="replace"))
+    executed = {1: Executed.NO, 2: Executed.YES}.get(status >> 4, Executed.MAYBE)
+    return RpcError(kind, executed, f"{message} ({text})" if text else message)
+
+
+def lost(message: str) -> RpcError:
+    return RpcError(ErrorKind.CONNECTION, Executed.MAYBE, message)
+
+
+def expired(executed: Executed, reason: str = "no response has arrived") -> RpcError:
+    return RpcError(ErrorKind.DEADLINE_EXCEEDED, executed, f"the deadline passed: {reason}")

@@ -1,0 +1,273 @@
+"""Converts between Python's values and serde's. Generated code combines these codecs as the schema prescribes."""
+
+import struct
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import Enum
+from functools import cache
+from typing import Any
+
+from ._messages import Pairs, Some, UnknownVariant, to_map
+
+# Converts a value for the wire if the second argument is true, and from the wire otherwise.
+Codec = Callable[[Any, bool], Any]
+
+
+class Mismatch(ValueError):
+    """A value that does not fit its type. The text never contains the value."""
+
+
+def _check(value: Any, cls: Any, what: str, length: int | None = None) -> Any:
+    if not isinstance(value, cls) or (type(value) is bool and cls is not bool):
+        raise Mismatch(f"expected {what}, got {type(value).__name__}")
+    if length is not None and len(value) != length:
+        raise Mismatch(f"expected {what} of length {length}, got {len(value)}")
+    return value
+
+
+def _scalar(cls: type, length: int | None = None) -> Codec:
+    return lambda value, _: _check(value, cls, cls.__name__, length)
+
+
+def _integer(lowest: int, highest: int) -> Codec:
+    def convert(value: Any, _: bool) -> Any:
+        if not lowest <= _check(value, int, "int") <= highest:
+            raise Mismatch(f"expected an integer from {lowest} to {highest}")
+        return value
+
+    return convert
+
+
+def _float(layout: struct.Struct) -> Codec:
+    def convert(value: Any, encodes: bool) -> Any:
+        try:
+            number = layout.unpack(layout.pack(float(_check(value, (float, int), "float"))))[0]
+        except OverflowError:
+            raise Mismatch(f"the number is too large for {8 * layout.size} bits") from None
+        if encodes and isinstance(value, int) and number != value:
+            raise Mismatch("the integer has no exact form as a float")
+        return number
+
+    return convert
+
+
+def _binary(value: Any, encodes: bool) -> Any:
+    if isinstance(value, list) and not encodes:
+        return bytes(U8(item, encodes) for item in value)
+    return _check(value, (bytes, bytearray, memoryview), "bytes")
+
+
+OPAQUE: Codec = lambda value, _: value
+BOOL, STR, UNIT, CHAR, BINARY = _scalar(bool), _scalar(str), _scalar(type(None)), _scalar(str, 1), _binary
+U8, U16, U32, U64, U128 = (_integer(0, (1 << bits) - 1) for bits in (8, 16, 32, 64, 128))
+I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (7, 15, 31, 63, 127))
+F32, F64 = _float(struct.Struct("<f")), _float(struct.Struct("<d"))
+_SEQUENCES = (list, tuple, bytes)
+
+
+def lazy(describe: Callable[[], Codec]) -> Codec:
+    """Defers the creation of a codec, so that types can be recursive."""
+    described = cache(describe)
+    return lambda value, encodes: described()(value, encodes)
+
+
+def wrapped(cls: type, inner: Codec) -> Codec:
+    """A class whose only field is `value`."""
+    return lambda item, encodes: (
+        inner(_check(item, cls, cls.__name__).value, True) if encodes else cls(inner(item, False))
+    )
+
+
+def option(inner: Codec) -> Codec:
+    def convert(value: Any, encodes: bool) -> Any:
+        if value is None:
+            return None
+        if not encodes:
+            return inner(None if isinstance(value, Some) else value, False)
+        if isinstance(data := inner(value, True), Some):
+            raise Mismatch("`Some(Some(None))` has no form on the wire")
+        return Some(None) if data is None else data
+
+    return convert
+
+
+def list_of(inner: Codec, length: int | None = None) -> Codec:
+    return lambda value, encodes: [inner(item, encodes) for item in _check(value, _SEQUENCES, "list", length)]
+
+
+def tuple_of(*parts: Codec) -> Codec:
+    def convert(value: Any, encodes: bool) -> Any:
+        return tuple(part(item, encodes) for part, item in zip(parts, _check(value, _SEQUENCES, "tuple", len(parts))))
+
+    return convert
+
+
+def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
+    """A `dict`, or a list of pairs if the keys cannot be those of a `dict`."""
+    convert_pairs = list_of(tuple_of(keys, values))
+
+    def convert(value: Any, encodes: bool) -> Any:
+        if not (encodes and as_pairs):
+            value = value.pairs if isinstance(value, Pairs) else list(_check(value, Mapping, "dict").items())
+        pairs = convert_pairs(value, encodes)
+        return to_map(pairs) if encodes else pairs if as_pairs else _check(to_map(pairs), dict, "unique keys")
+
+    return convert
+
+
+@dataclass
+class Field:
+    """A field or argument. Rust reads it as `name`, and writes it as `written_as`."""
+
+    attribute: str
+    name: str
+    codec: Codec
+    optional: bool = False  # Rust accepts a missing entry.
+    absent_as_none: bool = False  # `None` stands for a missing entry, in both directions.
+    flattened: bool = False
+    claims: Sequence[str] | None = None  # The keys that a flattened value takes. Without them, it sees all others.
+    written_as: str | None = None
+    aliases: Sequence[str] = ()
+
+
+class Fields:
+    """Converts between the values of fields, in their order, and a map."""
+
+    def __init__(self, *fields: Field, denies_unknown: bool = False) -> None:
+        plain = [field for field in fields if not field.flattened]
+        self.fields, self._denies_unknown = fields, denies_unknown and len(plain) == len(fields)
+        self.names = {name: field for field in plain for name in (*field.aliases, field.name)}
+        self.names |= {field.written_as or field.name: field for field in plain}
+
+    def encode(self, values: Sequence[Any]) -> dict[Any, Any]:
+        data: dict[Any, Any] = {}
+        for field, value in zip(self.fields, values):
+            try:
+                if value is None and field.absent_as_none:
+                    if not field.optional:
+                        raise Mismatch("the receiver requires a value")
+                elif field.flattened:
+                    entries = _flat(field.codec(value, True))
+                    if any(key in self.names or key in data for key in entries):
+                        raise Mismatch("a flattened entry has the name of another field")
+                    data |= entries
+                else:
+                    data[field.name] = field.codec(value, True)
+            except Mismatch as error:
+                raise Mismatch(f"{field.attribute}: {error}") from None
+        return data
+
+    def decode(self, data: Any) -> dict[str, Any]:
+        """Returns the value for each attribute."""
+        rest, values = dict(_check(data, dict, "a map with unique keys")), dict[str, Any]()
+        found = {self.names[key].attribute: rest.pop(key) for key in data if key in self.names}
+        if rest and self._denies_unknown:
+            raise Mismatch("unknown field")
+        for field in self.fields:
+            values[field.attribute] = None
+            if field.flattened:
+                claimed = {key: rest.pop(key) for key in field.claims or () if key in rest}
+                found[field.attribute] = dict(rest) if field.claims is None else claimed
+            try:
+                if field.attribute in found:
+                    values[field.attribute] = field.codec(found[field.attribute], False)
+                elif not field.optional and not field.absent_as_none:
+                    raise Mismatch("missing")
+            except Mismatch as error:
+                # As in serde, a flattened `Option` is `None` if the entries do not fit.
+                if not (field.flattened and field.absent_as_none):
+                    raise Mismatch(f"{field.attribute}: {error}") from None
+        return values
+
+
+def _flat(data: Any) -> Any:
+    return {} if data is None else {data: None} if isinstance(data, str) else _check(data, dict, "a map")
+
+
+def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
+    """A dataclass with named fields."""
+    table = Fields(*fields, denies_unknown=denies_unknown)
+
+    def convert(value: Any, encodes: bool) -> Any:
+        if not encodes:
+            return cls(**table.decode(value))
+        _check(value, cls, cls.__name__)
+        return table.encode([getattr(value, field.attribute) for field in fields])
+
+    return convert
+
+
+@dataclass
+class Variant:
+    """A member of an `Enum`, or a dataclass with the codec of its data, if it has any."""
+
+    name: str
+    python: Any
+    codec: Codec | None = None
+    written_as: str | None = None
+
+    def decode(self, data: Any) -> Any:
+        if self.codec:
+            return self.codec(data, False)
+        UNIT(data, False)
+        return self.python if isinstance(self.python, Enum) else self.python()
+
+
+class Tagged:
+    """An enum. Without `tag`, the name of a variant is the key of its data. `is_open` accepts unknown names."""
+
+    def __init__(self, *variants: Variant, tag: str | None = None, content: str | None = None, is_open: bool = False):
+        self._variants, self._tag, self._content, self._is_open = variants, tag, content, is_open
+        self._by_python = {variant.python: variant for variant in variants}
+        self._by_name = {v.name: v for v in variants} | {v.written_as or v.name: v for v in variants}
+
+    def __call__(self, value: Any, encodes: bool) -> Any:
+        if not encodes:
+            return self._decode(value)
+        if self._is_open and isinstance(value, UnknownVariant) and value.name not in self._by_name:
+            return self._encode(Variant(value.name, None), None)
+        if not (variant := self._by_python.get(value if isinstance(value, Enum) else type(value))):
+            raise Mismatch(f"expected a variant of the enum, got {type(value).__name__}")
+        return self._encode(variant, variant.codec(value, True) if variant.codec else None)
+
+    def _encode(self, variant: Variant, data: Any) -> Any:
+        if self._tag is None:
+            return {variant.name: data} if variant.codec else variant.name
+        entries = {self._content: data} if variant.codec and self._content is not None else _flat(data)
+        if self._tag in entries:
+            raise Mismatch("an entry has the name of the enum's tag")
+        return {self._tag: variant.name, **entries}
+
+    def _decode(self, data: Any) -> Any:
+        if self._tag is None:
+            [(name, content)] = _check(_flat(data), dict, "a variant as a map", 1).items()
+        else:
+            content = dict(_check(data, dict, "a map"))
+            name = content.pop(self._tag, None)
+        if not (variant := self._by_name.get(_check(name, str, "the name of a variant"))):
+            if not self._is_open:
+                raise Mismatch("unknown variant")
+            return UnknownVariant(name)
+        if self._tag is not None:
+            content = content.get(self._content) if self._content is not None else content if variant.codec else None
+        return variant.decode(content)
+
+
+class Untagged(Tagged):
+    """An enum whose value is the first variant that fits the data."""
+
+    def _encode(self, variant: Variant, data: Any) -> Any:
+        if (first := self._first(self._variants[: self._variants.index(variant)], data)) is not None:
+            raise Mismatch(f"the receiver would read this `{variant.name}` as `{type(first).__name__}`")
+        return data
+
+    def _decode(self, data: Any) -> Any:
+        if (value := self._first(self._variants, data)) is None:
+            raise Mismatch("the data fits no variant of the untagged enum")
+        return value
+
+    def _first(self, variants: Sequence[Variant], data: Any) -> Any:
+        for variant in variants:
+            with suppress(Mismatch):
+                return variant.decode(data)
