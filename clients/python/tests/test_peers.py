@@ -3,15 +3,16 @@
 import asyncio
 import random
 import ssl
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from dataclasses import replace
 
+import msgpack
 import pytest
 import trustme
 from conftest import collect, failure_of
 
 import rpcnet
-from rpcnet import ErrorKind, Executed, RpcError
+from rpcnet import ErrorClass, ErrorKind, Executed, RpcError
 from rpcnet import _frames as wire
 from rpcnet._frames import frame
 from rpcnet._mux import varints
@@ -86,19 +87,24 @@ SERVER_CONTROL = data(1, wire.CONTROL + HELLO)
 
 @asynccontextmanager
 async def scripted(tmp_path, *answers, services=(), **settings):
-    """Yields a client whose server answers the request with `ping` on its nth connection with the nth bytes."""
+    """Yields a client whose server answers the request with `ping` on its nth connection with the nth answer.
+
+    An answer is the last bytes of the connection, or a coroutine function that takes the reader and the writer.
+    """
     answers, handlers = list(answers), []
 
     async def serve(reader, writer):
         handlers.append(asyncio.current_task())
-        with suppress(OSError, asyncio.IncompleteReadError):
+        with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
             await reader.readuntil(b"rpcn")
             writer.write(data(CONTROL, HELLO))
             await reader.readuntil(b"ping")
-            writer.write(answers.pop(0))
+            if callable(answer := answers.pop(0)):
+                await answer(reader, writer)
+            else:
+                writer.write(answer)
             writer.write_eof()
             await reader.read()
-        writer.close()
 
     def accept(reader, writer):
         writer.write(PARAMETERS)
@@ -193,3 +199,125 @@ async def test_damaged_responses_give_a_value_or_an_error(api, tmp_path):
                 outcomes.add(error.kind)
     assert {bytes, ErrorKind.PROTOCOL, ErrorKind.SERIALIZATION} <= outcomes
     assert ErrorKind.DEADLINE_EXCEEDED not in outcomes
+
+
+async def test_calls_move_when_the_server_stops_reading_the_lane(api, tmp_path):
+    async def stop(reader, writer):
+        writer.write(record(varints(0x05, LANE, 0)) + data(LANE, ECHO))
+        await has_moved.wait()
+
+    has_moved = asyncio.Event()
+    async with scripted(tmp_path, stop, data(LANE, ECHO), timeout=10) as client:
+        try:
+            assert [await api.BehaviourClient(client).echo(b"ping") for _ in range(2)] == [b"a", b"a"]
+        finally:
+            has_moved.set()
+
+
+async def test_resumable_stream_leaves_a_draining_server(api, tmp_path):
+    def items(*numbers):
+        return frame(wire.STARTED, b"\x00") + b"".join(frame(wire.MESSAGE, bytes([number])) for number in numbers)
+
+    async def drain(reader, writer):
+        writer.write(data(STREAM, items(0, 1)) + GO_AWAY)
+        await reader.readuntil(varints(0x1D, 0, 0))
+
+    async def complete(reader, writer):
+        await reader.readuntil(msgpack.packb("from") + b"\x02")
+        writer.write(data(STREAM, items(2) + frame(wire.RESPONSE, bytes(6)) + frame(wire.MESSAGE), is_last=True))
+
+    async with scripted(tmp_path, drain, complete) as client:
+        stream = api.BehaviourClient(client).with_options(metadata={"ping": ""}).numbers(3, 3, 0)
+        assert (await collect(stream), stream.resumptions) == ([0, 1, 2], 1)
+
+
+def request(method, id=0, **arguments):
+    return frame(wire.REQUEST, wire.REQUEST_HEAD.pack(id, 0, method.id) + b"\x00" + msgpack.packb(arguments))
+
+
+def streaming(id, method, **arguments):
+    head = frame(wire.REQUEST, wire.REQUEST_HEAD.pack(0, 0, method.id) + b"\x00")
+    return data(id, wire.STREAMING + head + frame(wire.MESSAGE, msgpack.packb(arguments)) + frame(wire.END))
+
+
+async def serve_script(api, tmp_path, script, handlers, **settings):
+    """Runs a script that calls the client's handlers."""
+
+    async def answer(reader, writer):
+        writer.write(SERVER_CONTROL)
+        await script(reader, writer, client)
+        writer.write(data(LANE, ECHO))
+
+    async with scripted(tmp_path, answer, services=[rpcnet.Service(handlers)], **settings) as client:
+        assert await api.BehaviourClient(client).echo(b"ping") == b"a"
+
+
+async def test_responses_have_the_status_and_the_class(api, tmp_path):
+    method = api._Callback_shout
+
+    async def shout(text):
+        raise api.StringException(text, ErrorClass.UNAVAILABLE)
+
+    async def script(reader, writer, _):
+        calls = request(method, 0, text="a") + request(api._Behaviour_flood, 1, key="")
+        writer.write(data(5, wire.LANE + calls))
+        await reader.readuntil(frame(wire.RESPONSE, bytes(4) + b"\x01\x01\x04\x00\x07\x01\x00\x05\xa1a"))
+        await reader.readuntil(b"\x01\x00\x00\x00\x14\x00Behaviour.flood is a streaming method")
+
+    async def overload(reader, writer, _):
+        writer.write(streaming(5, api._Behaviour_flood, key="") + streaming(9, api._Behaviour_flood, key=""))
+        await reader.readuntil(frame(wire.RESPONSE, bytes(4) + b"\x11\x00"))
+
+    handlers = [(method, shout), (api._Behaviour_flood, lambda _: asyncio.Event().wait())]
+    await serve_script(api, tmp_path, script, handlers)
+    await serve_script(api, tmp_path, overload, handlers, max_calls=1)
+
+
+async def test_unread_stream_suspends_its_generator_until_it_is_cancelled(api, tmp_path):
+    produced, is_closed = [], asyncio.Event()
+
+    async def flood(_):
+        try:
+            while True:
+                produced.append(None)
+                yield bytes(16 << 10)
+        finally:
+            is_closed.set()
+
+    async def script(reader, writer, _):
+        writer.write(streaming(5, api._Behaviour_flood, key=""))
+        await reader.readexactly(1_000_000)
+        for _ in range(1000):
+            await asyncio.sleep(0)
+        assert len(produced) < 100 and not is_closed.is_set()
+        writer.write(record(varints(0x05, 5, 0), varints(0x10, 1 << 30)))
+        await is_closed.wait()
+
+    await serve_script(api, tmp_path, script, [(api._Behaviour_flood, flood)])
+
+
+async def test_shutdown_refuses_the_calls_of_a_peer_that_ignores_the_go_away(api, tmp_path):
+    method, release, shutdowns = api._Callback_shout, asyncio.Event(), []
+
+    async def shout(text):
+        shutdowns.append(asyncio.create_task(client.close(30)))
+        await release.wait()
+        return text
+
+    async def answer(reader, writer):
+        first = wire.LANE + request(method, 0, text="a")
+        writer.write(SERVER_CONTROL + data(LANE, ECHO) + data(5, first))
+        await reader.readuntil(frame(wire.GO_AWAY, wire.U32.pack(30_001)))
+        while not client._connection.session.is_refusing:
+            await asyncio.sleep(0.05)
+        writer.write(data(5, request(method, 1, text="b"), offset=len(first)))
+        await reader.readuntil(frame(wire.RESPONSE, b"\x01\x00\x00\x00\x12\x00"))
+        release.set()
+        await reader.readuntil(frame(wire.RESPONSE, bytes(6) + b"\xa1a"))
+        shutdowns.append(await reader.readuntil(varints(0x1D, 0, 0)))
+
+    async with scripted(tmp_path, answer, services=[rpcnet.Service([(method, shout)])]) as client:
+        await api.BehaviourClient(client).echo(b"ping")
+        await release.wait()
+        await shutdowns[0]
+    assert len(shutdowns) == 2

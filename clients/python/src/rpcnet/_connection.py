@@ -62,6 +62,7 @@ class Connection:
         self._control.write(b"", is_last=not self._is_duplex)
         self._lane, streams = await mux.open(), mux.peer[8]
         self._lane.write(wire.LANE)
+        self._lane.on_end = lambda: self.retire(lost("the server has ended the lane"))
         self.unary_permits = asyncio.Semaphore(max(1, calls_max))
         self.stream_permits = asyncio.Semaphore(max(1, min(streams - 17 - streams // 10, streams - 49)))
         for work in (self._read_control(), self._read_lane(), self._watch()):

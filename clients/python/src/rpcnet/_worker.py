@@ -12,6 +12,7 @@ from typing import Self
 
 from ._call import Config, Method, Options, Service
 from ._client import Client
+from ._connection import Connection
 from ._errors import RpcError
 from ._frames import Metadata
 from ._serving import log
@@ -48,7 +49,7 @@ class Worker:
         self._name, self._tags, self._options = name, dict(tags or {}), Options(metadata=dict(metadata or {}))
         self._run, self._numbers, self._shutdown_timeout = secrets.randbits(64), itertools.count(), shutdown_timeout
         self._tasks: list[asyncio.Task[None]] = []
-        self._accepted, self._changed = set[Client](), Signal()
+        self._accepted, self._changed = dict[Client, Connection](), Signal()
 
     async def __aenter__(self) -> Self:
         for client in () if self._tasks else self._clients:
@@ -62,7 +63,7 @@ class Worker:
 
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
-        await self._changed.until(lambda: any(client.is_connected for client in self._accepted))
+        await self._changed.until(lambda: any(not connection.refusal for connection in self._accepted.values()))
 
     async def run(self) -> None:
         """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process."""
@@ -80,13 +81,13 @@ class Worker:
                 if (current := await client._connected()) is not connection:
                     connection, number = current, next(self._numbers)
                 lease_ms = await client._call(_REGISTER, (self._name, self._run, number, self._tags), self._options)
-                self._accepted.add(client)
+                self._accepted[client] = current
                 self._changed.set()
                 # A registration belongs to its connection, so a new connection needs one at once.
                 await wait(current.retired.wait(), max(lease_ms / 3000, 0.1))
                 reported = ""
             except RpcError as error:
-                self._accepted.discard(client)
+                self._accepted.pop(client, None)
                 if reported != (reported := error.message):
                     log.warning("%s cannot register with the director %s: %s", self._name, client._target.name, error)
                 # The pause is random, because all workers lose a director at the same time.
