@@ -87,7 +87,9 @@ export class Reader {
 
   /** Skips `prefix` if it comes next, and returns whether it did. */
   skip(prefix: Uint8Array): boolean {
-    return prefix.every((byte, index) => this.bytes[this.position + index] === byte) && !!this.take(prefix.length);
+    const matches = prefix.every((byte, index) => this.bytes[this.position + index] === byte);
+    if (matches) this.position += prefix.length;
+    return matches;
   }
 
   #advance(size: number): number {

@@ -3,7 +3,7 @@
 declare module "@msgpack/msgpack" {
   export class Encoder {
     constructor(options: { maxDepth: number });
-    encode(value: unknown): Uint8Array;
+    encodeSharedRef(value: unknown): Uint8Array;
     protected doEncode(value: unknown, depth: number): void;
     protected encodeObject(value: unknown, depth: number): void;
     protected encodeBigInt64(value: bigint): void;

@@ -1,3 +1,5 @@
+// The errors of calls, and their statuses on the wire.
+
 const STATUSES = {
   0x10: ["unknownMethod", "the server does not have this method: compare the versions of the service"],
   0x11: ["overloaded", "the server is overloaded: retry later"],

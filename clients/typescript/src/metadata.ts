@@ -1,3 +1,5 @@
+// The metadata of requests and responses.
+
 import { ByteQueue, lossyUtf8, Reader, utf8 } from "./bytes.js";
 import { invalid } from "./errors.js";
 

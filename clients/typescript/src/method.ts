@@ -1,3 +1,5 @@
+// The description of a method, and the encoding of its messages.
+
 import { pack, unpack } from "./codec/msgpack.js";
 import type { Codec } from "./codec/values.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";

@@ -64,10 +64,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #open(args: unknown, requests?: unknown): Promise<unknown> {
     const [{ call }, { definition }] = [this, this.call.method];
     if (definition.requests) this.#requests = iteratorOf(requests);
-    const [message, isUnary] = [
-      encode(definition.args, args, "no"),
-      !definition.requests && !definition.streamsResponses,
-    ];
+    const message = encode(definition.args, args, "no");
+    const isUnary = !definition.requests && !definition.streamsResponses;
     if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
     for (;;) {
       call.limitWait(true);
@@ -79,8 +77,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
         if (!isUnary) void this.#sendRequests(attempt);
         const frame = await nextFrame(attempt.stream, RESPONSE, definition.streamsResponses ? STARTED : RESPONSE);
         if (frame.type === RESPONSE) return await this.#finish(attempt, frame);
-        [call.executed, this.resumptions] = ["yes", this.resumptions + Number(this.#hasStarted)];
+        if (this.#hasStarted) this.resumptions++;
         this.#hasStarted = true;
+        call.executed = "yes";
         call.receive(readFields(frame.payload));
         call.limitWait(false);
         if (definition.resume) call.onConnected = () => attempt.close(MOVED);
@@ -95,8 +94,10 @@ export class StreamingCall<T> implements ResponseStream<T> {
   #recover(error: unknown, isRepeatable: boolean): void {
     const attempt = this.#attempt;
     this.#attempt = this.call.onConnected = undefined;
-    const isLost = attempt?.caller.connection.check(error) === attempt?.caller.connection.mux.error;
-    if (attempt && isLost && attempt.stream.sent < attempt.end) error = withExecuted(error as RpcError, "no");
+    const connection = attempt?.caller.connection;
+    connection?.check(error);
+    const isUnsent = attempt && attempt.stream.sent < attempt.end;
+    if (isUnsent && error === connection?.mux.error) error = withExecuted(error as RpcError, "no");
     if (error === MOVED) error = this.call.error ?? error;
     attempt?.close();
     if (!isRepeatable || !this.call.mayRetry(error)) throw error;
@@ -105,11 +106,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
   /** Reads the response, and ends the call unless it throws. */
   async #finish({ stream, caller }: Attempt, { payload }: Frame): Promise<unknown> {
     const [response, { definition }] = [readResponse(payload), this.call.method];
-    const isDescription = response.status > Status.application;
-    response.message = await readMessage(
-      stream,
-      isDescription ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize,
-    );
+    const limit = response.status > Status.application ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize;
+    response.message = await readMessage(stream, limit);
     if (stream.outgoing.length === 0) stream.finish();
     const message = this.call.check(caller.observe(response));
     this.#isOver = true;
@@ -125,7 +123,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
         const frame = await nextFrame(stream, FRAGMENT, MESSAGE, RESPONSE);
         if (frame.type === RESPONSE) return await this.#finish(this.#attempt, frame).then(() => DONE);
         const value = decode(response, await readMessage(stream, caller.connection.settings.maxMessageSize, frame));
-        [this.#args, this.call.failures, caller.hasServed] = [resume?.(this.#args, value), 0, true];
+        this.#args = resume?.(this.#args, value);
+        this.call.failures = 0;
+        caller.hasServed = true;
         return { done: false, value: value as T };
       } catch (error) {
         this.#recover(error, resume !== undefined);

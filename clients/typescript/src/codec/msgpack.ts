@@ -2,6 +2,8 @@
 
 import { Decoder, Encoder } from "@msgpack/msgpack";
 
+import { ByteQueue } from "../bytes.js";
+
 /** A float. In values of type `unknown`, it distinguishes a whole float, such as 1.0, from an integer. */
 export class Float extends Number {}
 export class Float32 extends Float {}
@@ -80,5 +82,6 @@ function withMaps(value: unknown): Wire {
 
 const encoder = new WireEncoder({ maxDepth: DEPTH_MAX + 1 });
 const decoder = new WireDecoder({ useBigInt64: true, extensionCodec: { decode: decodeExtension } });
-export const pack = (value: Wire): Uint8Array => encoder.encode(value);
+const messages = new ByteQueue(); // Small messages share buffers, because each allocation is slow.
+export const pack = (value: Wire): Uint8Array => messages.push(encoder.encodeSharedRef(value)).take();
 export const unpack = (bytes: Uint8Array): Wire => decoder.decode(bytes);

@@ -56,8 +56,10 @@ export const f64: Codec<number> = {
   decode: (wire) => (wire instanceof Float || isWhole(Number(i64.decode(wire))) ? Number(wire) : expected("a float")),
 };
 export const f32: Codec<number> = {
-  encode: (value) =>
-    isFinite(value) > isFinite(Math.fround(value)) ? expected("an f32") : new Float32(f64.encode(value)),
+  encode(value) {
+    const overflows = Number.isFinite(value) && !Number.isFinite(Math.fround(value));
+    return overflows ? expected("a number in the range of f32") : new Float32(f64.encode(value));
+  },
   decode: f64.decode,
 };
 export const bytes: Codec<Uint8Array> = {

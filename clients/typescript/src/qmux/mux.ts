@@ -15,6 +15,7 @@ const PARAMETERS = Uint8Array.of(0xff, 0x51, 0x53, 0x30, 0x0d, 0x0a, 0x0d, 0x0a)
 const [PING, PONG] = [0xbd, 0xbe].map((last) => Uint8Array.of(0xf4, 0x8c, 0x67, 0x52, 0x9e, 0xf8, 0xc7, last));
 const [RESET, STOP, STREAM, MAX_DATA, MAX_STREAM_DATA, MAX_STREAMS] = [0x04, 0x05, 0x08, 0x10, 0x11, 0x12];
 const [BLOCKED_FIRST, STREAM_BLOCKED, BLOCKED_LAST, TRANSPORT_CLOSE, CLOSE] = [0x14, 0x15, 0x17, 0x1c, 0x1d];
+const [IS_LAST, HAS_LENGTH, HAS_OFFSET] = [1, 2, 4]; // The flags in the type of a stream frame.
 
 // The ids of transport parameters. The last two are followed by those for unidirectional streams.
 export const [IDLE_TIMEOUT, DATA, OWN_STREAM_DATA, PEER_STREAM_DATA, STREAMS] = [1, 4, 5, 6, 8];
@@ -105,7 +106,9 @@ export class Mux {
     const isLast = stream.end !== undefined && !stream.isEndSent && size === outgoing.length;
     if (isLast && stream.end === "reset") out.varints(RESET, id, 0, stream.sent);
     else if (isLast || size > 0)
-      out.varints(STREAM | 6 | Number(isLast), id, stream.sent, size).push(outgoing.take(size));
+      out
+        .varints(STREAM | HAS_OFFSET | HAS_LENGTH | (isLast ? IS_LAST : 0), id, stream.sent, size)
+        .push(outgoing.take(size));
     stream.sent += size;
     this.#sent += size;
     stream.isEndSent ||= isLast;
@@ -143,8 +146,9 @@ export class Mux {
     const first = reader.varint();
     const second = [RESET, STOP, MAX_STREAM_DATA, STREAM_BLOCKED].includes(type) ? reader.varint() : 0;
     if (type >= STREAM && type < MAX_DATA) {
-      const offset = type & 4 ? reader.varint() : 0;
-      this.#extend(first, offset, reader.take(type & 2 ? reader.varint() : undefined), type & 1 ? "finish" : undefined);
+      const offset = type & HAS_OFFSET ? reader.varint() : 0;
+      const data = reader.take(type & HAS_LENGTH ? reader.varint() : undefined);
+      this.#extend(first, offset, data, type & IS_LAST ? "finish" : undefined);
     } else if (type === RESET) this.#extend(first, reader.varint(), EMPTY, "reset");
     else if (type === STOP) {
       const stream = this.#find(first, true);
@@ -152,7 +156,9 @@ export class Mux {
       stream?.onEnd?.();
     } else if (type === MAX_STREAM_DATA) {
       const stream = this.#find(first, true);
-      if (stream && second > stream.limit) this.#schedule(Object.assign(stream, { limit: second }));
+      if (!stream) return;
+      stream.limit = Math.max(stream.limit, second);
+      this.#schedule(stream);
     } else if (type === MAX_DATA || type === MAX_STREAMS || type === MAX_STREAMS + 1) {
       const id = type === MAX_DATA ? DATA : STREAMS + type - MAX_STREAMS;
       this.peer[id] = Math.max(this.peer[id], first);

@@ -1,3 +1,5 @@
+// A stream of QMux, and its flow control.
+
 import { ByteQueue } from "../bytes.js";
 import { RpcError, Violation } from "../errors.js";
 

@@ -115,19 +115,16 @@ export class Connection implements MuxEvents {
   async onStream(stream: Stream): Promise<void> {
     if (!this.caller) await this.#greeted; // The server's streams can arrive together with its hello.
     const half = stream.id % 4 === 3 ? this.caller : this.#server;
-    await (half?.accept(stream) ?? Promise.reject(new Violation("it opened a stream that was not agreed"))).catch(
-      this.check,
-    );
+    if (half) await half.accept(stream).catch(this.check);
+    else this.check(new Violation("it opened a stream without an agreement on calls in both directions"));
     stream.close();
   }
 
   onClose(code: number, isApplication: boolean): void {
-    const error = lost(`the server closed it with the ${isApplication ? "" : "QUIC "}code ${code}`);
+    const message = `the server closed the connection with the ${isApplication ? "" : "QUIC "}code ${code}`;
+    const kind = isApplication && code === CloseCode.violation ? "protocol" : "connection";
     if (isApplication && code === CloseCode.drained) this.close(new RpcError("draining", "no", "the server shut down"));
-    else
-      this.close(
-        isApplication && code === CloseCode.violation ? new RpcError("protocol", "maybe", error.message) : error,
-      );
+    else this.close(new RpcError(kind, "maybe", message));
   }
 
   onWork(): void {
@@ -137,9 +134,10 @@ export class Connection implements MuxEvents {
 
   readonly #flush = (): void => {
     const socket = this.#socket;
-    for (this.#isFlushDue = false; !this.mux.error && socket.readyState === socket.OPEN;) {
-      // A WebSocket has no event for a buffer that has drained.
-      if ((this.#isFlushDue = socket.bufferedAmount > BUFFERED_BYTES_MAX)) return void setTimeout(this.#flush, 1);
+    this.#isFlushDue = false;
+    while (!this.mux.error && socket.readyState === socket.OPEN) {
+      this.#isFlushDue = socket.bufferedAmount > BUFFERED_BYTES_MAX;
+      if (this.#isFlushDue) return void setTimeout(this.#flush, 1); // No event reports that the buffer has drained.
       const record = this.mux.nextRecord();
       if (record.length === 0) return;
       socket.send(record as Uint8Array<ArrayBuffer>);

@@ -36,9 +36,10 @@ export class Server {
     if (kind === StreamKind.lane) return this.#serveLane(stream);
     if (kind !== StreamKind.call && kind !== StreamKind.streaming) throw new Violation("unexpected kind of stream");
     const call = new Invocation((await nextFrame(stream, REQUEST)).payload, (...reply) => replyOn(stream, 0, ...reply));
-    stream.onEnd = () => call.abort(); // The peer keeps its direction open until it has the response.
+    // A reset or a stop cancels any call. The regular end of the peer's direction cancels only a unary one.
+    stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
+    if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
     try {
-      if (stream.hasEnded || stream.error) return;
       const message = await readMessage(stream, this.connection.settings.maxMessageSize);
       await this.#run(call, message, kind === StreamKind.streaming ? stream : undefined);
     } catch (error) {
