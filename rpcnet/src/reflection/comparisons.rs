@@ -105,7 +105,8 @@ fn compare(registry: &Registry, description: &[u8], peer: Option<SocketAddr>) ->
     if registry.find(REFLECTION_SERVICE).is_some() {
         service.versions.add(fingerprint, &client, own);
     }
-    let differences = client.differences(own);
+    // The reflection service never sends the variants that earlier clients do not know.
+    let differences = if own.name == REFLECTION_SERVICE { Vec::new() } else { client.differences(own) };
     if !differences.is_empty() && schema.is_first(Peer::Client, fingerprint) {
         let (service, texts) = (&own.name, differences.iter().map(|difference| &*difference.description));
         let texts = texts.collect::<Vec<_>>().join("; ");

@@ -1,6 +1,10 @@
 //! Describes a generated service. Without the feature `reflection`, generated code contains no descriptions.
 
-use super::schema::{Field, MethodDescription, ServiceDescription, Type, TypeTable};
+use std::marker::PhantomData;
+
+#[cfg(feature = "schemars")]
+use super::schema::derived::detect::JsonSchemaOf;
+use super::schema::{Field, MethodDescription, Outline, RoundTrip, ServiceDescription, Type, TypeTable, round_trip};
 use crate::{
     MethodKind, MethodResult, Streaming,
     call::signature::{ErrorOf, OutputOf, Signature},
@@ -9,28 +13,57 @@ use crate::{
 
 /// Collects the methods of a service and the types that they use.
 pub struct Describer {
-    service: ServiceDescription,
+    outline: Outline,
     types: TypeTable,
+    /// The number of types in the signatures of all methods but the last.
+    #[cfg(feature = "schemars")]
+    types_before: usize,
 }
+
+/// A list of types, such as `(A, (B, ()))`.
+pub struct TypeList<List>(pub(crate) PhantomData<List>);
+
+/// The types of a method: those of the arguments, the streamed requests, the response and the error.
+type TypesOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as DescribeTypes>::List<(
+    <OutputOf<S, METHOD> as MethodResult>::Ok,
+    (ErrorOf<S, METHOD>, ()),
+)>;
 
 impl Describer {
     /// Starts the description of a service.
     pub fn new(service: &str, documentation: &str) -> Self {
-        Self { service: ServiceDescription::new(service, documentation), types: TypeTable::default() }
+        Self {
+            outline: Outline::new(ServiceDescription::new(service, documentation)),
+            types: TypeTable::default(),
+            #[cfg(feature = "schemars")]
+            types_before: 0,
+        }
     }
 
     /// Adds a method to the description. `S` contains the signatures of the service's methods, and `METHOD` is the
-    /// method's index.
-    pub fn method<S: Signature<METHOD, Types: DescribeTypes>, const METHOD: usize>(&mut self, documentation: &str)
+    /// method's index. Returns the method's types.
+    pub fn method<S: Signature<METHOD, Types: DescribeTypes>, const METHOD: usize>(
+        &mut self,
+        documentation: &str,
+    ) -> TypeList<TypesOf<S, METHOD>>
     where
         OutputOf<S, METHOD>: MethodResult<Ok: Payload, Error: Payload>,
     {
-        let (method, types) = (S::DESCRIPTOR, &mut self.types);
-        let name = method.full_name().strip_prefix(&self.service.name).and_then(|name| name.strip_prefix('.'));
+        let round_trips = &mut self.outline.round_trips;
+        S::Types::add_round_trips(round_trips);
+        round_trips.push(round_trip::<<OutputOf<S, METHOD> as MethodResult>::Ok>);
+        round_trips.push(round_trip::<ErrorOf<S, METHOD>>);
+        #[cfg(feature = "schemars")]
+        {
+            self.types_before = self.outline.json_schemas.len();
+            self.outline.json_schemas.resize(round_trips.len(), None);
+        }
+        let (method, types, service) = (S::DESCRIPTOR, &mut self.types, &mut self.outline.traced);
+        let name = method.full_name().strip_prefix(&service.name).and_then(|name| name.strip_prefix('.'));
         let (arguments, requests) = S::Types::describe(method.arguments(), types);
         let response = types.describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>();
         let error = types.describe::<ErrorOf<S, METHOD>>();
-        self.service.methods.push(MethodDescription {
+        service.methods.push(MethodDescription {
             name: name.unwrap_or(method.full_name()).to_owned(),
             documentation: documentation.to_owned(),
             arguments,
@@ -44,24 +77,52 @@ impl Describer {
             resume: method.resume_argument().map(str::to_owned),
             cursor: method.cursor_field().map(str::to_owned),
         });
+        TypeList(PhantomData)
     }
 
-    /// Returns the complete description.
-    pub fn finish(self) -> ServiceDescription {
-        ServiceDescription { types: self.types.into_definitions(), ..self.service }
+    /// Sets the JSON Schema of a type of the last method. Does nothing if the method has fewer types.
+    #[cfg(feature = "schemars")]
+    pub fn json_schema(&mut self, index: usize, schema: Option<JsonSchemaOf>) {
+        if let Some(entry) = self.outline.json_schemas.get_mut(self.types_before + index) {
+            *entry = schema;
+        }
+    }
+
+    /// Returns the outline of the service.
+    pub fn finish(mut self) -> Outline {
+        self.outline.traced.types = self.types.into_definitions();
+        self.outline
     }
 }
 
 /// The [`Types`](crate::call::signature::Types) of a method.
 pub trait DescribeTypes {
+    /// The types of the arguments and of the streamed requests as a [`TypeList`], followed by `Rest`.
+    type List<Rest>;
+
+    /// Appends the round trips of the arguments and of the streamed requests.
+    fn add_round_trips(round_trips: &mut Vec<RoundTrip>);
+
     /// Describes the arguments, which have these `names`, and the streamed requests, if there are any.
     fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>);
+}
+
+/// Nests types: `A B Rest` becomes `(A, (B, Rest))`.
+macro_rules! nested {
+    ($last:ident) => { $last };
+    ($first:ident $($rest:ident)+) => { ($first, nested!($($rest)+)) };
 }
 
 /// Implements [`DescribeTypes`] for methods with these arguments, and with each shorter list.
 macro_rules! describe_types {
     ($($first:ident $($rest:ident)*)?) => {
         impl<$($first: Payload, $($rest: Payload,)*)? Out> DescribeTypes for (($($first, $($rest,)*)?), Out) {
+            type List<Rest> = nested!($($first $($rest)*)? Rest);
+
+            fn add_round_trips(round_trips: &mut Vec<RoundTrip>) {
+                round_trips.extend_from_slice(&[$(round_trip::<$first>, $(round_trip::<$rest>),*)?]);
+            }
+
             fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>) {
                 let fields: &[fn(&mut TypeTable, &str) -> Field] =
                     &[$(TypeTable::describe_field::<$first>, $(TypeTable::describe_field::<$rest>),*)?];
@@ -78,6 +139,13 @@ impl<A, R: Payload, O> DescribeTypes for (A, Streaming<R>, O)
 where
     (A, O): DescribeTypes,
 {
+    type List<Rest> = <(A, O) as DescribeTypes>::List<(R, Rest)>;
+
+    fn add_round_trips(round_trips: &mut Vec<RoundTrip>) {
+        <(A, O)>::add_round_trips(round_trips);
+        round_trips.push(round_trip::<R>);
+    }
+
     fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>) {
         (<(A, O)>::describe(names, types).0, Some(types.describe::<R>()))
     }
@@ -101,12 +169,22 @@ macro_rules! __describe {
                     let mut describer = $crate::__private::Describer::new($name, $service);
                     $(
                         $(#[$cfg])*
-                        describer.method::<$types, $method>($documentation);
+                        $crate::__detect_json_schemas!(describer, describer.method::<$types, $method>($documentation));
                     )*
                     describer.finish()
                 });
                 &SCHEMA
             }
         }
+    };
+}
+
+/// Only adds the method, because JSON Schemas need the feature `schemars`.
+#[cfg(not(feature = "schemars"))]
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __detect_json_schemas {
+    ($describer:ident, $types:expr) => {
+        $types
     };
 }

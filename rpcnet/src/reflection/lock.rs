@@ -35,10 +35,26 @@ impl fmt::Debug for LockError {
 pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), LockError> {
     let accept = std::env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write");
     let undescribed = || LockError("the types of the service cannot be described, because `Deserialize` panics".into());
-    let description = S::schema().description().ok_or_else(undescribed)?;
+    let (traced, complete) = S::schema().description().zip(S::schema().complete()).ok_or_else(undescribed)?;
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false");
-    let current = description.without_documentation();
-    update(&current, conditional, path.as_ref(), accept, in_ci).map_err(LockError)
+    complete.warnings().iter().for_each(|warning| warn(warning));
+    check(traced, complete, conditional, path.as_ref(), accept, in_ci).map_err(LockError)
+}
+
+/// Calls [`update`] with the complete description. In CI, also accepts a file that contains only the traced one, as
+/// earlier versions of rpcnet wrote it, so that an upgrade does not fail the test.
+fn check(
+    traced: &ServiceDescription,
+    complete: &ServiceDescription,
+    conditional: &[&str],
+    path: &Path,
+    accept: bool,
+    in_ci: bool,
+) -> Result<(), String> {
+    if in_ci && update(&traced.without_documentation(), conditional, path, false, true).is_ok() {
+        return Ok(());
+    }
+    update(&complete.for_lock_file(), conditional, path, accept, in_ci)
 }
 
 /// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
@@ -72,10 +88,14 @@ fn update(
     let before = text_of(&file).map_err(failed)?;
     let Some(text) = changed(&before)? else { return Ok(()) };
     for change in uncertain_changes(&before, current) {
-        // The test harness would hide the output of `eprintln!`. A warning that cannot be printed is no failure.
-        let _ = writeln!(io::stderr(), "warning: `{name}`: {change}: check that it has `#[serde(default)]`");
+        warn(&format!("`{name}`: {change}: check that it has `#[serde(default)]`"));
     }
     file.rewind().and_then(|()| file.set_len(0)).and_then(|()| file.write_all(text.as_bytes())).map_err(failed)
+}
+
+fn warn(text: &str) {
+    // The test harness would hide the output of `eprintln!`. A warning that cannot be printed is no failure.
+    let _ = writeln!(io::stderr(), "warning: {text}");
 }
 
 /// Returns the changes since the lock file with this text whose effect is unknown.
@@ -222,6 +242,30 @@ mod tests {
         update(&service(NAME), &[], &path, false, true)?;
         assert!(!read().contains("note"), "a removed `Option` is a compatible change");
         std::fs::remove_file(&path).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn file_of_an_earlier_version_passes_in_ci_and_is_completed_elsewhere() -> Result<(), Box<dyn std::error::Error>> {
+        let mut traced = service(r#"{"name": "id", "type": {"opaque": {"name": "Id"}}}"#);
+        traced.methods[0].timeout = Some(std::time::Duration::from_secs(7));
+        let mut complete = service(r#"{"name": "id", "type": {"primitive": "u8"}}"#);
+        complete.methods[0].timeout = traced.methods[0].timeout;
+        let folder = tempfile::tempdir()?;
+        let path = folder.path().join("schema.lock");
+        let earlier = format(&[traced.without_documentation()])?;
+        std::fs::write(&path, &earlier)?;
+
+        check(&traced, &complete, &[], &path, false, true)?;
+        assert_eq!(std::fs::read_to_string(&path)?, earlier);
+        check(&traced, &complete, &[], &path, false, false)?;
+        assert_eq!(std::fs::read_to_string(&path)?, format(&[complete.clone()])?);
+        check(&traced, &complete, &[], &path, false, true)?;
+
+        complete.methods[0].timeout = None;
+        let error = check(&traced, &complete, &[], &path, false, true).expect_err("another timeout");
+        assert!(error.contains("is outdated"), "{error}");
+        check(&traced, &complete, &[], &path, false, false)?;
+        Ok(())
     }
 
     #[test]

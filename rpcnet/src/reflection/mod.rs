@@ -4,8 +4,9 @@
 //! and so does the command `rpcnet describe`.
 //!
 //! The descriptions need no derive besides serde's: a type is described by observing its `Deserialize` implementation.
-//! Some attributes, such as `#[serde(flatten)]` and `#[serde(untagged)]`, hide the structure of a type. It is then
-//! [`Type::Opaque`].
+//! The attributes `tag`, `flatten` and `untagged` hide the structure of a type. With the feature `schemars`, these parts
+//! and the doc comments of types are taken from `schemars::JsonSchema`, if the type of the argument, response or error
+//! implements it. Otherwise they are opaque, and [`ServiceDescription::warnings`] lists them.
 //!
 //! With this feature, client and server also compare their versions of a service, even if the server does not have the
 //! reflection service. A call that would lose data fails with
@@ -67,7 +68,7 @@ use version::Schema;
 /// assert_eq!(greeting.methods[0].arguments[0].name, "name");
 /// ```
 pub fn describe<S: Service>() -> ServiceDescription {
-    let description = S::schema().and_then(Schema::description);
+    let description = S::schema().and_then(Schema::complete);
     description.cloned().unwrap_or_else(|| ServiceDescription::new(S::DESCRIPTOR.name(), ""))
 }
 
@@ -163,7 +164,7 @@ impl Reflection for Handler {
     }
 
     async fn describe(&self, service: String) -> Result<ServiceDescription, ReflectionError> {
-        let description = self.0().and_then(|registry| registry.find(&service)?.schema?.description());
+        let description = self.0().and_then(|registry| registry.find(&service)?.schema?.complete());
         description.cloned().ok_or(ReflectionError::UnknownService(service))
     }
 

@@ -6,7 +6,7 @@ use std::{fmt, panic, ptr, sync::OnceLock};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::schema::{Difference, Effect, ServiceDescription};
+use super::schema::{Difference, Effect, Outline, ServiceDescription};
 use crate::{
     call::{MethodMap, method_id},
     peer_text::printable,
@@ -36,9 +36,10 @@ impl CalledSchema {
 
 /// The schema of a service, as this program defines it. The service is described when the schema is first needed.
 pub struct Schema {
-    describe: fn() -> ServiceDescription,
+    describe: fn() -> Outline,
     /// `None` if describing the service has failed.
-    described: OnceLock<Option<(SchemaVersion, ServiceDescription)>>,
+    described: OnceLock<Option<(SchemaVersion, Outline)>>,
+    complete: OnceLock<ServiceDescription>,
     /// The peers' versions that were already logged as different from this schema.
     logged: Mutex<Vec<(Peer, u64)>>,
 }
@@ -52,18 +53,28 @@ pub(crate) enum Peer {
 
 impl Schema {
     /// Creates the schema of the service that `describe` describes.
-    pub const fn new(describe: fn() -> ServiceDescription) -> Self {
-        Self { describe, described: OnceLock::new(), logged: Mutex::new(Vec::new()) }
+    pub const fn new(describe: fn() -> Outline) -> Self {
+        Self { describe, described: OnceLock::new(), complete: OnceLock::new(), logged: Mutex::new(Vec::new()) }
     }
 
-    /// Returns the version and the description, or `None` if the service cannot be described.
-    pub(crate) fn described(&self) -> Option<(SchemaVersion, &ServiceDescription)> {
+    fn outline(&self) -> Option<&(SchemaVersion, Outline)> {
         let described = self.described.get_or_init(|| {
             // Describing a type calls its `Deserialize` implementation with unusual values, for which it may panic.
-            let description = panic::catch_unwind(self.describe).ok()?;
-            Some((version(&description), description))
+            let outline = panic::catch_unwind(self.describe).ok()?;
+            Some((version(&outline.traced), outline))
         });
-        described.as_ref().map(|(version, description)| (*version, description))
+        described.as_ref()
+    }
+
+    /// Returns the version and the description that peers compare, or `None` if the service cannot be described.
+    pub(crate) fn described(&self) -> Option<(SchemaVersion, &ServiceDescription)> {
+        self.outline().map(|(version, outline)| (*version, &outline.traced))
+    }
+
+    /// Returns the complete description, or `None` if the service cannot be described.
+    pub(crate) fn complete(&self) -> Option<&ServiceDescription> {
+        let (_, outline) = self.outline()?;
+        Some(self.complete.get_or_init(|| outline.complete()))
     }
 
     /// Combines a method's id with this version of the service into one id. The conversion is its own inverse: for
@@ -73,6 +84,7 @@ impl Schema {
         method_id ^ (ptr::from_ref(self).addr() as u64).rotate_left(32)
     }
 
+    /// Returns the description that peers compare.
     pub(crate) fn description(&self) -> Option<&ServiceDescription> {
         self.described().map(|(_, description)| description)
     }

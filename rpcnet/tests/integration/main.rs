@@ -27,6 +27,8 @@ mod compression;
 mod config;
 mod deadline;
 mod decoded_size;
+#[cfg(feature = "reflection")]
+mod descriptions;
 mod documented_calls;
 mod failures;
 mod fair_shares;

@@ -6,6 +6,8 @@
 //! A server also compares its own description with the descriptions from clients of other versions. These comparisons
 //! are limited in time and memory.
 
+mod merged;
+
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ptr,
@@ -385,22 +387,33 @@ impl<'a, 'f> Comparison<'a, 'f> {
             (
                 TypeDefinition::Enum { tagging, variants },
                 TypeDefinition::Enum { tagging: expected, variants: known },
-            ) if tagging == expected => self.within_some_values(|values| {
-                let skips_data = *tagging == EnumRepresentation::External;
-                values.variants(variants, known, skips_data, place);
-            }),
+            ) if tagging == expected => {
+                self.within_some_values(|values| values.variants(variants, known, tagging, place))
+            }
             _ => self.may_break(format!("`{place}`: sender and receiver define the type differently"), None),
         }
     }
 
-    fn variants(&mut self, writer: &'a [Variant], reader: &'a [Variant], skips_data: bool, place: &str) {
+    fn variants(&mut self, writer: &'a [Variant], reader: &'a [Variant], tagging: &EnumRepresentation, place: &str) {
         if !self.found.spend(writer.len() * reader.len()) {
             return;
         }
         let ignores_others = reader.iter().any(|known| known.name == OTHER_VARIANTS);
-        for variant in writer.iter().filter(|variant| variant.name != OTHER_VARIANTS) {
-            match reader.iter().find(|known| known.name == variant.name) {
-                Some(known) => self.data(&variant.fields, &known.fields, &format!("{place}.{}", variant.name)),
+        let skips_data = !matches!(tagging, EnumRepresentation::Adjacent(..));
+        for (index, variant) in writer.iter().enumerate().filter(|(_, variant)| variant.name != OTHER_VARIANTS) {
+            // The names of untagged variants are not on the wire, so they can be renamed.
+            let renamed = || {
+                let known = reader.get(index).filter(|_| *tagging == EnumRepresentation::Untagged)?;
+                writer.iter().all(|other| other.name != known.name).then_some(known)
+            };
+            match reader.iter().find(|known| known.name == variant.name).or_else(renamed) {
+                Some(known) => {
+                    let place = format!("{place}.{}", self.known(&variant.name, &known.name));
+                    match tagging {
+                        EnumRepresentation::Internal(_) => self.beside_tag(&variant.fields, &known.fields, &place),
+                        _ => self.data(&variant.fields, &known.fields, &place),
+                    }
+                }
                 // With `tag` and `content`, serde decodes only variants without data as the one with `#[serde(other)]`.
                 None if ignores_others && (skips_data || matches!(variant.fields, Fields::Unit | Fields::Opaque)) => {}
                 None => {
@@ -439,14 +452,16 @@ impl<'a, 'f> Comparison<'a, 'f> {
         if !self.found.spend(writer.len() * names) {
             return;
         }
-        let is_ignored = |written: &&Field| !reader.iter().any(|field| field.is_named(&written.name));
+        let is_ignored =
+            |written: &&Field| !written.flattened && !reader.iter().any(|field| field.is_named(&written.name));
         let mut ignored: Vec<&Field> = writer.iter().filter(is_ignored).collect();
+        self.flattened(writer, reader, &mut ignored, place);
         if reader.iter().any(|field| field.denies_unknown) {
             ignored.drain(..).for_each(|unknown| self.unknown_field(unknown, place));
         }
-        for field in reader {
+        for field in reader.iter().filter(|field| !field.flattened) {
             let name = &field.name;
-            let mut matching = writer.iter().filter(|written| field.is_named(&written.name));
+            let mut matching = writer.iter().filter(|written| !written.flattened && field.is_named(&written.name));
             match matching.next() {
                 Some(written) => {
                     let known = self.known(&written.name, name);
@@ -531,7 +546,7 @@ impl Type {
 impl Field {
     /// Returns whether `name` is the name or an alias of this field.
     fn is_named(&self, name: &str) -> bool {
-        self.name == name || self.aliases.iter().any(|alias| alias == name)
+        !self.flattened && (self.name == name || self.aliases.iter().any(|alias| alias == name))
     }
 }
 

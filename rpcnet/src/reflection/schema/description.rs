@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use super::encoded::Encoded;
+use super::{encoded::Encoded, names::unused};
 
 /// A service: its methods, and the types that they use.
 ///
@@ -32,6 +32,9 @@ impl ServiceDescription {
         Self { name: name.to_owned(), documentation: documentation.to_owned(), methods, types, type_documentation }
     }
 }
+
+/// The structs and enums of a service, keyed by name.
+pub(super) type Definitions = BTreeMap<String, TypeDefinition>;
 
 /// A method of a [`ServiceDescription`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,6 +150,24 @@ pub enum TypeDefinition {
     },
 }
 
+impl TypeDefinition {
+    /// Turns an internally tagged enum whose variants have the same single field into the adjacently tagged enum with
+    /// the same encoding.
+    pub(super) fn make_adjacently_tagged(&mut self) {
+        let Self::Enum { tagging, variants } = self else { return };
+        let EnumRepresentation::Internal(tag) = tagging else { return };
+        let Some(content) = variants.iter().find_map(|variant| variant.fields.named().first()) else { return };
+        *tagging = EnumRepresentation::Adjacent(tag.clone(), content.name.clone());
+        for Variant { fields, .. } in variants {
+            *fields = match fields.named().first().map(|content| content.ty.clone()) {
+                Some(Type::Tuple(elements)) if elements.len() > 1 => Fields::Tuple(elements),
+                Some(ty) => Fields::Newtype(ty),
+                None => continue,
+            };
+        }
+    }
+}
+
 /// The fields of a struct or of an enum's variant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -209,6 +230,12 @@ impl Field {
         let (name, optional) = (name.to_owned(), matches!(ty, Type::Optional(_)));
         let (uncertain, aliases, denies_unknown, flattened, written_as, omitted, documentation) = Default::default();
         Self { name, ty, optional, uncertain, aliases, denies_unknown, flattened, written_as, omitted, documentation }
+    }
+
+    /// Creates a flattened field whose name differs from those of `siblings`.
+    pub(super) fn flattened(name: &str, ty: Type, siblings: &[Self]) -> Self {
+        let name = unused(name, |name| siblings.iter().any(|sibling| sibling.name == name));
+        Self { flattened: true, ..Self::new(&name, ty) }
     }
 }
 

@@ -22,6 +22,18 @@ pub(super) fn contained_type(mut full: &'static str) -> &'static str {
     full
 }
 
+/// Returns `name`, with a number if it is taken.
+pub(super) fn unused(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
+    let numbered = (2..u32::MAX).map(|number| format!("{name}{number}"));
+    [name.to_owned()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
+}
+
+/// Converts the name of a field or variant to a part of a type's name: `due_date` becomes `DueDate`.
+pub(super) fn capitalized(name: &str) -> String {
+    let words = name.split(|c: char| c.is_ascii() && !c.is_ascii_alphanumeric()).map(str::chars);
+    words.flat_map(|mut word| word.next().into_iter().flat_map(char::to_uppercase).chain(word)).collect()
+}
+
 const CONTAINERS: [&str; 5] =
     ["core::option::Option", "alloc::boxed::Box", "alloc::sync::Arc", "alloc::rc::Rc", "alloc::borrow::Cow"];
 

@@ -1,6 +1,24 @@
 //! Lists the direct parts of methods, definitions and types.
 
-use super::description::{Field, Fields, MethodDescription, Type, TypeDefinition};
+use super::description::{Field, Fields, MethodDescription, ServiceDescription, Type, TypeDefinition};
+
+impl ServiceDescription {
+    /// Returns the [parts](MethodDescription::parts) of all methods.
+    pub(super) fn roots(&self) -> impl Iterator<Item = &Type> {
+        self.methods.iter().flat_map(MethodDescription::parts)
+    }
+
+    pub(super) fn roots_mut(&mut self) -> impl Iterator<Item = &mut Type> {
+        self.methods.iter_mut().flat_map(MethodDescription::parts_mut)
+    }
+
+    /// Returns the type of the field, if `ty` is a newtype struct.
+    #[cfg(feature = "schemars")]
+    pub(super) fn newtype(&self, ty: &Type) -> Option<&Type> {
+        let Type::Named(name) = ty else { return None };
+        if let TypeDefinition::Struct(Fields::Newtype(field)) = self.types.get(name)? { Some(field) } else { None }
+    }
+}
 
 impl MethodDescription {
     /// Returns the types of the arguments, the streamed requests, the response and the error, in this order.
@@ -9,7 +27,7 @@ impl MethodDescription {
         arguments.chain(&self.requests).chain([&self.response, &self.error])
     }
 
-    pub(super) fn parts_mut(&mut self) -> impl Iterator<Item = &mut Type> {
+    fn parts_mut(&mut self) -> impl Iterator<Item = &mut Type> {
         let arguments = self.arguments.iter_mut().map(|argument| &mut argument.ty);
         arguments.chain(&mut self.requests).chain([&mut self.response, &mut self.error])
     }
@@ -67,6 +85,11 @@ impl Fields {
 }
 
 impl Type {
+    /// Returns the type inside all `Option`s.
+    pub(super) fn without_options(&self) -> &Self {
+        if let Self::Optional(value) = self { value.without_options() } else { self }
+    }
+
     /// Returns the types inside a container. Does not look into named types.
     pub(super) fn parts(&self) -> Vec<&Self> {
         match self {

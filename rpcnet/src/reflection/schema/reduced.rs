@@ -1,6 +1,6 @@
 //! Removes the parts of a description that lock files and comparisons do not need.
 
-use super::description::{Fields, MethodDescription, ServiceDescription, Type, TypeDefinition};
+use super::description::{Fields, ServiceDescription, Type, TypeDefinition};
 
 impl ServiceDescription {
     /// Returns the description as a lock file stores it: without documentation, allowed callers, and the reasons of
@@ -14,7 +14,7 @@ impl ServiceDescription {
         for method in &mut description.methods {
             (method.documentation, method.allowed_callers) = Default::default();
         }
-        description.methods.iter_mut().flat_map(MethodDescription::parts_mut).for_each(Type::remove_reasons);
+        description.roots_mut().for_each(Type::remove_reasons);
         for definition in description.types.values_mut() {
             if let TypeDefinition::Enum { variants, .. } = definition {
                 variants.iter_mut().for_each(|variant| variant.documentation.clear());

@@ -21,7 +21,7 @@ use super::{
 };
 
 /// Text in the formats of common types: numbers, addresses, UUIDs, times and URLs.
-const TEXTS: &[&str] = &[
+pub(super) const TEXTS: &[&str] = &[
     "",
     "1",
     "a",

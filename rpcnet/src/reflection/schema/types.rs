@@ -21,7 +21,7 @@ use super::{
 const DEPTH_MAX: usize = 64;
 
 /// A name that no variant and no field has.
-const UNKNOWN: &str = "\0";
+pub(super) const UNKNOWN: &str = "\0";
 
 /// The structs and enums that were described, and their names.
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::description::{Fields, MethodDescription, ServiceDescription, Type, TypeDefinition};
+use super::description::{Fields, ServiceDescription, Type, TypeDefinition};
 use crate::peer_text::printable;
 
 impl ServiceDescription {
@@ -11,7 +11,7 @@ impl ServiceDescription {
     /// `serde_json::Value` causes no warning, because it has no structure.
     pub fn warnings(&self) -> Vec<String> {
         let mut unknown = BTreeSet::new();
-        let mut unvisited: Vec<_> = self.methods.iter().flat_map(MethodDescription::parts).collect();
+        let mut unvisited: Vec<_> = self.roots().collect();
         for (name, definition) in &self.types {
             if definition.data().contains(&&Fields::Opaque) {
                 let parts = if matches!(definition, TypeDefinition::Enum { .. }) { "variants" } else { "fields" };
