@@ -49,10 +49,12 @@ impl List {
 impl Describe {
     pub(crate) async fn run(self) -> Result<Descriptions, Box<dyn Error>> {
         let connection = self.connection.connect().await?;
-        if let Some(name) = self.name {
-            return Ok(Descriptions(vec![describe(&connection, &name).await?]));
-        }
-        Ok(Descriptions(describe_all(&connection).await?))
+        let descriptions = match self.name {
+            Some(name) => vec![describe(&connection, &name).await?],
+            None => describe_all(&connection).await?,
+        };
+        crate::output::print_warnings(descriptions.iter().flat_map(ServiceDescription::warnings))?;
+        Ok(Descriptions(descriptions))
     }
 }
 

@@ -32,6 +32,11 @@ pub(crate) fn print_line(text: &str) -> io::Result<()> {
     }
 }
 
+/// Prints each warning to stderr.
+pub(crate) fn print_warnings(warnings: impl IntoIterator<Item = String>) -> io::Result<()> {
+    warnings.into_iter().try_for_each(|warning| writeln!(io::stderr(), "warning: {}", cell(&warning)))
+}
+
 /// Escapes control characters except for line breaks. The text may come from a server, and could otherwise control the
 /// terminal.
 pub(crate) fn printable(text: &str) -> String {

@@ -110,6 +110,7 @@ impl Schema {
 impl Lock {
     async fn run(self) -> Result<Written, Box<dyn Error>> {
         let services = source::of_server(&self.connection.connect().await?).await?;
+        output::print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         let path = self.file.display();
         fs::write(&self.file, schema_lock(&services)?).map_err(|error| format!("cannot write `{path}`: {error}"))?;
         Ok(Written { written: services.into_iter().map(|service| service.name).collect() })

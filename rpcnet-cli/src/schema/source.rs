@@ -37,9 +37,9 @@ impl FromStr for Source {
 }
 
 impl Source {
-    /// Returns the services, sorted by name and without documentation.
+    /// Returns the services, sorted by name and with only the parts that affect compatibility.
     pub(super) async fn read(&self, options: &ConnectionOptions) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
-        self.read_documented(options).await.map(normalized)
+        Ok(normalized(&self.read_documented(options).await?, ServiceDescription::without_documentation))
     }
 
     /// Returns the services as the source describes them.
@@ -68,7 +68,7 @@ impl Source {
 
 /// Returns the services of a server as a lock file contains them.
 pub(super) async fn of_server(connection: &Connection) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
-    application_services(connection).await.map(normalized)
+    Ok(normalized(&application_services(connection).await?, ServiceDescription::for_lock_file))
 }
 
 /// Returns the services of a server, except for rpcnet's own.
@@ -78,9 +78,12 @@ async fn application_services(connection: &Connection) -> Result<Vec<ServiceDesc
     Ok(services)
 }
 
-/// Makes descriptions from different sources comparable.
-fn normalized(mut services: Vec<ServiceDescription>) -> Vec<ServiceDescription> {
-    services.iter_mut().for_each(|service| *service = service.without_documentation());
+/// Reduces each description, and sorts them by name.
+fn normalized(
+    services: &[ServiceDescription],
+    reduce: fn(&ServiceDescription) -> ServiceDescription,
+) -> Vec<ServiceDescription> {
+    let mut services: Vec<_> = services.iter().map(reduce).collect();
     services.sort_by(|left, right| left.name.cmp(&right.name));
     services
 }

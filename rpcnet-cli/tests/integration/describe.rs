@@ -108,3 +108,28 @@ async fn explains_unknown_names() -> TestResult {
     let silent = Server::builder(ServerConfig::development().build()?).start().await?;
     check(&["list", &silent.local_addr().to_string()], 1, "add `ServerBuilder::reflection`")
 }
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Key {
+    Number(u64),
+}
+
+#[rpcnet::service]
+trait Keys {
+    async fn first(&self) -> Result<Key, String>;
+}
+
+impl Keys for () {
+    async fn first(&self) -> Result<Key, String> {
+        Ok(Key::Number(1))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn warns_about_types_that_are_not_described() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).reflection().service(KeysServer::new(()));
+    let server = server.start().await?;
+    let warning = "warning: in `Keys`, `Key` is not described: add `#[derive(schemars::JsonSchema)]`";
+    check(&["describe", &server.local_addr().to_string()], 0, warning)
+}

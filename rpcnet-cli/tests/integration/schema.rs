@@ -7,6 +7,7 @@ use crate::common::{TestResult, check, run};
 mod old {
     #[rpcnet::service]
     pub(crate) trait Greeting {
+        #[rpc(timeout = "7s")]
         async fn greet(&self, name: String) -> Result<String, String>;
     }
 
@@ -44,6 +45,8 @@ async fn finds_changes_that_break_clients() -> TestResult {
 
     check(&["schema", "check", &old, "--against", file], 1, "create it with `rpcnet schema lock`")?;
     check(&["schema", "lock", &old, file], 0, r#"{"written":["Greeting"]}"#)?;
+    let locked = std::fs::read_to_string(file)?;
+    assert!(locked.contains(r#""timeout": { "secs": 7, "nanos": 0 }"#), "{locked}");
     check(&["schema", "check", &old, "--against", file], 0, r#"{"breaking_changes":[]}"#)?;
     let change = "breaking changes:\n  Greeting: `greet.language` is required, but not sent\n";
     check(&["schema", "check", &new, "--against", file, "--format", "text"], 1, change)?;
