@@ -37,6 +37,15 @@ async def test_more_calls_than_the_limits_wait_for_their_turn(api, targets, conf
         assert await asyncio.gather(*(collect(client.items(2, False)) for _ in range(1300))) == [[0, 1]] * 1300
 
 
+@pytest.mark.parametrize("carrier", ["tcp", "wss", "ws", "unix"])
+async def test_closing_ends_the_socket_without_waiting_for_a_timeout(targets, config, carrier, monkeypatch):
+    monkeypatch.setattr("rpcnet._carriers._LINGER", 600)
+    async with rpcnet.Client(targets[carrier], config) as connection:
+        socket = connection._connection.socket
+    assert socket.closed.is_set()
+    assert carrier not in ("ws", "wss") or socket.protocol.close_sent.code == 1000
+
+
 async def test_application_error_has_its_type_and_class(api, direct):
     async with direct:
         with pytest.raises(api.ProblemException) as raised:

@@ -111,8 +111,11 @@ class WebSocket(Socket):
             self.mux.close(lost(f"the WebSocket was closed: {failure or 'by the peer'}"), tells_peer=False)
 
     def join(self, records: list[bytes]) -> bytes:
-        for record in records if self.protocol.state.name == "OPEN" else ():
-            self.protocol.send_binary(record)
+        if self.protocol.state.name == "OPEN":
+            for record in records:
+                self.protocol.send_binary(record)
+            if self.mux.error:
+                self.protocol.send_close(frames.CloseCode.NORMAL_CLOSURE)
         return b"".join(self.protocol.data_to_send())
 
 
