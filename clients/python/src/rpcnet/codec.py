@@ -139,6 +139,7 @@ class Fields:
         self.fields, self._denies_unknown = fields, denies_unknown and len(plain) == len(fields)
         self.names = {name: field for field in plain for name in (*field.aliases, field.name)}
         self.names |= {field.written_as or field.name: field for field in plain}
+        self._owners = {key: field for field in reversed(fields) for key in field.claims or ()} | self.names
 
     def encode(self, values: Sequence[Any]) -> dict[Any, Any]:
         data: dict[Any, Any] = {}
@@ -149,7 +150,7 @@ class Fields:
                         raise Mismatch("the receiver requires a value")
                 elif field.flattened:
                     entries = _flat(field.codec(value, True))
-                    if any(key in self.names or key in data for key in entries):
+                    if any(key in data or self._owners.get(key, field) is not field for key in entries):
                         raise Mismatch("a flattened entry has the name of another field")
                     data |= entries
                 else:
