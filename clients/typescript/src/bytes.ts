@@ -3,8 +3,8 @@
 import { Violation } from "./errors.js";
 
 export const EMPTY: Uint8Array = new Uint8Array(0);
-export const utf8 = new TextEncoder();
-export const lossyUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+export const utf8: { encode(text: string): Uint8Array } = new TextEncoder();
+export const lossyUtf8: { decode(bytes?: Uint8Array): string } = new TextDecoder("utf-8", { ignoreBOM: true });
 const KEPT_BYTES_MAX = 64 * 1024; // An empty queue frees a larger buffer.
 
 /** A queue of bytes. It never overwrites bytes, so the views that it returns stay valid. */

@@ -21,7 +21,7 @@ export interface ResponseStream<T> extends AsyncIterableIterator<T> {
 const DONE = { done: true, value: undefined } as const;
 const MOVED = new RpcError("draining", "no", "the stream moves to a new connection");
 
-/** A call that starts at once, and reads items only when the caller asks for them. */
+/** A call that starts at once, and reads items only when the caller asks for them. @internal */
 export class StreamingCall<T> implements ResponseStream<T> {
   readonly started: Promise<unknown>; // Resolves to the value of a method that returns no stream.
   resumptions = 0;
