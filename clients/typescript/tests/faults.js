@@ -1,0 +1,111 @@
+// Servers that misbehave or go away, as scripted-peer.js plays them.
+
+import { codec, Method, route } from "rpcnet";
+
+import { Behaviour, BehaviourClient } from "./generated/languages.js";
+import { collect, ensure, equal, event, fails, open, reaches } from "./support.js";
+
+const connect = ({ peer }, script, options) => open(`${peer.url}/${script}/${Math.random()}`, options);
+const data = Uint8Array.of(7);
+const echo = (connection) => new BehaviourClient(connection).echo({ data });
+const numbers = (connection) => new BehaviourClient(connection).numbers({ to: 3n, batch: 1n, from: 0n });
+const named = (name) => (error) => Promise.reject(new Error(`${name}: ${error.message}`));
+
+async function closeTheConnection(settings, scripts, options) {
+  for (const script of scripts) {
+    const connection = await connect(settings, script, options);
+    const lost = reaches(connection, "connecting");
+    await Promise.all([fails(echo(connection), "protocol", "maybe").catch(named(script)), lost]);
+  }
+}
+
+export const violations_close_the_connection = (settings) => closeTheConnection(settings, settings.peer.violations);
+
+export const violations_of_a_calling_server_close_the_connection = (settings) =>
+  closeTheConnection(settings, settings.peer.callerViolations, { services: [] });
+
+export async function data_beyond_the_window_closes_the_connection(settings) {
+  const connection = await connect(settings, "beyond_window");
+  const error = new Promise((resolve) => connection.watch((_, error) => resolve(error)));
+  numbers(connection);
+  ensure((await error).message.includes("flow control"), (await error).message);
+}
+
+export async function invalid_messages_fail_only_their_call(settings) {
+  const method = new Method({ ...Behaviour.echo.definition, response: codec.opaque });
+  for (const script of settings.peer.messages) {
+    const connection = await connect(settings, script);
+    await fails(connection.call(method, { data }), "serialization", "yes").catch(named(script));
+    equal(connection.state, "connected");
+  }
+}
+
+export async function a_caller_that_finishes_after_its_requests_does_not_cancel(settings) {
+  const method = new Method({ ...Behaviour.items.definition, id: 0n, args: codec.opaque });
+  const wasAborted = event();
+  function* items(_, { signal }) {
+    yield 1;
+    wasAborted.resolve(signal.aborted);
+  }
+  const connection = await connect(settings, "finished_caller", { services: [[route(method, items)]] });
+  const trigger = fails(echo(connection), "connection");
+  equal(await wasAborted, false);
+  await Promise.all([trigger, connection.close(0)]);
+}
+
+export async function optional_frames_and_fields_are_ignored(settings) {
+  equal(await echo(await connect(settings, "optional_frames")), data);
+}
+
+export async function connecting_fails_with_a_reason_and_without_the_path(settings) {
+  await fails(connect(settings, "not_rpcnet"), "protocol", "no");
+  await fails(connect(settings, "newer"), "protocol", "no");
+  await fails(connect(settings, "silent", { connectTimeout: 100 }), "connection", "no");
+  await fails(connect(settings, "down", { connectTimeout: 200, waitForReady: true }), "connection", "no");
+  const { message } = await fails(connect(settings, "down"), "connection", "no");
+  ensure(message.includes(settings.peer.url.slice(5)) && !message.includes("/down"), message);
+}
+
+export async function calls_that_never_ran_move_to_a_new_connection(settings) {
+  for (const script of ["ended_lane", "drained", "refused"]) {
+    const connection = await connect(settings, script);
+    // The server permits one call at a time, so the second one waits for a permit.
+    equal(await Promise.all([echo(connection), echo(connection)]).catch(named(script)), [data, data]);
+  }
+  await fails(echo(await connect(settings, "overloaded")), "overloaded", "no");
+}
+
+export async function a_response_before_a_close_is_delivered(settings) {
+  equal(await echo(await connect(settings, "response_then_close")), data);
+}
+
+export async function a_resumable_stream_leaves_a_draining_connection(settings) {
+  const items = numbers(await connect(settings, "moving"));
+  const received = await collect(items);
+  // An item that was not delivered before the move is requested again.
+  equal([received, items.resumptions], [received.map((_, index) => BigInt(index)), 2]);
+  ensure(received.length > 0, "the last connection's item is missing");
+}
+
+export async function a_resumable_stream_fails_after_three_attempts_without_an_item(settings) {
+  const items = numbers(await connect(settings, "no_progress"));
+  await fails(collect(items), "connection", "yes");
+  equal(items.resumptions, 2);
+}
+
+export async function calls_fail_at_once_while_the_server_is_unreachable(settings) {
+  const connection = await connect(settings, "restart", { connectTimeout: 500, reconnectBackoff: [20, 400] });
+  await fails(echo(connection), "connection", "maybe");
+  await fails(echo(connection), "connection", "no");
+  equal(connection.state, "unreachable");
+  await fails(echo(connection), "connection", "no");
+  await reaches(connection, "connected");
+  equal(await echo(connection), data);
+}
+
+export async function calls_wait_for_ready_on_request(settings) {
+  const options = { connectTimeout: 500, reconnectBackoff: [20, 400], waitForReady: true };
+  const connection = await connect(settings, "restart", options);
+  await fails(echo(connection), "connection", "maybe");
+  equal((await Promise.all([echo(connection), reaches(connection, "unreachable")]))[0], data);
+}

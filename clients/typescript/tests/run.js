@@ -1,0 +1,117 @@
+// Starts the servers, generates and compiles their code, and runs all suites in Node and in Chromium.
+
+import { execFileSync, spawn } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { createInterface } from "node:readline";
+import tls from "node:tls";
+
+import { buildSync } from "esbuild";
+import { chromium } from "playwright-core";
+
+import { startPeer } from "./scripted-peer.js";
+
+const { BINARIES, DIALER_LOCK } = process.env;
+const filters = process.argv.slice(2);
+const children = [];
+process.on("exit", () => children.forEach((child) => child.kill()));
+process.on("SIGTERM", () => process.exit(1));
+
+let bundle;
+const pages = createServer((request, response) => {
+  const isScript = request.url === "/suites.js";
+  response.setHeader("content-type", isScript ? "text/javascript" : "text/html");
+  response.end(isScript ? bundle : "<!doctype html><title>tests</title>");
+});
+await once(pages.listen(0, "127.0.0.1"), "listening");
+const origin = `http://127.0.0.1:${pages.address().port}`;
+
+/** Starts a program, and returns its first line and an iterator of the others. */
+async function start(program, ...args) {
+  const env = { ...process.env, ORIGIN: origin, CARRIER: "wss" };
+  const child = spawn(`${BINARIES}/${program}`, args, { env, stdio: ["pipe", "pipe", "inherit"] });
+  children.push(child);
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  return [(await lines.next()).value, lines];
+}
+
+const languages = JSON.parse((await start("languages"))[0]);
+const [conformance] = await start("conformance", "server", "127.0.0.1:0");
+const run = (program, ...args) => execFileSync(program, args, { stdio: ["ignore", "inherit", "inherit"] });
+const generate = (name, ...args) =>
+  run(`${BINARIES}/rpcnet`, "gen", "typescript", "--output", `generated/${name}.ts`, ...args);
+generate("languages", "--input", languages.wss, "--ca", languages.ca);
+generate("conformance", "--input", `wss://${conformance}`, "--service", "Conformance");
+generate("dialer", "--input", DIALER_LOCK);
+generate("unusual", "--input", "unusual.lock");
+const strict = ["--strict", "--noUnusedLocals", "--noUnusedParameters", "--exactOptionalPropertyTypes"];
+const modules = ["languages", "conformance", "dialer", "unusual"].map((name) => `generated/${name}.ts`);
+// The package's declarations must not need the types of browsers.
+const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
+run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts");
+console.log("generated code passes tsc --strict");
+
+const list = (role) =>
+  execFileSync(`${BINARIES}/conformance`, [role, "--list"], { encoding: "utf8" }).trim().split("\n");
+const [basicCases, allCases] = [list("host"), list("client")];
+if (!basicCases.every((name) => allCases.includes(name))) throw new Error("the roles have different cases");
+const settings = { filters, languages, conformance, basicCases, peer: await startPeer() };
+
+/** Returns the self-signed certificate of a conformance server. */
+async function certificateOf(url) {
+  const socket = tls.connect({ host: "127.0.0.1", port: new URL(url).port, rejectUnauthorized: false });
+  await once(socket, "secureConnect");
+  const certificate = new X509Certificate(socket.getPeerCertificate().raw).toString();
+  socket.destroy();
+  return certificate;
+}
+
+let failures = 0;
+
+/** Runs all suites on a platform. `call` runs a function of suites.js there. */
+async function test(platform, call) {
+  const lines = await call("runSuites", settings);
+  if (filters.length === 0 || filters.includes("serving")) {
+    const [address, output] = await start("conformance", "host");
+    await call("serveConformance", address);
+    const served = [];
+    for await (const line of output) if (/^(pass|FAIL) /.test(line)) served.push(line.replace(" ", " serving: "));
+    if (served.length !== basicCases.length) served.push("FAIL serving: the host has not run all cases");
+    lines.push(...served, ...(await call("stopServing")));
+  }
+  const failed = lines.filter((line) => !line.startsWith("pass "));
+  const counts = {};
+  for (const suite of lines.map((line) => line.split(/[ :]/)[1])) counts[suite] = (counts[suite] ?? 0) + 1;
+  failed.forEach((line) => console.log(`${platform}: ${line}`));
+  console.log(`${platform}: ${lines.length - failed.length} passed, ${failed.length} failed`, JSON.stringify(counts));
+  failures += failed.length + Number(lines.length === 0);
+}
+
+const suites = await import("./suites.js");
+const { platform } = await import("./support.js");
+Object.assign(platform, { isNode: true, certificateOf, ca: readFileSync(languages.ca, "utf8") });
+await test("Node", (name, argument) => suites[name](argument));
+
+// No timer or socket of a closed client may keep Node running.
+const script = `import { connect } from "rpcnet"; import { Behaviour } from "./generated/languages.js";
+  const client = await connect("${languages.ws}");
+  await client.call(Behaviour.counter, { key: "" }); await client.close();`;
+execFileSync("node", ["--input-type=module", "--eval", script], { timeout: 20_000 });
+
+bundle = buildSync({ entryPoints: ["suites.js"], bundle: true, format: "esm", write: false }).outputFiles[0].text;
+const browser = await chromium.launch({
+  executablePath: execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim(),
+  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"],
+});
+try {
+  const page = await browser.newPage({ ignoreHTTPSErrors: true });
+  page.on("pageerror", (error) => console.log(`Chromium: uncaught error ${++failures}: ${error.stack}`));
+  await page.goto(origin);
+  const call = async ([name, argument]) => (await import("/suites.js"))[name](argument);
+  await test("Chromium", (...args) => page.evaluate(call, args));
+} finally {
+  await browser.close();
+}
+process.exit(failures === 0 ? 0 : 1);
