@@ -201,7 +201,8 @@ mod tests {
         "Change": {"enum": {"tagging": {"adjacent": ["t", "c"]}, "variants": [
             {"name": "Set", "fields": {"newtype": "binary"}}]}},
         "Logged": {"struct": {"named": [
-            {"name": "id", "type": {"primitive": "u8"}}, {"name": "event", "type": {"named": "Event"}, "flattened": true}]}},
+            {"name": "id", "type": {"primitive": "u8"}},
+            {"name": "event", "type": {"named": "Event"}, "flattened": true}]}},
         "Endless": {"struct": {"newtype": {"optional": {"named": "Endless"}}}}
     }"#;
 

@@ -185,6 +185,6 @@ macro_rules! __describe {
 #[macro_export]
 macro_rules! __detect_json_schemas {
     ($describer:ident, $types:expr) => {
-        $types
+        let _ = $types;
     };
 }

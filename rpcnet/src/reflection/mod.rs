@@ -4,9 +4,9 @@
 //! and so does the command `rpcnet describe`.
 //!
 //! The descriptions need no derive besides serde's: a type is described by observing its `Deserialize` implementation.
-//! The attributes `tag`, `flatten` and `untagged` hide the structure of a type. With the feature `schemars`, these parts
-//! and the doc comments of types are taken from `schemars::JsonSchema`, if the type of the argument, response or error
-//! implements it. Otherwise they are opaque, and [`ServiceDescription::warnings`] lists them.
+//! The attributes `tag`, `flatten` and `untagged` hide the structure of a type. With the feature `schemars`, these
+//! parts and the doc comments of types are taken from `schemars::JsonSchema`, if the type of the argument, response or
+//! error implements it. Otherwise they are opaque, and [`ServiceDescription::warnings`] lists them.
 //!
 //! With this feature, client and server also compare their versions of a service, even if the server does not have the
 //! reflection service. A call that would lose data fails with

@@ -36,7 +36,9 @@ const POINT: &str = "struct Point { x: i32, y: i32 }";
 fn variants_of_tagged_enums_have_fields() {
     derived! {
         #[serde(tag = "type")]
-        enum Internal { Empty, At(Point), Moved { to: Point, by: Option<u8> }, Counts(BTreeMap<String, u8>), Nested(Adjacent) }
+        enum Internal {
+            Empty, At(Point), Moved { to: Point, by: Option<u8> }, Counts(BTreeMap<String, u8>), Nested(Adjacent)
+        }
         #[serde(tag = "t", content = "c")]
         enum Adjacent { Empty, Unit(()), Pair(u8, bool), Sized { width: u16 } }
     }

@@ -69,7 +69,10 @@ macro_rules! changes {
 fn compares_the_fields_beside_a_tag() {
     let compatible = changes!(
         { #[serde(tag = "t")] enum T { A, B { x: u8 }, #[serde(other)] Unknown } }
-        { #[serde(tag = "t")] enum T { A { note: Option<u8> }, B(X), C { y: u8 }, #[serde(other)] Unknown } struct X { x: u8 } }
+        {
+            #[serde(tag = "t")] enum T { A { note: Option<u8> }, B(X), C { y: u8 }, #[serde(other)] Unknown }
+            struct X { x: u8 }
+        }
     );
     assert_eq!(compatible, [""; 0]);
     let added = changes!({ #[serde(tag = "t")] enum T { A } } { #[serde(tag = "t")] enum T { A { x: u8 } } });
@@ -112,7 +115,9 @@ fn types_that_flatten_themselves_are_processed_in_finite_time() -> Result<(), se
                     {"name": "s", "type": {"optional": {"named": "S"}}, "flattened": true, "optional": true},
                     {"name": "u", "type": {"named": "U"}, "flattened": true},
                 ]}},
-                "U": {"enum": {"tagging": "untagged", "variants": [{"name": "A", "fields": {"newtype": {"named": "U"}}}]}},
+                "U": {"enum": {"tagging": "untagged", "variants": [
+                    {"name": "A", "fields": {"newtype": {"named": "U"}}},
+                ]}},
             },
         }))
     };

@@ -79,6 +79,29 @@ fn split_renames_are_found_in_nested_types() {
 }
 
 #[test]
+fn optional_fields_may_be_omitted_if_no_value_can_be_created() {
+    #[derive(Serialize, Deserialize)]
+    struct Account {
+        id: Iban,
+        note: Option<String>,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(try_from = "String")]
+    struct Iban(String);
+    impl TryFrom<String> for Iban {
+        type Error = &'static str;
+
+        fn try_from(text: String) -> Result<Self, Self::Error> {
+            if text.starts_with("DE") { Ok(Self(text)) } else { Err("not an IBAN") }
+        }
+    }
+    check(
+        &described!(Account),
+        r#"struct Account { id: String, #[serde(skip_serializing_if = "…")] note: Option<String> }"#,
+    );
+}
+
+#[test]
 fn a_panic_in_serialize_leaves_the_traced_description() {
     #[derive(Serialize, Deserialize)]
     struct Ratio {

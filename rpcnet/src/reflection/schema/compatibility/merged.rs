@@ -16,8 +16,8 @@ impl<'a> Comparison<'a, '_> {
 
     /// Compares the flattened fields. Their names are not on the wire, so they are paired by kind and order.
     ///
-    /// `ignored` contains the written fields that the reader does not know. Removes those that a flattened map receives,
-    /// and adds the flattened fields that the reader lacks.
+    /// `ignored` contains the written fields that the reader does not know. Removes those that a flattened map
+    /// receives, and adds the flattened fields that the reader lacks.
     pub(super) fn flattened(
         &mut self,
         writer: &'a [Field],

@@ -97,7 +97,7 @@ fn reports_changes_that_either_side_cannot_decode() {
 
 fn field(name: &str, ty: Type) -> Field {
     let (name, aliases) = (name.to_owned(), Vec::new());
-    Field { name, ty, optional: true, uncertain: false, aliases, denies_unknown: false }
+    Field { optional: true, aliases, ..Field::new(&name, ty) }
 }
 
 #[test]

@@ -4,7 +4,8 @@
 //! and serialized again (`written`). The result shows which fields are left out or renamed (`subject`), and the exact
 //! types of the parts that were derived from a JSON Schema (`refine`), because serde uses no buffer when it serializes.
 //!
-//! A type keeps its description if no value of it can be created, for example because it validates a text.
+//! If no value of a type can be created, for example because it validates a text, all its optional fields are taken to
+//! be omitted.
 
 mod given;
 mod place;
@@ -42,8 +43,8 @@ pub(crate) fn round_trip<T: Payload>(message: &[u8]) -> Option<Written> {
     panic::catch_unwind(|| Written::of(&codec::decode::<T>(message).ok()?).ok()).ok()?
 }
 
-/// Completes `service`, of which `traced` is the part that tracing has found. `round_trips` has an entry for each of its
-/// [roots](ServiceDescription::roots).
+/// Completes `service`, of which `traced` is the part that tracing has found. `round_trips` has an entry for each of
+/// its [roots](ServiceDescription::roots).
 pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescription, round_trips: &[RoundTrip]) {
     let mut types = std::mem::take(&mut service.types);
     for ((ty, traced), &round_trip) in service.roots_mut().zip(traced.roots()).zip(round_trips) {
@@ -63,6 +64,7 @@ pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescrip
             places.extend(observer.visit(&place));
         }
     }
+    observer.assume_omitted();
     service.types = types;
 }
 
@@ -153,6 +155,17 @@ impl Observer<'_> {
             }
         }
         Some(has_changed)
+    }
+
+    /// Marks the fields that may have `skip_serializing_if` in the structs and variants that could not be observed.
+    fn assume_omitted(self) {
+        for (name, definition) in self.types {
+            let data = definition.data_mut().into_iter().enumerate();
+            let unobserved = data.filter(|(index, _)| !self.observed.contains(&(name.clone(), *index)));
+            for field in unobserved.flat_map(|(_, fields)| fields.named_mut()) {
+                field.omitted |= !field.flattened && (field.optional || field.uncertain);
+            }
+        }
     }
 
     /// Defines a struct with the fields `members`, and adds an `Option` of it to the `fields` of `owner`.
