@@ -1,0 +1,14 @@
+//! Generates tonic's client and server for `echo.proto`.
+
+use tonic_build::manual::{Builder, Method, Service};
+
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+    let echo = Method::builder()
+        .name("echo")
+        .route_name("Echo")
+        .input_type("crate::grpc::Message")
+        .output_type("crate::grpc::Message")
+        .codec_path("tonic_prost::ProstCodec");
+    Builder::new().compile(&[Service::builder().package("example").name("Echo").method(echo.build()).build()]);
+}
