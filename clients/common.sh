@@ -1,0 +1,40 @@
+# Builds both packages, and installs them outside the checkout as a user would. For the tests, examples and benchmarks.
+# $WORK is the directory for this. By default it is temporary; set it to keep the downloads.
+# shellcheck shell=bash
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+temporary=$(mktemp -d)
+mkdir -p "${WORK:=$temporary}"
+WORK=$(cd "$WORK" && pwd)
+export WORK PYTHONDONTWRITEBYTECODE=1 PIP_DISABLE_PIP_VERSION_CHECK=1
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$temporary"' EXIT
+
+# Builds the programs of the given packages, unless $BINARIES names a directory that has them.
+build() {
+  if [ -z "${BINARIES:-}" ]; then
+    (cd "$root" && cargo build --locked --bins "${@/#/--package=}")
+    BINARIES=$(cd "$root" && cd "${CARGO_TARGET_DIR:-target}/debug" && pwd)
+  fi
+  BINARIES=$(cd "$BINARIES" && pwd)
+  export BINARIES
+}
+
+# Installs a wheel of the Python runtime, mypy and the given packages into a virtual environment, and activates it.
+install_python() {
+  [ -x "$WORK/python/bin/pip" ] || python3 -m venv "$WORK/python"
+  PATH=$WORK/python/bin:$PATH
+  pip wheel --quiet --no-deps --wheel-dir "$temporary" "$root/clients/python"
+  pip install --quiet --force-reinstall --no-deps "$temporary"/rpcnet-*.whl
+  pip install --quiet "$temporary"/rpcnet-*.whl mypy==2.5.0 "$@"
+}
+
+# Installs a package of the TypeScript runtime, tsc, esbuild and the given packages into the current directory.
+install_typescript() {
+  local install=(npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefer-offline)
+  echo '{"private": true, "type": "module"}' >package.json
+  rm -rf node_modules/rpcnet
+  PATH=$PWD/node_modules/.bin:$PATH
+  mkdir "$temporary/package"
+  cp -R "$root"/clients/typescript/{src,package.json,tsconfig.json,README.md} "$root"/LICENSE-* "$temporary/package"
+  (cd "$temporary/package" && "${install[@]}" && npm pack --loglevel warn >log 2>&1 || { cat log && false; })
+  "${install[@]}" "$temporary"/package/rpcnet-*.tgz typescript@6.0.3 esbuild@0.28.2 "$@"
+}
