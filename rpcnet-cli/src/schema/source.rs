@@ -29,6 +29,7 @@ impl FromStr for Source {
         let text = text.to_owned();
         Ok(match text.rsplit_once(':') {
             _ if Path::new(&text).exists() => Self::File(text),
+            _ if text.starts_with("unix:") || text.contains("://") => Self::Server(text),
             Some((_, port)) if port.parse::<u16>().is_ok() => Self::Server(text),
             Some(_) => Self::Git(text),
             None => Self::File(text),
@@ -109,6 +110,8 @@ mod tests {
         };
         check("localhost:7443", Source::Server);
         check("[::1]:7443", Source::Server);
+        check("wss://example.com/rpc", Source::Server);
+        check("unix:/run/shop.sock", Source::Server);
         check("schema.lock", Source::File);
         check("main:schema.lock", Source::Git);
         check("HEAD~2:./schema.lock", Source::Git);
