@@ -2,11 +2,19 @@
 
 use std::{collections::BTreeMap, mem};
 
-use rpcnet::reflection::{Fields, ServiceDescription, Type, TypeDefinition};
+use rpcnet::reflection::{Field, Fields, ServiceDescription, Type, TypeDefinition};
 
 /// Returns the types of all services, which must have passed [`unify`].
 pub(super) fn all(services: &[ServiceDescription]) -> BTreeMap<&str, &TypeDefinition> {
     services.iter().flat_map(|service| &service.types).map(|(name, definition)| (&**name, definition)).collect()
+}
+
+/// Returns the position of a stream's cursor among the fields of its items. The cursor has its name in Rust, whose
+/// case and separators `rename_all` may have changed.
+pub(super) fn cursor_index(fields: &[Field], cursor: &str) -> Option<usize> {
+    let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let exact = fields.iter().position(|field| field.name == cursor);
+    exact.or_else(|| fields.iter().position(|field| letters(&field.name) == letters(cursor)))
 }
 
 /// Renames types until each name has one meaning in all services. Fails if a type is not defined, or is only another

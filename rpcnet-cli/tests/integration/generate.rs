@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::json;
+
 use crate::common::{TestResult, check};
 
 #[test]
@@ -23,4 +25,50 @@ fn completions_contain_the_subcommands() -> TestResult {
         check(&["completions", shell], 0, "probe")?;
     }
     check(&["completions", "tcsh"], 2, "invalid value 'tcsh'")
+}
+
+/// Returns a lock file with the services `Clock` and `Greeting`, which both have this method.
+fn lock(method: &str) -> String {
+    let service = |name| {
+        let method = json!({"name": method, "arguments": [], "response": "binary", "error": "binary"});
+        json!({"name": name, "types": {}, "methods": [method]})
+    };
+    json!([service("Clock"), service("Greeting")]).to_string()
+}
+
+#[test]
+fn check_finds_an_outdated_module_in_each_language() -> TestResult {
+    for language in ["typescript", "python"] {
+        let folder = tempfile::tempdir()?;
+        let [input, output] = ["schema.lock", "new/module"].map(|name| format!("{}/{name}", folder.path().display()));
+        let write = ["gen", language, "--input", &input, "--output", &output, "--service", "Greeting"];
+        let compare = [&write[..], &["--check"]].concat();
+        fs::write(&input, lock("greet"))?;
+        check(&compare, 1, "is outdated")?;
+        check(&write, 0, "wrote")?;
+        let module = fs::read_to_string(&output)?;
+        assert!(module.contains("0xebfbd602e4c5ff99") && !module.contains("Clock"), "{module}");
+
+        // As an editor on Windows saves them.
+        fs::write(&input, format!("\u{feff}{}\r\n", lock("greet")))?;
+        fs::write(&output, module.replace('\n', "\r\n"))?;
+        check(&compare, 0, "is up to date")?;
+        fs::write(&input, lock("wave"))?;
+        check(&compare, 1, "Greeting.wave")?;
+        assert!(!fs::read_to_string(&output)?.contains("wave"), "`--check` writes nothing");
+    }
+    Ok(())
+}
+
+#[test]
+fn gen_refuses_unknown_services_and_keeps_other_files() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let [input, output] = ["schema.lock", "app.py"].map(|name| format!("{}/{name}", folder.path().display()));
+    fs::write(&input, lock("greet"))?;
+    fs::write(&output, "print('mine')\n")?;
+    let write = ["gen", "python", "--input", &input, "--output", &output];
+    check(&[&write[..], &["--service", "Shop"]].concat(), 1, "no service `Shop`: it has Clock, Greeting")?;
+    check(&write, 1, "was not written by `rpcnet gen`")?;
+    assert_eq!(fs::read_to_string(&output)?, "print('mine')\n");
+    Ok(())
 }

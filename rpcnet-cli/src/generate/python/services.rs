@@ -6,6 +6,7 @@ use rpcnet::reflection::{Fields, MethodDescription, Primitive, ServiceDescriptio
 
 use super::{Module, Spelling, definitions::pascal_case, has_default, text};
 use crate::generate::method_id;
+use crate::generate::types::cursor_index;
 
 /// The bodies of a service's classes.
 #[derive(Default)]
@@ -137,11 +138,7 @@ impl Module<'_> {
                 Some(TypeDefinition::Struct(Fields::Named(fields))) => &fields[..],
                 _ => &[],
             };
-            // The cursor is named as in Rust, and `rename_all` changes the case and the separators of fields.
-            let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
-            let index = fields.iter().position(|field| field.name == *cursor);
-            let index = index.or_else(|| fields.iter().position(|field| letters(&field.name) == letters(cursor)));
-            let index = index.ok_or_else(|| {
+            let index = cursor_index(fields, cursor).ok_or_else(|| {
                 format!("its items have no field `{cursor}` on the wire: the cursor must keep its name")
             })?;
             settings.extend(text::keyword("cursor", self.attributes(fields).get(index)));

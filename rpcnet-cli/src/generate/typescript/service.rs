@@ -6,6 +6,7 @@ use super::{
     definitions::{Typed, Types},
     syntax::{block, camel_case, comment, literal},
 };
+use crate::generate::types::cursor_index;
 use crate::generate::{method_id, names::Scope};
 
 /// The code of one method, for each of the declarations of its service.
@@ -124,11 +125,8 @@ fn resume<'a>(method: &'a MethodDescription, name: &str, types: &Types<'a>) -> R
         Some(TypeDefinition::Struct(Fields::Named(fields))) => &**fields,
         _ => &[],
     };
-    // The cursor may be the name in Rust of a field with `rename_all`.
-    let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
-    let field = fields.iter().find(|field| field.name == *cursor);
-    let field = field.or_else(|| fields.iter().find(|field| letters(&field.name) == letters(cursor)));
-    let field = field
+    let field = cursor_index(fields, cursor)
+        .map(|index| &fields[index])
         .filter(|field| !field.omitted || matches!(field.ty, Type::Optional(_)))
         .ok_or_else(|| format!("its items are not described with a field `{cursor}` that is always sent"))?;
     let mut value = format!("item[{}]", literal(&field.name));
