@@ -33,8 +33,9 @@ install_typescript() {
   echo '{"private": true, "type": "module"}' >package.json
   rm -rf node_modules/rpcnet
   PATH=$PWD/node_modules/.bin:$PATH
+  "${install[@]}" typescript@6.0.3 esbuild@0.28.2 "$@"
   mkdir "$temporary/package"
   cp -R "$root"/clients/typescript/{src,package.json,tsconfig.json,README.md} "$root"/LICENSE-* "$temporary/package"
-  (cd "$temporary/package" && "${install[@]}" && npm pack --loglevel warn >log 2>&1 || { cat log && false; })
-  "${install[@]}" "$temporary"/package/rpcnet-*.tgz typescript@6.0.3 esbuild@0.28.2 "$@"
+  (cd "$temporary/package" && npm pack >log 2>&1 || { cat log && false; })
+  "${install[@]}" "$temporary"/package/rpcnet-*.tgz
 }
