@@ -24,7 +24,7 @@ impl SendBearerToken {
     /// [`Metadata`].
     pub fn new(token: impl fmt::Display) -> Result<Self, RpcError> {
         let mut metadata = Metadata::new();
-        metadata.insert(AUTHORIZATION, format!("{SCHEME}{token}"))?;
+        metadata.insert(AUTHORIZATION, format!("{SCHEME} {token}"))?;
         Ok(Self { metadata })
     }
 }
@@ -45,6 +45,8 @@ impl Interceptor for SendBearerToken {
 debug_fields!(SendBearerToken {});
 
 /// Refuses calls without a valid bearer token with [`ErrorKind::Unauthenticated`](crate::ErrorKind::Unauthenticated).
+///
+/// The metadata `authorization` contains the word `Bearer` in any case, at least one space, and the token.
 ///
 /// ```
 /// use rpcnet::{RpcError, interceptors::{Call, RequireBearerToken}};
@@ -102,9 +104,10 @@ where
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         // The value is cloned, because `verify` may change the metadata.
         let authorization = call.metadata().get(AUTHORIZATION).cloned().unwrap_or_default();
-        let token = std::str::from_utf8(&authorization).ok().and_then(|value| value.strip_prefix(SCHEME));
+        let parts = std::str::from_utf8(&authorization).ok().and_then(|value| value.split_once(' '));
+        let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).map(|(_, token)| token);
         let token = token.ok_or_else(|| RpcError::unauthenticated("the call has no bearer token"))?;
-        (self.verify)(call, token)?;
+        (self.verify)(call, token.trim_start_matches(' '))?;
         next.run(call).await
     }
 }
@@ -112,4 +115,4 @@ where
 debug_fields!(RequireBearerToken<F> {});
 
 const AUTHORIZATION: &str = "authorization";
-const SCHEME: &str = "Bearer ";
+const SCHEME: &str = "Bearer";

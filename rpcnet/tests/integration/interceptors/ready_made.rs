@@ -33,8 +33,13 @@ async fn server_accepts_only_calls_with_a_valid_token() {
     }
     let client = client_of(RequireBearerToken::new(require));
     assert_eq!(failure(client.user().await).kind(), ErrorKind::Unauthenticated);
-    let client = client.with_metadata(metadata("authorization", "Bearer ada's"));
-    assert_eq!(client.user().await.expect("a name"), "ada");
+    for valid in ["Bearer ada's", "bearer ada's", "BEARER   ada's"] {
+        assert_eq!(client.with_metadata(metadata("authorization", valid)).user().await.expect(valid), "ada");
+    }
+    for invalid in ["Bearerada's", "Basic ada's", "bearer ADA'S", "ada's"] {
+        let result = client.with_metadata(metadata("authorization", invalid)).user().await;
+        assert_eq!(failure(result).kind(), ErrorKind::Unauthenticated, "{invalid}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
