@@ -32,6 +32,9 @@ use crate::{
 /// concerns infinity, NaN and `Some(None)`, for which serde_json writes `null`. There are two exceptions, which are not
 /// checked: types that contain a `RawValue`, and untagged enums as the keys of maps, because all keys in JSON are text.
 ///
+/// Binary data, such as [`Bytes`], is a list of numbers. A string in its place is an error, except inside types with
+/// `#[serde(flatten)]`, `tag` or `untagged`: there, serde passes the string's UTF-8 to the handler.
+///
 /// The [interceptors](crate::interceptors) of the channel do not see the name of the method.
 ///
 /// ```

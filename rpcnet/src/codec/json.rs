@@ -1,5 +1,6 @@
 //! Encodes and decodes messages as JSON, for clients that do not have the service's Rust types.
 
+mod byte_list;
 mod representable;
 mod wrappers;
 

@@ -292,3 +292,33 @@ async fn recursive_types_without_other_content_are_refused() {
     let error = rpc_error(hostile().unary("Hostile.endless", r#"{"endless": [null, 1]}"#).await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Serialization, Executed::No));
 }
+
+#[derive(Serialize, Deserialize)]
+struct File {
+    parts: Vec<Option<Bytes>>,
+}
+
+#[rpcnet::service]
+trait Files {
+    async fn store(&self, data: Bytes, file: Option<File>) -> Result<Bytes, ()>;
+}
+
+struct MyFiles;
+
+impl Files for MyFiles {
+    async fn store(&self, data: Bytes, _: Option<File>) -> Result<Bytes, ()> {
+        Ok(data)
+    }
+}
+
+#[tokio::test]
+async fn strings_are_refused_as_binary_data() {
+    let client = JsonClient::new(InProcess::new(FilesServer::new(MyFiles)));
+    assert_eq!(client.unary("Files.store", r#"{"data":[104,255]}"#).await.expect("a list"), "[104,255]");
+    for arguments in [r#"{"data":"aGk="}"#, r#"{"data":""}"#, r#"{"data":[],"file":{"parts":["aGk=\n"]}}"#] {
+        let error = client.unary("Files.store", arguments).await.expect_err(arguments);
+        let error = error.rpc_error().expect("the handler has not run");
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::Serialization, Executed::No));
+        assert!(error.to_string().contains("list of numbers") && !error.to_string().contains("aGk"), "{error}");
+    }
+}
