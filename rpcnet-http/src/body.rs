@@ -2,7 +2,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, combinators::UnsyncBoxBody};
 use hyper::{
     StatusCode,
     body::{Body, Bytes},
@@ -15,11 +15,41 @@ use tokio::{
 
 use crate::problem::Problem;
 
-/// The text of a request's body, and the permits for the memory that it uses.
+/// The body of a request, from any HTTP server.
+pub(crate) type RequestBody = UnsyncBoxBody<Bytes, String>;
+
+pub(crate) fn boxed(body: impl Body<Data = Bytes, Error: ToString> + Send + 'static) -> RequestBody {
+    body.map_err(|error| error.to_string()).boxed_unsync()
+}
+
+/// The text of a body, and the permits for the memory that it uses.
 #[derive(Debug)]
 pub(crate) struct Text {
     pub(crate) text: String,
     pub(crate) memory: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Text {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
+/// Adds the permits for `more` bytes of a body that has `length` bytes. Returns `false` if too little memory is left.
+pub(crate) fn reserve(
+    permits: &mut Option<OwnedSemaphorePermit>,
+    length: usize,
+    more: usize,
+    memory: &Arc<Semaphore>,
+) -> bool {
+    let counted = more.saturating_sub(UNCOUNTED_BYTES.saturating_sub(length));
+    let permit = u32::try_from(counted).ok().and_then(|bytes| Arc::clone(memory).try_acquire_many_owned(bytes).ok());
+    let Some(permit) = permit else { return false };
+    match permits {
+        Some(permits) => permits.merge(permit),
+        None => *permits = Some(permit),
+    }
+    true
 }
 
 /// Reads a body of up to `bytes_max` bytes. Each byte after the first [`UNCOUNTED_BYTES`] of the body takes a permit
@@ -60,14 +90,9 @@ where
         if data.len() > bytes_max - text.len() {
             return Err(too_large());
         }
-        let counted = data.len().saturating_sub(UNCOUNTED_BYTES.saturating_sub(text.len()));
-        let Ok(permit) = Arc::clone(memory).try_acquire_many_owned(counted as u32) else {
+        if !reserve(&mut permits, text.len(), data.len(), memory) {
             let message = "the gateway has no memory left for large requests";
             return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message));
-        };
-        match &mut permits {
-            Some(permits) => permits.merge(permit),
-            None => permits = Some(permit),
         }
         // Copy the data. Otherwise, even a single byte would keep its whole read buffer in memory.
         text.extend_from_slice(data);
@@ -86,22 +111,11 @@ const SENT_BYTES_PER_SECOND: f64 = 1024.0;
 /// Reserves memory for the text of a response until the client has received it. Returns `None` if too little memory is
 /// left.
 pub(crate) fn counted(text: String, memory: &Arc<Semaphore>) -> Option<Bytes> {
-    struct Counted {
-        text: String,
-        _memory: OwnedSemaphorePermit,
-    }
-
-    impl AsRef<[u8]> for Counted {
-        fn as_ref(&self) -> &[u8] {
-            self.text.as_bytes()
-        }
-    }
-
     if text.len() <= UNCOUNTED_BYTES {
         return Some(text.into());
     }
     let memory = Arc::clone(memory).try_acquire_many_owned(u32::try_from(text.len()).ok()?).ok()?;
-    Some(Bytes::from_owner(Counted { text, _memory: memory }))
+    Some(Bytes::from_owner(Text { text, memory: Some(memory) }))
 }
 
 /// The maximum size in bytes of requests and responses that do not count towards the memory limits. Such calls succeed

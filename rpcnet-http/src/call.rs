@@ -2,48 +2,107 @@
 
 use std::sync::Arc;
 
-use http_body_util::{BodyExt, StreamBody};
-use hyper::{
-    HeaderMap, Request, Response, StatusCode,
-    body::Incoming,
-    header::{CONTENT_TYPE, HeaderName, HeaderValue},
+use futures::StreamExt;
+use hyper::{HeaderMap, Response, StatusCode};
+use rpcnet::{
+    Channel, ErrorKind, Executed, JsonClient, JsonStream,
+    reflection::{MethodDescription, ServiceDescription},
 };
-use rpcnet::{Channel, ErrorKind, JsonClient, Metadata};
 
 use crate::{
+    binary,
     body::{self, Text},
-    connection::Busy,
-    events::events,
-    gateway::State,
+    drain::Phase,
+    events, headers,
     position::Position,
     problem::Problem,
-    routes::{Body, json},
+    routes::{Body, Exchange, json},
+    state::State,
 };
 
+/// The form of a response, which the end of the path selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// The returned value, or events whose data are the items.
+    Plain,
+    /// Events whose data say whether they are an item, the end or an error.
+    Events,
+    /// All items as one array.
+    All,
+}
+
+impl Form {
+    /// Splits a path into the name of a method and the form.
+    pub(crate) fn split(path: &str) -> (&str, Self) {
+        match path.rsplit_once('/') {
+            Some((name, "events")) => (name, Self::Events),
+            Some((name, "all")) => (name, Self::All),
+            _ => (path, Self::Plain),
+        }
+    }
+}
+
+/// The method that a request calls.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'a> {
+    /// The full name, such as `Greeting.greet`.
+    pub(crate) name: &'a str,
+    pub(crate) service: &'a ServiceDescription,
+    pub(crate) method: &'a MethodDescription,
+    pub(crate) form: Form,
+    /// Whether the arguments need [`binary::check`].
+    pub(crate) has_binary: bool,
+}
+
 pub(crate) async fn call<C: Channel>(
-    state: &State<C>,
-    request: Request<Incoming>,
-    name: &str,
-    busy: Busy,
+    state: &Arc<State<C>>,
+    exchange: &mut Exchange,
+    target: Target<'_>,
 ) -> Result<Response<Body>, Problem> {
-    let Some(method) = state.method(name) else {
-        let message = format!("the server has no method `{name}`: see `/openapi.json`");
-        return Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message));
-    };
-    if method.requests.is_some() {
-        let message = format!("`{name}` takes a stream of requests, which HTTP clients cannot send");
+    if target.method.requests.is_some() {
+        let message = format!("`{}` takes a stream of requests, which HTTP clients cannot send", target.name);
         return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, ErrorKind::UnknownMethod, message));
     }
-    let mut client = client(state, request.headers())?;
-    if let Some(timeout) = method.timeout {
+    let mut in_flight = state.drain.begin();
+    if state.drain.phase() >= Phase::Closing {
+        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Draining, "the gateway is stopping"));
+    }
+    let response = tokio::select! {
+        biased;
+        response = forward(state, exchange, target) => response,
+        () = in_flight.reached(Phase::Cancelling) => Err(Problem::stopped(Executed::Maybe)),
+    };
+    match response {
+        // Clients of server-sent events hide the body of an error status, and repeat the request without end.
+        Err(problem) if target.form == Form::Events && exchange.body.is_none() => Ok(events::failure(state, &problem)),
+        response => response,
+    }
+}
+
+async fn forward<C: Channel>(
+    state: &Arc<State<C>>,
+    exchange: &mut Exchange,
+    Target { name, service, method, form, has_binary }: Target<'_>,
+) -> Result<Response<Body>, Problem> {
+    let settings = &state.settings;
+    let read = body::read(
+        exchange.body.get_or_insert_default(),
+        settings.request_bytes_max,
+        &state.request_memory,
+        settings.idle_timeout,
+    );
+    let Text { text, memory: _memory } = read.await?;
+    exchange.body = None;
+    let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
+    if has_binary {
+        binary::check(service, method, &arguments)?;
+    }
+    let mut client = client(state, &exchange.head.headers)?;
+    // A client that waits for all items has no other way to notice an endless stream.
+    if let Some(timeout) = method.timeout.or_else(|| (form == Form::All).then(|| state.channel.default_timeout())) {
         client = client.with_timeout(timeout);
     }
-    let settings = &state.settings;
-    let (head, body) = request.into_parts();
-    let read = body::read(body, settings.request_bytes_max, &state.request_memory, settings.idle_timeout).await;
-    let Text { text, memory: _memory } = read?;
-    let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
-    let busy = busy.begin();
+    let busy = exchange.busy.clone().begin();
     if !method.streams_responses {
         let response = body::counted(client.unary(name, arguments).await?, &state.response_memory);
         return response.map(json).ok_or_else(Problem::response_discarded);
@@ -52,33 +111,37 @@ pub(crate) async fn call<C: Channel>(
         let message = "the gateway has too many event streams: see `GatewayBuilder::with_max_event_streams`";
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message));
     };
-    let position = Position::start(method, &head.headers, &mut arguments)?;
+    if form == Form::All {
+        return collect(state, client.server_streaming(name, arguments).await?).await;
+    }
+    let position = Position::start(method, &exchange.head.headers, &mut arguments)?;
     let items = client.server_streaming(name, arguments).await?;
-    let mut response = Response::new(StreamBody::new(events(items, position, (busy, permit))).boxed_unsync());
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    // nginx would otherwise collect several events before it sends them.
-    headers.insert(HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
-    Ok(response)
+    Ok(events::response(state, items, position, form, (busy, permit)))
+}
+
+/// Returns all items as one JSON array, which may be as large as the response of a unary call.
+async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<Response<Body>, Problem> {
+    let (mut array, bytes_max) = (Text { text: "[".to_owned(), memory: None }, state.channel.response_bytes_max());
+    while let Some(item) = items.next().await {
+        let item = item?;
+        if array.text.len() + item.len() >= bytes_max {
+            let message = format!("the items are larger than {bytes_max} bytes: read them as events");
+            let problem = Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::MessageTooLarge, message);
+            return Err(problem.with_executed(Executed::Yes));
+        }
+        if !body::reserve(&mut array.memory, array.text.len(), item.len() + 1, &state.response_memory) {
+            return Err(Problem::response_discarded());
+        }
+        if array.text.len() > 1 {
+            array.text.push(',');
+        }
+        array.text += &item;
+    }
+    array.text.push(']');
+    Ok(json(hyper::body::Bytes::from_owner(array)))
 }
 
 /// Returns a client that sends the forwarded headers of a request as metadata.
 pub(crate) fn client<C: Channel>(state: &State<C>, headers: &HeaderMap) -> Result<JsonClient<C>, Problem> {
-    let mut metadata = Metadata::new();
-    for name in &state.settings.headers {
-        let mut values = headers.get_all(name).iter();
-        let Some(value) = values.next() else { continue };
-        if values.next().is_some() {
-            // One value may come from the client and the other one from a proxy, so it is unclear which one to trust.
-            let message = format!("the header `{name}` occurs more than once");
-            return Err(Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Protocol, message));
-        }
-        let value = value.as_bytes().to_vec();
-        let inserted = match name.starts_with("trace") {
-            true => metadata.insert_propagated(name, value),
-            false => metadata.insert(name, value),
-        };
-        inserted.map_err(|error| Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Configuration, error.to_string()))?;
-    }
-    Ok(state.client.with_metadata(metadata))
+    Ok(state.client.with_metadata(headers::metadata(&state.settings.headers, headers)?))
 }

@@ -3,6 +3,7 @@
 use std::{
     convert::Infallible,
     io,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -10,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
@@ -22,7 +24,16 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{gateway::State, idle::IdleTimeout, routes};
+use crate::{
+    body,
+    drain::{InFlight, Phase},
+    idle::IdleTimeout,
+    linger,
+    meters::{self, Gauge},
+    routes,
+    stalled::UNREAD_MIN,
+    state::State,
+};
 
 /// Whether a connection has a call in progress, or a response that is not completely written.
 #[derive(Clone, Debug, Default)]
@@ -39,15 +50,18 @@ struct Activity {
 #[derive(Debug)]
 pub(crate) struct BusyGuard(Busy);
 
-/// Accepts connections until the task is aborted.
+/// Accepts connections until a shutdown begins, and serves them until they end or the task is aborted.
 ///
 /// If there are too many, a new connection replaces the oldest idle one, or one whose client does not read its
 /// response. So such clients can't keep out others.
-pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C>>) {
+pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C>>, mut in_flight: InFlight) {
     let mut connections = JoinSet::new();
     let mut oldest_first: Vec<(AbortHandle, Busy)> = Vec::new();
     loop {
-        let accepted = listener.accept().await;
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = in_flight.reached(Phase::Closing) => break,
+        };
         while connections.try_join_next().is_some() {}
         oldest_first.retain(|(connection, _)| !connection.is_finished());
         let stream = match accepted {
@@ -61,7 +75,7 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
                 continue;
             }
         };
-        if oldest_first.len() >= state.settings.max_connections && !close_one(&mut oldest_first) {
+        if oldest_first.len() >= state.settings.max_connections() && !close_one(&mut oldest_first) {
             tracing::debug!("the HTTP gateway has closed a connection: all others are busy");
             continue;
         }
@@ -70,9 +84,13 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
         // Lets writes continue as soon as the client has read a little. Otherwise, a client that reads slowly would
         // look as if it did not read at all, because Linux reports free space only in steps of about 1 MB.
         limit_unsent(&stream, UNSENT_BYTES_MAX);
+        // Each event would otherwise wait until the client has acknowledged the previous one.
+        let _ = stream.set_nodelay(true);
         let busy = Busy::default();
         oldest_first.push((connections.spawn(serve(stream, Arc::clone(&state), busy.clone())), busy));
     }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
 }
 
 /// Returns whether a single connection has failed before it was accepted, for example because its client has closed it.
@@ -99,17 +117,36 @@ fn longest_unread(connections: &[(AbortHandle, Busy)]) -> Option<usize> {
 }
 
 /// Serves the requests on one connection.
-pub(crate) async fn serve<C: Channel>(stream: impl AsyncRead + AsyncWrite + Unpin, state: Arc<State<C>>, busy: Busy) {
-    let idle_timeout = state.settings.idle_timeout;
-    let stream = TokioIo::new(IdleTimeout::new(stream, idle_timeout, busy.clone()));
+pub(crate) async fn serve<C: Channel>(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    state: Arc<State<C>>,
+    busy: Busy,
+) {
+    let (idle_timeout, mut in_flight) = (state.settings.idle_timeout, state.drain.begin());
+    let _counted = meters::count(Gauge::Connections);
     let service = service_fn(|request: Request<Incoming>| {
-        let (state, busy) = (Arc::clone(&state), busy.clone());
-        async move { Ok::<_, Infallible>(routes::respond(&state, request, busy).await) }
+        routes::respond(Arc::clone(&state), request.map(body::boxed), busy.clone()).map(Ok::<_, Infallible>)
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(idle_timeout).max_buf_size(HEADER_BYTES_MAX);
-    if let Err(error) = http.serve_connection(stream, service).await {
+    http.timer(TokioTimer::new()).header_read_timeout(idle_timeout);
+    http.max_buf_size(HEADER_BYTES_MAX).max_header_size(HEADER_BYTES_MAX).max_headers(HEADERS_MAX);
+    let result = {
+        let stream = TokioIo::new(IdleTimeout::new(&mut stream, idle_timeout, busy.clone()));
+        let mut connection = pin!(http.serve_connection(stream, service));
+        tokio::select! {
+            biased;
+            result = &mut connection => result,
+            () = in_flight.reached(Phase::Closing) => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        }
+    };
+    if let Err(error) = result {
         tracing::debug!(%error, "a connection to the HTTP gateway failed");
+        if error.is_parse() {
+            linger::discard_input(stream, idle_timeout).await;
+        }
     }
 }
 
@@ -148,11 +185,9 @@ impl Drop for BusyGuard {
 }
 
 /// The maximum size in bytes of the buffer for a request's head.
-const HEADER_BYTES_MAX: usize = 32 * 1024;
+const HEADER_BYTES_MAX: usize = 64 * 1024;
+/// The maximum number of header lines. Each member of `tracestate` and `baggage` may have its own.
+const HEADERS_MAX: usize = 256;
 /// The maximum size in bytes of the data that waits in the kernel to be sent to a client.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// If a client has read nothing of its response for this long, a new connection can replace its connection. Clients
-/// that receive a large response usually pause for less time.
-const UNREAD_MIN: Duration = Duration::from_secs(1);

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use rpcnet::{Context, InProcess, prelude::*, reflection::describe, stream};
+use rpcnet::{Context, InProcess, Metadata, prelude::*, reflection::describe, stream};
 use serde_json::Value;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, duplex},
@@ -20,8 +20,9 @@ use tokio::{
 };
 
 use crate::{
+    catalog::{Catalog, Source},
     connection::{Busy, serve},
-    gateway::{Settings, State},
+    state::{Settings, State},
 };
 
 #[rpcnet::service]
@@ -86,7 +87,8 @@ async fn exchange(data: &[u8]) -> (usize, Vec<u8>) {
     let counter = Counter::default();
     let descriptions = vec![describe::<FuzzServer<Counter>>()];
     let channel = InProcess::new(FuzzServer::new(counter.clone()));
-    let state = Arc::new(State::new(channel, descriptions, 16, Settings::default()));
+    let catalog = Catalog::new(Source::new(channel.clone(), Metadata::new(), Vec::new()), descriptions);
+    let state = Arc::new(State::new(channel, catalog, Settings::default()));
     let (mut client, server) = duplex(BUFFER_BYTES);
     let send_and_receive = async {
         // The gateway may stop reading before the end.
@@ -122,7 +124,11 @@ mod tests {
             "POST /Fuzz.echo HTTP/1.1",
             "POST /Fuzz.refuse HTTP/1.1",
             "POST /Fuzz.count HTTP/1.0",
-            "POST /Fuzz.none HTTP/1.1",
+            "POST /Fuzz.count/events HTTP/1.1",
+            "POST /Fuzz.c%6funt/all HTTP/1.1",
+            "POST /Fuzz.none%ff HTTP/1.1",
+            "HEAD /Fuzz.echo HTTP/1.1",
+            "HEAD /readyz HTTP/1.1",
             "GET /openapi.json HTTP/1.1",
             "OPTIONS /Fuzz.echo HTTP/1.1",
         ]);
@@ -133,6 +139,8 @@ mod tests {
             "Origin: null",
             "Authorization: Bearer \u{e9}",
             "Traceparent: 00",
+            "Tracestate: a=1,,",
+            "Last-Event-ID: -",
             "Transfer-Encoding: chunked",
             "Connection: close",
             "Expect: 100-continue",

@@ -7,24 +7,31 @@ use std::{
     time::Duration,
 };
 
-use hyper::body::Bytes;
-use rpcnet::{
-    CallError, Channel, JsonClient, Metadata, RpcError,
-    reflection::{MethodDescription, ReflectionClient, ReflectionError, ServiceDescription},
+use rpcnet::{CallError, Channel, Metadata, RpcError, reflection::ReflectionError};
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::{
+    GatewayService,
+    catalog::{Catalog, Source},
+    connection,
+    drain::Drain,
+    meters,
+    state::{Settings, State},
 };
-use tokio::{sync::Semaphore, task::JoinSet};
 
-use crate::{connection, openapi};
-
-/// A running HTTP endpoint that passes calls on to an rpcnet server. Dropping it stops it.
+/// A running HTTP endpoint that passes calls on to an rpcnet server.
+///
+/// Dropping it closes all connections at once. [`Gateway::shutdown`] lets calls finish first.
 #[must_use = "dropping the gateway stops it"]
 pub struct Gateway {
     local_addr: SocketAddr,
+    drain: Drain,
+    accepting: AbortHandle,
     /// The task that accepts connections. It is aborted on drop, with all connections.
     _task: JoinSet<()>,
 }
 
-/// A builder for [`Gateway`]. All settings are optional.
+/// A builder for [`Gateway`] and [`GatewayService`]. All settings are optional.
 #[must_use = "the gateway does nothing until it is started"]
 pub struct GatewayBuilder<C> {
     channel: C,
@@ -32,38 +39,7 @@ pub struct GatewayBuilder<C> {
     description_metadata: Metadata,
     /// The names of the services that clients can call. If empty, they can call all services.
     services: Vec<String>,
-    streams_max: usize,
     settings: Settings,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    pub(crate) request_bytes_max: usize,
-    pub(crate) max_connections: usize,
-    pub(crate) idle_timeout: Duration,
-    /// The origins whose web pages may call the gateway.
-    pub(crate) origins: Vec<String>,
-    /// The names of this host, besides `localhost`.
-    pub(crate) hosts: Vec<String>,
-    /// The headers that become metadata.
-    pub(crate) headers: Vec<String>,
-    /// Whether only programs on this machine can connect.
-    pub(crate) is_local: bool,
-}
-
-/// The data that all connections share.
-pub(crate) struct State<C> {
-    pub(crate) client: JsonClient<C>,
-    pub(crate) services: Vec<ServiceDescription>,
-    pub(crate) openapi: Bytes,
-    pub(crate) settings: Settings,
-    /// A permit for each event stream that can still be started.
-    pub(crate) streams: Arc<Semaphore>,
-    /// The memory budget for large requests: a permit for each free byte.
-    pub(crate) request_memory: Arc<Semaphore>,
-    /// The memory budget for large responses. It is separate, because clients without a valid token can use up the one
-    /// for requests.
-    pub(crate) response_memory: Arc<Semaphore>,
 }
 
 /// The error returned if a [`Gateway`] cannot be started.
@@ -96,7 +72,6 @@ impl Gateway {
             bind_addr: DEFAULT_ADDR,
             description_metadata: Metadata::new(),
             services: Vec::new(),
-            streams_max: 16,
             settings: Settings::default(),
         }
     }
@@ -104,6 +79,26 @@ impl Gateway {
     /// Returns the address that the gateway listens on.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
+    }
+
+    /// Makes `/readyz` fail, so that load balancers choose other gateways. This gateway continues to serve calls.
+    pub fn start_draining(&self) {
+        self.drain.start();
+    }
+
+    /// Closes the listener and idle connections, and waits up to `timeout` for the calls in flight. Returns
+    /// whether all of them have ended in time.
+    ///
+    /// The remaining calls are then cancelled, and their clients get an error of the kind `DRAINING`: as the last event
+    /// of a stream, or with status 502. Sending these errors can take one more second.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the gateway accepts no more calls, but does not cancel those in flight.
+    pub async fn shutdown(&self, timeout: Duration) -> bool {
+        let is_complete = self.drain.shutdown(timeout).await;
+        self.accepting.abort();
+        is_complete
     }
 }
 
@@ -127,9 +122,10 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Allows the web pages of an origin, such as `https://app.example`, to call methods (default: none).
+    /// Allows the web pages of an origin, such as `https://app.example`, to call methods (default: none). They may
+    /// send cookies, which reach the server after `with_forwarded_header("cookie")`.
     pub fn with_allowed_origin(mut self, origin: impl Into<String>) -> Self {
-        self.settings.origins.push(origin.into().trim_end_matches('/').to_owned());
+        self.settings.origins.push(crate::browsers::normalize_origin(&origin.into()));
         self
     }
 
@@ -154,21 +150,46 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Sets the maximum number of connections (default: 512). Beyond it, a new connection replaces an idle one, or one
-    /// whose client has not read its response for a second. If there is none, the new connection is closed.
+    /// Sets the maximum number of connections (default: 512 more than event streams). Beyond it, a new connection
+    /// replaces an idle one, or one whose client has not read its response for a second. If there is none, the new
+    /// connection is closed.
     pub fn with_max_connections(mut self, connections: usize) -> Self {
-        self.settings.max_connections = connections.max(1);
+        self.settings.max_connections = Some(connections.max(1));
         self
     }
 
-    /// Sets the maximum number of concurrent event streams (default: 16). Further ones are refused with status 503.
+    /// Sets the maximum number of concurrent event streams (default: 1,000). Further ones are refused with status 503.
     ///
-    /// All streams share the channel's connection, which has a window of 64 MiB. A stream that its client does not read
-    /// can occupy 1 MiB of this window. If the window is full, no other call gets its response. So for more than 50
-    /// streams, increase [`with_connection_window_size`](rpcnet::ClientConfigBuilder::with_connection_window_size) in
-    /// proportion.
+    /// Each stream needs a file descriptor. For more than 1,024, also raise
+    /// [`with_max_streaming_calls_per_connection`](rpcnet::ClientConfigBuilder::with_max_streaming_calls_per_connection)
+    /// on the channel and the server.
     pub fn with_max_event_streams(mut self, streams: usize) -> Self {
-        self.streams_max = streams;
+        self.settings.streams_max = streams;
+        self
+    }
+
+    /// Sets how many event streams may wait for clients that have not read for a second (default: 16). Beyond it, the
+    /// stream that has waited longest ends with an error of the kind `OVERLOADED`.
+    ///
+    /// Each waiting stream can occupy 1 MiB of the channel's window and 1 MiB of the server's memory, which all calls
+    /// share. For more than 24, increase
+    /// [`with_connection_window_size`](rpcnet::ClientConfigBuilder::with_connection_window_size) and
+    /// [`with_max_memory_for_messages`](rpcnet::ServerConfigBuilder::with_max_memory_for_messages) in proportion.
+    pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
+        self.settings.stalled_streams_max = streams;
+        self
+    }
+
+    /// Sets the title of the OpenAPI document (default: the names of the services).
+    pub fn with_title(mut self, title: impl Into<String>) -> Self {
+        self.settings.title = Some(title.into());
+        self
+    }
+
+    /// Sets the URL that the OpenAPI document gives for the gateway, such as `https://example.com/api` or `/api`
+    /// (default: none, which means `/`). It does not change the routes.
+    pub fn with_public_url(mut self, url: impl Into<String>) -> Self {
+        self.settings.public_url = Some(url.into().trim_end_matches('/').to_owned());
         self
     }
 
@@ -192,73 +213,38 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// Panics outside of a tokio runtime.
     pub async fn start(self) -> Result<Gateway, StartError> {
-        let Self { channel, bind_addr, description_metadata, services, streams_max, mut settings } = self;
-        settings.is_local = bind_addr.ip().is_loopback();
-        for name in &settings.headers {
-            Metadata::new().insert(name, "").map_err(StartError::Header)?;
-        }
-        let reflection = ReflectionClient::new(channel.clone()).with_metadata(description_metadata);
-        let services = describe(&reflection, services).await.map_err(StartError::Reflection)?;
+        let bind_addr = self.bind_addr;
+        let state = self.into_state(bind_addr.ip().is_loopback()).await?;
         let failed = |error| StartError::Bind(bind_addr, error);
         let listener = rpcnet::__channel::listen_tcp(bind_addr).map_err(failed)?;
         let local_addr = listener.local_addr().map_err(failed)?;
-        let state = State::new(channel, services, streams_max, settings);
-        let mut task = JoinSet::new();
-        task.spawn(connection::accept(listener, Arc::new(state)));
-        Ok(Gateway { local_addr, _task: task })
+        let (drain, mut task) = (state.drain.clone(), JoinSet::new());
+        let accepting = task.spawn(connection::accept(listener, state, drain.begin()));
+        Ok(Gateway { local_addr, drain, accepting, _task: task })
     }
-}
 
-/// Returns the descriptions of the services in `names`. If `names` is empty, describes all services except
-/// built-in ones, such as `rpcnet.Reflection`.
-async fn describe<C: Channel>(
-    reflection: &ReflectionClient<C>,
-    mut names: Vec<String>,
-) -> Result<Vec<ServiceDescription>, CallError<ReflectionError>> {
-    if names.is_empty() {
-        names = reflection.services().await?;
-        names.retain(|name| !name.starts_with("rpcnet."));
+    /// Reads the descriptions of the services, and returns the gateway as a tower service for another HTTP server.
+    ///
+    /// That server is responsible for the connections: the address, their maximum number, and timeouts other than that
+    /// for the body of a request. All host names are accepted, unless [`with_allowed_host`](Self::with_allowed_host)
+    /// is used.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the server does not describe its services, or if the name of a header is invalid.
+    pub async fn into_service(self) -> Result<GatewayService<C>, StartError> {
+        self.into_state(false).await.map(GatewayService::new)
     }
-    let mut services = Vec::new();
-    for name in names {
-        services.push(reflection.describe(name).await?);
-    }
-    Ok(services)
-}
 
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            request_bytes_max: 1 << 20,
-            max_connections: 512,
-            idle_timeout: Duration::from_secs(30),
-            origins: Vec::new(),
-            hosts: Vec::new(),
-            headers: ["authorization", "traceparent", "tracestate"].map(str::to_owned).into(),
-            is_local: true,
+    async fn into_state(self, is_local: bool) -> Result<Arc<State<C>>, StartError> {
+        let Self { channel, description_metadata, services, settings, .. } = self;
+        for name in &settings.headers {
+            Metadata::new().insert(name, "").map_err(StartError::Header)?;
         }
-    }
-}
-
-impl<C: Channel> State<C> {
-    pub(crate) fn new(channel: C, services: Vec<ServiceDescription>, streams_max: usize, settings: Settings) -> Self {
-        let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
-        Self {
-            client: JsonClient::new(channel).with_raw_errors(),
-            openapi: openapi::document(&services).to_string().into(),
-            services,
-            streams: permits(streams_max),
-            request_memory: permits(BODY_BYTES_MAX.max(settings.request_bytes_max)),
-            response_memory: permits(BODY_BYTES_MAX.max(settings.request_bytes_max)),
-            settings,
-        }
-    }
-
-    /// Returns a method by its name on the wire.
-    pub(crate) fn method(&self, name: &str) -> Option<&MethodDescription> {
-        let (service, method) = name.rsplit_once('.')?;
-        let service = self.services.iter().find(|description| description.name == service)?;
-        service.methods.iter().find(|description| description.name == method)
+        let source = Source::new(channel.clone(), description_metadata, services);
+        let services = source.describe().await.map_err(StartError::Reflection)?;
+        meters::describe();
+        Ok(Arc::new(State::new(channel, Catalog::new(source, services), Settings { is_local, ..settings })))
     }
 }
 
@@ -275,7 +261,3 @@ impl<C> fmt::Debug for GatewayBuilder<C> {
 }
 
 const DEFAULT_ADDR: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
-
-/// The maximum memory in bytes for all large requests together. A separate limit of the same size applies to all large
-/// responses. If the maximum size of a request is larger, that size applies.
-const BODY_BYTES_MAX: usize = 64 << 20;

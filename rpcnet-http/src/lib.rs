@@ -3,11 +3,15 @@
 //! | request | response |
 //! |---|---|
 //! | `POST /Service.method` with the arguments as a JSON object | the returned value as JSON, or its stream as server-sent events |
+//! | `POST /Service.method/events` | a stream as events that say whether they are an item, the end or an error |
+//! | `POST /Service.method/all` | all items of a stream as one array |
 //! | `GET /openapi.json` | the description of all methods for [OpenAPI](https://www.openapis.org) tools |
+//! | `GET /livez`, `GET /readyz` | status 200 while the gateway runs, and while it reaches the server and is not draining |
 //!
 //! A [`Gateway`] is a client of the server, in the same process or in another one. So calls pass through the server's
 //! interceptors and limits, and handlers notice no difference. The server needs the features `json` and `reflection` of
-//! `rpcnet`, and [`ServerBuilder::reflection`](rpcnet::ServerBuilder::reflection).
+//! `rpcnet`, and [`ServerBuilder::reflection`](rpcnet::ServerBuilder::reflection). A [`GatewayService`] does the same
+//! inside another HTTP server.
 //!
 //! ```
 //! # mod greeting {
@@ -46,7 +50,7 @@
 //! The headers `Authorization`, `traceparent` and `tracestate` become [metadata](rpcnet::Metadata) of the call.
 //! [`GatewayBuilder::with_forwarded_header`] adds other headers. A request without a body calls a method without
 //! arguments. Methods that take a stream of requests cannot be called. If the client closes the connection, the call is
-//! cancelled.
+//! cancelled. Binary data is a list of numbers.
 //!
 //! # Responses
 //!
@@ -54,6 +58,10 @@
 //! `error`. Errors are JSON objects with the `kind` of the error, such as `UNAUTHENTICATED`, its `message`, and for
 //! errors that the handler has returned, the `details`. `executed` says whether the handler has run: `no`, `maybe` or
 //! `yes`.
+//!
+//! The OpenAPI document describes the two other forms of streams, because generated clients ignore the names of events.
+//! With `/events`, the data is `{"type": "item", "item": …}`, `{"type": "end"}` or `{"type": "error", "error": …}`, and
+//! a call that fails before its first item has status 200 as well. With `/all`, every failure has an error status.
 //!
 //! The items of a [resumable](macro@rpcnet::service#resumable-streams) stream have an `id`. To continue after one,
 //! repeat the request with the header `Last-Event-ID`. A `cursor` field must not be renamed, except by `rename_all`.
@@ -63,12 +71,13 @@
 //! | 400 | invalid arguments |
 //! | 401, 403 | `UNAUTHENTICATED`, `PERMISSION_DENIED` |
 //! | 404 | `UNKNOWN_METHOD` |
+//! | 405 | the path needs another HTTP method |
 //! | 408 | the client did not complete its request in time |
 //! | 413 | `MESSAGE_TOO_LARGE` |
 //! | 422 | `APPLICATION`: the handler has returned an error without a class |
 //! | 429 | `RESOURCE_EXHAUSTED` |
 //! | 501 | the method takes a stream of requests |
-//! | 502 | the connection was lost, and the call may have run |
+//! | 502 | the connection was lost or the gateway has stopped, and the call may have run |
 //! | 503 | the server is overloaded or cannot be reached, and the call has not run |
 //! | 504 | `DEADLINE_EXCEEDED` |
 //! | 500 | all others |
@@ -94,15 +103,29 @@
 #[doc(hidden)]
 #[path = "fuzzing.rs"]
 pub mod __fuzzing;
+mod binary;
 mod body;
+mod browsers;
 mod call;
+mod catalog;
 mod connection;
+mod drain;
 mod events;
 mod gateway;
+mod headers;
 mod idle;
+mod linger;
+mod meters;
+#[cfg(feature = "metrics")]
+pub mod metrics;
 mod openapi;
 mod position;
 mod problem;
 mod routes;
+mod service;
+mod stalled;
+mod state;
+mod types;
 
 pub use gateway::{Gateway, GatewayBuilder, StartError};
+pub use service::{GatewayService, ResponseBody};

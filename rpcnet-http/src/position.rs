@@ -5,12 +5,15 @@
 use std::collections::BTreeMap;
 
 use hyper::{HeaderMap, StatusCode};
-use rpcnet::{ErrorKind, reflection::MethodDescription};
+use rpcnet::{ErrorKind, Executed, reflection::MethodDescription};
 use serde_json::value::RawValue;
 
 use crate::problem::Problem;
 
 pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
+
+/// The id of an event after which its stream cannot continue. It is not JSON, unlike all other ids.
+pub(crate) const NO_POSITION: &str = "-";
 
 /// The source of the ids of a stream's events.
 pub(crate) enum Position {
@@ -28,9 +31,15 @@ impl Position {
         headers: &HeaderMap,
         arguments: &mut String,
     ) -> Result<Option<Self>, Problem> {
+        let last = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
+        if last.is_some_and(|id| id == NO_POSITION) {
+            let message = "the stream was interrupted, and cannot be resumed: call the method again";
+            return Err(
+                Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Truncated, message).with_executed(Executed::Yes)
+            );
+        }
         let Some(name) = &method.resume else { return Ok(None) };
         let Some(mut values) = object(arguments) else { return Ok(None) };
-        let last = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
         if let Some(id) = last {
             let id = serde_json::from_slice(id.as_bytes()).map_err(|_| {
                 let message = "the header `Last-Event-ID` is not JSON: send the `id` of an event unchanged";

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use hyper::{Response, StatusCode};
+use hyper::{
+    Response, StatusCode,
+    body::Bytes,
+    header::{HeaderValue, WWW_AUTHENTICATE},
+};
 use rpcnet::{CallError, ErrorClass, ErrorKind, Executed, RpcError};
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
@@ -49,12 +53,33 @@ impl Problem {
     /// Creates the error for a call whose response does not fit into the gateway's memory.
     pub(crate) fn response_discarded() -> Self {
         let message = "the gateway has no memory left for the response";
-        let problem = Self::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Overloaded, message);
-        Self { executed: Executed::Yes, ..problem }
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Overloaded, message).with_executed(Executed::Yes)
+    }
+
+    /// Creates the error for a call that a shutdown has cancelled.
+    pub(crate) fn stopped(executed: Executed) -> Self {
+        let message = "the gateway has stopped before the end of the call";
+        Self::new(StatusCode::BAD_GATEWAY, ErrorKind::Draining, message).with_executed(executed)
+    }
+
+    pub(crate) fn with_executed(self, executed: Executed) -> Self {
+        Self { executed, ..self }
+    }
+
+    pub(crate) fn kind(&self) -> ErrorKind {
+        self.kind
     }
 
     pub(crate) fn into_response(self) -> Response<Body> {
-        with_body(self.status, "application/json", self.to_json())
+        self.response(self.to_json().into())
+    }
+
+    fn response(&self, body: Bytes) -> Response<Body> {
+        let mut response = with_body(self.status, "application/json", body);
+        if self.status == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"rpcnet\""));
+        }
+        response
     }
 
     /// Converts the error to a response whose body counts towards the memory limit for responses.
@@ -64,7 +89,7 @@ impl Problem {
     /// Returns another error if too little memory is left.
     pub(crate) fn into_counted_response(self, memory: &Arc<Semaphore>) -> Result<Response<Body>, Self> {
         let body = body::counted(self.to_json(), memory).ok_or_else(Self::response_discarded)?;
-        Ok(with_body(self.status, "application/json", body))
+        Ok(self.response(body))
     }
 
     /// Returns the body of the response.
@@ -100,7 +125,7 @@ impl From<CallError<String>> for Problem {
                 let (status, message) = describe(&error);
                 let message = message.map_or_else(|| error.to_string(), str::to_owned);
                 tracing::debug!(%error, "a call for an HTTP client failed");
-                Self { executed: error.executed(), ..Self::new(status, error.kind(), message) }
+                Self::new(status, error.kind(), message).with_executed(error.executed())
             }
         }
     }

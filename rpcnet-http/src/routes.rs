@@ -1,106 +1,126 @@
-//! Routes requests, and refuses requests of web pages whose origin is not allowed.
+//! Routes requests.
 
-use std::{convert::Infallible, net::IpAddr};
+use std::{convert::Infallible, sync::Arc};
 
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::{
-    HeaderMap, Method, Request, Response, StatusCode,
-    body::{Body as _, Bytes, Incoming},
-    header::{
-        ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL,
-        CONTENT_TYPE, HOST, HeaderValue, ORIGIN, VARY, X_CONTENT_TYPE_OPTIONS,
-    },
+    Method, Request, Response, StatusCode,
+    body::Bytes,
+    header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS},
+    http::request::Parts,
 };
+use percent_encoding::percent_decode_str;
 use rpcnet::{Channel, ErrorKind};
+use tokio::time::Instant;
 
 use crate::{
-    call,
+    body::RequestBody,
+    browsers,
+    call::{self, Form, Target},
     connection::Busy,
-    gateway::{Settings, State},
-    position::LAST_EVENT_ID,
+    drain::Phase,
+    linger, meters,
     problem::Problem,
+    state::State,
 };
 
 pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
 
-pub(crate) async fn respond<C: Channel>(state: &State<C>, request: Request<Incoming>, busy: Busy) -> Response<Body> {
-    let origin = request.headers().get(ORIGIN).cloned();
-    let response = match check_caller(&state.settings, request.headers()) {
-        Ok(()) => route(state, request, busy).await,
-        Err(problem) => Err(problem),
-    };
+/// A request that is being answered.
+pub(crate) struct Exchange {
+    pub(crate) head: Parts,
+    /// `None` when the body has been read.
+    pub(crate) body: Option<RequestBody>,
+    pub(crate) busy: Busy,
+    /// The name of the method that the request is for, if the server has it.
+    method: Option<String>,
+}
+
+pub(crate) async fn respond<C: Channel>(
+    state: Arc<State<C>>,
+    request: Request<RequestBody>,
+    busy: Busy,
+) -> Response<Body> {
+    let (start, (head, body)) = (Instant::now(), request.into_parts());
+    let mut exchange = Exchange { head, body: Some(body), busy, method: None };
+    let response = route(&state, &mut exchange).await;
     // The error of a handler can be as large as a response.
     let response = response.or_else(|problem| problem.into_counted_response(&state.response_memory));
     let mut response = response.unwrap_or_else(Problem::into_response);
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    if let Some(origin) = origin.filter(|origin| is_allowed(&state.settings, origin)) {
-        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-        headers.insert(VARY, HeaderValue::from_static("origin"));
+    browsers::share(&state.settings, &exchange.head.headers, headers);
+    if let Some(unread) = exchange.body {
+        linger::discard_body(&exchange.head, unread, &mut response, state.settings.idle_timeout);
     }
+    meters::request(exchange.method, response.status(), start.elapsed());
     response
 }
 
-async fn route<C: Channel>(
-    state: &State<C>,
-    request: Request<Incoming>,
-    busy: Busy,
-) -> Result<Response<Body>, Problem> {
-    let path = request.uri().path().to_owned();
-    match *request.method() {
-        // A CORS preflight request, which browsers send before a page of another origin may send JSON. `check_caller`
-        // has already checked the origin. A preflight request with a body is refused below, because the response then
-        // needs a body too: after an empty one, hyper would accept any number of further requests while the client
-        // reads slowly.
-        Method::OPTIONS if request.body().is_end_stream() => {
+async fn route<C: Channel>(state: &Arc<State<C>>, exchange: &mut Exchange) -> Result<Response<Body>, Problem> {
+    let head = &exchange.head;
+    let path = percent_decode_str(head.uri.path()).decode_utf8_lossy();
+    let path = path.strip_prefix('/').unwrap_or(&path).to_owned();
+    // Probes name the gateway by its IP address, and learn nothing about the services.
+    if !(matches!(&*path, "livez" | "readyz") && matches!(head.method, Method::GET | Method::HEAD)) {
+        browsers::check_caller(&state.settings, head)?;
+    }
+    let is_resource = matches!(&*path, "livez" | "readyz" | "openapi.json");
+    let allowed = if is_resource { "GET, HEAD, OPTIONS" } else { "POST, OPTIONS" };
+    match head.method {
+        // This succeeds for unknown paths too, so that a page can read the error of its call.
+        Method::OPTIONS => {
             let mut response = with_body(StatusCode::NO_CONTENT, "application/json", Bytes::new());
-            let headers = response.headers_mut();
-            headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, POST"));
-            let names = format!("content-type, {}, {LAST_EVENT_ID}", state.settings.headers.join(", "));
-            headers.extend(HeaderValue::try_from(names).map(|names| (ACCESS_CONTROL_ALLOW_HEADERS, names)));
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+            browsers::permit(&state.settings, &head.headers, response.headers_mut());
             Ok(response)
         }
-        Method::GET if path == "/openapi.json" => {
-            // Callers that may not use the server's reflection service do not get the document either.
-            call::client(state, request.headers())?.unary("rpcnet.Reflection.services", "{}").await?;
-            Ok(json(state.openapi.clone()))
-        }
-        Method::POST => call::call(state, request, path.strip_prefix('/').unwrap_or(&path), busy).await,
+        Method::GET | Method::HEAD if is_resource => resource(state, head, &path).await,
+        _ if is_resource => Ok(wrong_verb(allowed)),
         _ => {
-            let message = "use `POST /Service.method` or `GET /openapi.json`";
-            Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message))
+            let (name, form) = Form::split(&path);
+            let mut snapshot = state.catalog.current();
+            if snapshot.method(name).is_none() && name.contains('.') && head.method == Method::POST {
+                state.catalog.refresh().await;
+                snapshot = state.catalog.current();
+            }
+            let found = snapshot.method(name).filter(|(_, method)| form == Form::Plain || method.streams_responses);
+            let Some((service, method)) = found else {
+                let message = format!("the server has no method `{path}`: see `/openapi.json`");
+                return Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message));
+            };
+            exchange.method = Some(name.to_owned());
+            if head.method != Method::POST {
+                return Ok(wrong_verb(allowed));
+            }
+            let has_binary = snapshot.with_binary.contains(name);
+            call::call(state, exchange, Target { name, service, method, form, has_binary }).await
         }
     }
 }
 
-/// Refuses the requests of web pages, unless their origin is allowed.
-fn check_caller(settings: &Settings, headers: &HeaderMap) -> Result<(), Problem> {
-    let denied = |message| Err(Problem::new(StatusCode::FORBIDDEN, ErrorKind::PermissionDenied, message));
-    // Prevents DNS rebinding, where the domain of a web page resolves to the gateway's address.
-    let checks_host = settings.is_local || !settings.hosts.is_empty();
-    if checks_host && !headers.get(HOST).is_none_or(|host| host.to_str().is_ok_and(|host| is_known(settings, host))) {
-        return denied("the gateway does not know this host name: see `GatewayBuilder::with_allowed_host`");
+async fn resource<C: Channel>(state: &State<C>, head: &Parts, path: &str) -> Result<Response<Body>, Problem> {
+    let probe = |status, text: &'static str| Ok(with_body(status, "text/plain; charset=utf-8", text));
+    match path {
+        "livez" => probe(StatusCode::OK, "ok\n"),
+        "readyz" if state.drain.phase() > Phase::Serving => probe(StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+        "readyz" if state.catalog.refresh().await => probe(StatusCode::OK, "ok\n"),
+        "readyz" => probe(StatusCode::SERVICE_UNAVAILABLE, "the server is unreachable\n"),
+        _ => {
+            // Callers that may not use the server's reflection service do not get the document either.
+            call::client(state, &head.headers)?.unary("rpcnet.Reflection.services", "{}").await?;
+            state.catalog.refresh().await;
+            Ok(json(state.catalog.current().openapi(&state.settings)))
+        }
     }
-    if !headers.get(ORIGIN).is_none_or(|origin| is_allowed(settings, origin)) {
-        return denied("web pages of this origin may not call the server: see `GatewayBuilder::with_allowed_origin`");
-    }
-    Ok(())
 }
 
-fn is_allowed(settings: &Settings, origin: &HeaderValue) -> bool {
-    settings.origins.iter().any(|allowed| allowed.as_bytes() == origin.as_bytes())
-}
-
-/// Returns whether a `Host` header names this machine or one of the configured hosts.
-fn is_known(settings: &Settings, host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => rest.split(']').next().unwrap_or_default(),
-        None => host.split(':').next().unwrap_or_default(),
-    };
-    let mut known = settings.hosts.iter().map(String::as_str).chain(["localhost"]);
-    known.any(|known| name.eq_ignore_ascii_case(known))
-        || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+fn wrong_verb(allowed: &'static str) -> Response<Body> {
+    let message = format!("this path accepts only {allowed}");
+    let mut response = Problem::new(StatusCode::METHOD_NOT_ALLOWED, ErrorKind::UnknownMethod, message).into_response();
+    response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+    response
 }
 
 pub(crate) fn json(body: impl Into<Bytes>) -> Response<Body> {

@@ -1,5 +1,14 @@
 //! Tests the gateway with hand-written HTTP requests, including hostile ones.
 
+#[path = "gateway/lifecycle.rs"]
+mod lifecycle;
+#[path = "gateway/openapi.rs"]
+mod openapi;
+#[path = "gateway/semantics.rs"]
+mod semantics;
+#[path = "gateway/streams.rs"]
+mod streams;
+
 use std::{
     collections::BTreeMap,
     error::Error,
@@ -150,6 +159,43 @@ async fn post(addr: SocketAddr, method: &str, body: &str, headers: &str) -> Resu
     parse(&exchange(addr, request.as_bytes()).await?)
 }
 
+/// Sends a request without a body, such as `GET /livez`, and returns the whole response.
+async fn send(addr: SocketAddr, line: &str, headers: &str) -> Result<String, Box<dyn Error>> {
+    exchange(addr, format!("{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n").as_bytes()).await
+}
+
+/// Starts a call with a valid token, and returns its connection without reading from it.
+async fn begin(addr: SocketAddr, method: &str) -> Result<TcpStream, Box<dyn Error>> {
+    let mut connection = TcpStream::connect(addr).await?;
+    let request = format!(
+        "POST /shop.Orders.{method} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Bearer secret\r\n\r\n"
+    );
+    connection.write_all(request.as_bytes()).await?;
+    Ok(connection)
+}
+
+/// Reads until `part` has arrived, and returns everything that was read.
+async fn read_until(connection: &mut TcpStream, part: &str) -> Result<String, Box<dyn Error>> {
+    let mut text = String::new();
+    loop {
+        let (mut bytes, searched) = (Vec::with_capacity(1 << 16), text.len().saturating_sub(part.len()));
+        if timeout(Duration::from_secs(60), connection.read_buf(&mut bytes)).await?? == 0 {
+            return Err(format!("no {part:?} in {text:.1000}").into());
+        }
+        text += str::from_utf8(&bytes)?;
+        if text[searched..].contains(part) {
+            return Ok(text);
+        }
+    }
+}
+
+/// Starts a server with one service, and a gateway to it.
+async fn serve(service: impl Service) -> Result<(Server, Gateway), Box<dyn Error>> {
+    let server = Server::builder(ServerConfig::development().build()?).service(service).reflection().start().await?;
+    let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
+    Ok((server, Gateway::builder(client).with_bind_addr(([127, 0, 0, 1], 0)).start().await?))
+}
+
 fn parse(response: &str) -> Result<(u16, String), Box<dyn Error>> {
     let status = response.split(' ').nth(1).ok_or_else(|| format!("no status in {response:?}"))?.parse()?;
     let body = response.split_once("\r\n\r\n").ok_or("no end of the head")?.1;
@@ -276,7 +322,8 @@ async fn describes_the_services_for_openapi() -> TestResult {
     assert_eq!(status, 200);
     let document: serde_json::Value = serde_json::from_str(&text)?;
     let paths: Vec<_> = document["paths"].as_object().ok_or("no paths")?.keys().collect();
-    let expected = ["find", "flood", "hang", "trace", "watch"].map(|name| format!("/shop.Orders.{name}"));
+    let expected = ["find", "flood/all", "flood/events", "hang", "trace", "watch/all", "watch/events"]
+        .map(|name| format!("/shop.Orders.{name}"));
     assert_eq!(paths, expected.each_ref());
     let find = &document["paths"]["/shop.Orders.find"]["post"];
     assert_eq!(find["description"], "Returns an order.");

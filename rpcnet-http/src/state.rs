@@ -1,0 +1,99 @@
+//! The settings, and the data that all requests share.
+
+use std::{sync::Arc, time::Duration};
+
+use rpcnet::{Channel, JsonClient};
+use tokio::sync::Semaphore;
+
+use crate::{catalog::Catalog, drain::Drain, stalled::StalledStreams};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) request_bytes_max: usize,
+    /// `None` selects the default, which depends on `streams_max`.
+    pub(crate) max_connections: Option<usize>,
+    pub(crate) streams_max: usize,
+    pub(crate) stalled_streams_max: usize,
+    pub(crate) idle_timeout: Duration,
+    /// The origins whose web pages may call the gateway.
+    pub(crate) origins: Vec<String>,
+    /// The names of this host, besides `localhost`.
+    pub(crate) hosts: Vec<String>,
+    /// The headers that become metadata.
+    pub(crate) headers: Vec<String>,
+    /// Whether only programs on this machine can connect.
+    pub(crate) is_local: bool,
+    /// The title of the OpenAPI document.
+    pub(crate) title: Option<String>,
+    /// The URL at which clients reach the gateway.
+    pub(crate) public_url: Option<String>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            request_bytes_max: 1 << 20,
+            max_connections: None,
+            streams_max: 1000,
+            stalled_streams_max: 16,
+            idle_timeout: Duration::from_secs(30),
+            origins: Vec::new(),
+            hosts: Vec::new(),
+            headers: ["authorization", "traceparent", "tracestate"].map(str::to_owned).into(),
+            is_local: true,
+            title: None,
+            public_url: None,
+        }
+    }
+}
+
+impl Settings {
+    pub(crate) fn max_connections(&self) -> usize {
+        self.max_connections.unwrap_or(self.streams_max.saturating_add(OTHER_CONNECTIONS))
+    }
+}
+
+/// The data that all requests share.
+pub(crate) struct State<C> {
+    pub(crate) channel: C,
+    pub(crate) client: JsonClient<C>,
+    pub(crate) catalog: Catalog<C>,
+    pub(crate) settings: Settings,
+    pub(crate) drain: Drain,
+    /// A permit for each stream that can still be started.
+    pub(crate) streams: Arc<Semaphore>,
+    pub(crate) stalled: StalledStreams,
+    /// The memory budget for large requests: a permit for each free byte.
+    pub(crate) request_memory: Arc<Semaphore>,
+    /// The memory budget for large responses. It is separate, because clients without a valid token can use up the one
+    /// for requests.
+    pub(crate) response_memory: Arc<Semaphore>,
+    /// The memory budget for large events. It is separate, so that unread streams cannot make other calls fail.
+    pub(crate) event_memory: Arc<Semaphore>,
+}
+
+impl<C: Channel> State<C> {
+    pub(crate) fn new(channel: C, catalog: Catalog<C>, settings: Settings) -> Self {
+        let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
+        let body_bytes_max = BODY_BYTES_MAX.max(settings.request_bytes_max);
+        Self {
+            client: JsonClient::new(channel.clone()).with_raw_errors(),
+            channel,
+            catalog,
+            drain: Drain::default(),
+            streams: permits(settings.streams_max),
+            stalled: StalledStreams::new(settings.stalled_streams_max),
+            request_memory: permits(body_bytes_max),
+            response_memory: permits(body_bytes_max),
+            event_memory: permits(body_bytes_max.saturating_mul(4)),
+            settings,
+        }
+    }
+}
+
+/// The default number of connections in addition to those of event streams.
+const OTHER_CONNECTIONS: usize = 512;
+
+/// The maximum memory in bytes for all large requests together. A separate limit of the same size applies to all large
+/// responses. If the maximum size of a request is larger, that size applies.
+const BODY_BYTES_MAX: usize = 64 << 20;

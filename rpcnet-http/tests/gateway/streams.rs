@@ -1,0 +1,154 @@
+//! The forms of streams, many streams, and readers that stall.
+
+use super::*;
+
+#[tokio::test]
+async fn tagged_events_end_with_end_or_error() -> TestResult {
+    let (_server, gateway) = start(|gateway| gateway).await?;
+    let events = async |body: &str, headers: &str| -> Result<Vec<serde_json::Value>, Box<dyn Error>> {
+        let (status, text) = post(gateway.local_addr(), "watch/events", body, headers).await?;
+        assert_eq!(status, 200);
+        Ok(text.lines().filter_map(|line| line.strip_prefix("data: ")).map(str::parse).collect::<Result<_, _>>()?)
+    };
+    let expected = [serde_json::json!({"type": "item", "item": 1}), serde_json::json!({"type": "end"})];
+    assert_eq!(events(r#"{"to":1}"#, "").await?, expected);
+    for (body, headers, items, kind) in [
+        (r#"{"to":3}"#, "", 2, "APPLICATION"),
+        ("{}", "", 0, "SERIALIZATION"),
+        // A client that reconnects by itself sends the id of the last item.
+        (r#"{"to":1}"#, "Last-Event-ID: -\r\n", 0, "TRUNCATED"),
+    ] {
+        let events = events(body, headers).await?;
+        assert_eq!(events.len(), items + 1, "{events:?}");
+        assert!(events[items]["type"] == "error" && events[items]["error"]["kind"] == kind, "{events:?}");
+    }
+    assert!(post(gateway.local_addr(), "watch/events", r#"{"to":1}"#, "").await?.1.contains("id: -\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn all_returns_a_complete_stream_or_an_error_status() -> TestResult {
+    let (_server, gateway) = start(|gateway| gateway).await?;
+    let addr = gateway.local_addr();
+    assert_eq!(post(addr, "watch/all", r#"{"to":0}"#, "").await?, (200, "[]".to_owned()));
+    assert_eq!(post(addr, "watch/all", r#"{"to":2}"#, "").await?, (200, "[1,2]".to_owned()));
+    assert_eq!(post(addr, "watch/all", r#"{"to":3}"#, "").await?.0, 422);
+    let (status, text) = post(addr, "flood/all", "", "").await?;
+    assert!(status == 500 && text.contains("MESSAGE_TOO_LARGE"), "{status} {text}");
+    Ok(())
+}
+
+#[rpcnet::service(name = "shop.Orders")]
+trait Feed {
+    /// Returns the current value, and all later ones.
+    async fn follow(&self) -> Result<impl Stream<Item = Result<u32, ()>>, ()>;
+}
+
+struct MyFeed(tokio::sync::watch::Sender<u32>);
+
+impl Feed for MyFeed {
+    async fn follow(&self) -> Result<impl Stream<Item = Result<u32, ()>>, ()> {
+        let mut values = self.0.subscribe();
+        values.mark_changed();
+        Ok(stream::unfold(values, |mut values| async move {
+            values.changed().await.ok()?;
+            let value = *values.borrow_and_update();
+            Some((Ok(value), values))
+        }))
+    }
+}
+
+#[tokio::test]
+async fn all_ends_at_the_timeout_of_the_channel() -> TestResult {
+    let (server, _) = serve(FeedServer::new(MyFeed(Default::default()))).await?;
+    let config = ClientConfig::development().with_timeout(Duration::from_millis(200)).build()?;
+    let gateway = Gateway::builder(Client::connect(server.local_addr(), config).await?);
+    let gateway = gateway.with_bind_addr(([127, 0, 0, 1], 0)).start().await?;
+    assert_eq!(post(gateway.local_addr(), "follow/all", "", "").await?.0, 504);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn serves_a_thousand_streams_by_default() -> TestResult {
+    #[cfg(unix)]
+    {
+        use rustix::process::{Resource::Nofile, Rlimit, getrlimit, setrlimit};
+        let limit = getrlimit(Nofile);
+        setrlimit(Nofile, Rlimit { current: limit.current.map(|current| current.max(4096)), ..limit })?;
+    }
+    let values = tokio::sync::watch::Sender::new(1);
+    let (_server, gateway) = serve(FeedServer::new(MyFeed(values.clone()))).await?;
+    let mut readers = Vec::new();
+    for _ in 0..1000 {
+        let mut reader = begin(gateway.local_addr(), "follow").await?;
+        read_until(&mut reader, "data: 1\n").await?;
+        readers.push(reader);
+    }
+    assert_eq!(post(gateway.local_addr(), "follow", "", "").await?.0, 503);
+    values.send(2)?;
+    for reader in &mut readers {
+        read_until(reader, "data: 2\n").await?;
+    }
+    Ok(())
+}
+
+/// With Nagle's algorithm, an event waits for the delayed acknowledgement of the previous one, which takes 40 ms.
+#[tokio::test]
+async fn events_do_not_wait_for_acknowledgements() -> TestResult {
+    let values = tokio::sync::watch::Sender::new(0);
+    let (_server, gateway) = serve(FeedServer::new(MyFeed(values.clone()))).await?;
+    let mut reader = begin(gateway.local_addr(), "follow").await?;
+    let mut fastest = Duration::MAX;
+    for value in 0..20 {
+        // Linux acknowledges at once unless the connection looks interactive.
+        reader.write_all(b"\r\n").await?;
+        read_until(&mut reader, &format!("data: {}\n", 2 * value)).await?;
+        reader.write_all(b"\r\n").await?;
+        values.send(2 * value + 1)?;
+        read_until(&mut reader, &format!("data: {}\n", 2 * value + 1)).await?;
+        let start = Instant::now();
+        values.send(2 * value + 2)?;
+        reader.peek(&mut [0]).await?;
+        if value >= 10 {
+            fastest = fastest.min(start.elapsed());
+        }
+    }
+    assert!(fastest < Duration::from_millis(25), "{fastest:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_and_streams_succeed_while_a_hundred_readers_stall() -> TestResult {
+    let orders = MyOrders::default();
+    let items = Arc::clone(&orders.flood_items);
+    let hour = Duration::from_secs(3600);
+    let (_server, gateway) =
+        start_with(orders, |gateway| gateway.with_max_event_streams(10_000).with_stall_timeout(hour)).await?;
+    let (addr, mut readers) = (gateway.local_addr(), Vec::new());
+    for _ in 0..100 {
+        readers.push(begin(addr, "flood").await?);
+    }
+    // Makes calls until the streams produce no more items, because all of them wait for their readers or have ended.
+    let mut before = None;
+    while before.replace(items.load(Ordering::Relaxed)) != Some(items.load(Ordering::Relaxed)) {
+        for _ in 0..50 {
+            assert_eq!(post(addr, "trace", "", "").await?.0, 200);
+            assert_eq!(post(addr, "watch/all", r#"{"to":2}"#, "").await?, (200, "[1,2]".to_owned()));
+        }
+    }
+    let mut healthy = begin(addr, "flood").await?;
+    healthy.read_exact(&mut vec![0; 8 << 20]).await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_evicted_stream_is_cancelled_and_ends_with_an_error() -> TestResult {
+    let orders = MyOrders::default();
+    let ended = Arc::clone(&orders.ended);
+    let (_server, gateway) = start_with(orders, |gateway| gateway.with_max_stalled_streams(0)).await?;
+    let mut reader = begin(gateway.local_addr(), "flood").await?;
+    timeout(Duration::from_secs(20), ended.notified()).await?;
+    let text = read_until(&mut reader, "\r\n0\r\n\r\n").await?;
+    assert!(text.rsplit_once("event: error\n").is_some_and(|(_, error)| error.contains("OVERLOADED")));
+    Ok(())
+}
