@@ -30,8 +30,11 @@ impl<'a> Operations<'a> {
         let mut arguments = self.schemas.any_object(id, arguments);
         // Unlike unknown fields of a value, unknown arguments are errors.
         arguments["additionalProperties"] = json!(false);
-        let (value, problem) =
-            (self.schemas.schema(&method.response, Direction::Response), self.problem(&method.error));
+        let problem = self.problem(&method.error);
+        let mut value = self.schemas.schema(&method.response, Direction::Response);
+        if has_unnamed_tuple(&method.response) {
+            value = self.schemas.components.add(&format!("{id}.Value"), value);
+        }
         let success = match form {
             Form::Plain => response("The returned value.", JSON, value),
             Form::All => response("All items of the complete stream.", JSON, json!({"type": "array", "items": value})),
@@ -41,7 +44,6 @@ impl<'a> Operations<'a> {
             ERRORS.iter().map(|(status, meaning)| ((*status).to_owned(), response(meaning, JSON, problem.clone())));
         let mut responses: Map<_, _> = errors.collect();
         responses.insert("200".into(), success);
-        responses.insert("431".into(), json!({"description": "The headers are too large."}));
         responses["401"]["headers"] = json!({"WWW-Authenticate": {"schema": {"type": "string"}}});
         let mut operation = json!({
             "operationId": id,
@@ -97,15 +99,28 @@ impl<'a> Operations<'a> {
         let events = events.map(|(name, event)| components.add(&format!("{id}.{name}"), event.into_schema()));
         let decoded = components.add(&format!("{id}.Event"), json!({"oneOf": events}));
         let data = json!({"type": "string", "contentMediaType": JSON, "contentSchema": decoded});
-        // The impossible property lets TypeScript tell the alternatives apart by their `type`.
-        let encoded = Object::default().with("data", data, true).with("type", json!({"not": {}}), false).into_schema();
+        // The unused property lets TypeScript tell the alternatives apart by their `type`.
+        let encoded =
+            Object::default().with("data", data, true).with("type", json!({"type": "null"}), false).into_schema();
         let encoded =
             documented(encoded, "An event whose data is not decoded yet. Generated clients do not return it.");
         json!({"anyOf": [decoded, components.add(&format!("{id}.Encoded"), encoded)]})
     }
 }
 
-fn response(meaning: &str, content_type: &str, schema: Value) -> Value {
+/// Returns whether the schema of a type has a tuple outside of components. schemathesis 4.32 fails on such responses.
+fn has_unnamed_tuple(ty: &Type) -> bool {
+    match ty {
+        Type::Optional(part) | Type::List(part) | Type::Array(part, _) | Type::Map(_, part) => has_unnamed_tuple(part),
+        _ => matches!(ty, Type::Tuple(_)),
+    }
+}
+
+fn response(meaning: &str, content_type: &str, mut schema: Value) -> Value {
+    // The title keeps schemathesis from inlining the component, which may contain a tuple.
+    if let Some(name) = schema["$ref"].as_str().and_then(|target| target.rsplit('/').next()).map(str::to_owned) {
+        schema["title"] = name.into();
+    }
     json!({"description": meaning, "content": {content_type: {"schema": schema}}})
 }
 
@@ -128,5 +143,6 @@ const ERRORS: &[(&str, &str)] = &[
     ("502", "The call was interrupted, and may have run."),
     ("503", "The service is unavailable."),
     ("504", "The call has taken too long."),
-    ("default", "An error."),
+    // An entry without content would make the type of all errors `unknown` in TypeScript.
+    ("default", "Another error. Malformed HTTP gets status 400, and too large headers 431, both without a body."),
 ];

@@ -44,6 +44,10 @@ impl Components {
     }
 
     fn insert(&mut self, name: &str, mut schema: Value) {
+        // openapi-python-client fails on a component that is only a reference, such as that of a newtype.
+        if let Some(target) = schema.as_object_mut().and_then(|schema| schema.remove("$ref")) {
+            schema["anyOf"] = json!([{"$ref": target}]);
+        }
         schema["title"] = name.into();
         self.schemas.insert(name.to_owned(), schema);
     }

@@ -43,6 +43,7 @@ payloads! {
         one_way: OneWay,
         names: (Größe, Grüße),
     }
+    struct Wrapper(Point);
     enum Never {}
 }
 
@@ -62,7 +63,7 @@ trait Mirror {
     async fn echo(&self, value: Everything) -> Result<Everything, Never>;
     async fn traced(&self) -> Result<Vec<Traced>, Never>;
     async fn list(&self) -> Result<impl Stream<Item = Result<u8, Never>>, Never>;
-    async fn list_all(&self) -> Result<(), Never>;
+    async fn list_all(&self, near: Wrapper) -> Result<(), Never>;
 }
 
 struct MyMirror;
@@ -80,7 +81,7 @@ impl Mirror for MyMirror {
         Ok(stream::empty())
     }
 
-    async fn list_all(&self) -> Result<(), Never> {
+    async fn list_all(&self, _: Wrapper) -> Result<(), Never> {
         Ok(())
     }
 }
@@ -159,6 +160,7 @@ async fn the_document_has_the_forms_and_names_that_generators_need() -> TestResu
     }
     let schemas = &document["components"]["schemas"];
     assert_eq!(schemas["shop.Orders.External.Moved.Fields"]["required"], json!(["to"]));
+    assert_eq!(schemas["shop.Orders.Wrapper"]["anyOf"][0]["$ref"], "#/components/schemas/shop.Orders.Point");
     assert_eq!(schemas["shop.Orders.Never"]["not"], json!({}));
     assert_eq!(schemas["shop.Orders.Point"]["description"], "A place.");
     let x =
