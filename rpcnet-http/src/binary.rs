@@ -15,7 +15,7 @@ use crate::{problem::Problem, types};
 /// Returns whether the arguments of a method need [`check`].
 pub(crate) fn needs_check(service: &ServiceDescription, method: &MethodDescription) -> bool {
     let all = types::reachable(service, method.arguments.iter().map(|argument| &argument.ty));
-    // Any struct can be affected, because the description lists the fields of a flattened one as those of its parent.
+    // Any struct can be affected, because the description merges a flattened one into its parent.
     let in_definitions = all.iter().copied().filter(|ty| matches!(ty, Type::Named(_)));
     types::reachable(service, in_definitions).contains(&&Type::Binary)
 }

@@ -41,7 +41,7 @@ pub(crate) fn share(settings: &Settings, request: &HeaderMap, response: &mut Hea
     }
 }
 
-/// Answers a preflight request. It permits all requested headers, such as those that tracing libraries add, because
+/// Answers a preflight request. It permits all requested headers, such as `baggage` from a tracing library, because
 /// the gateway ignores the ones that it does not forward.
 pub(crate) fn permit(settings: &Settings, request: &HeaderMap, response: &mut HeaderMap) {
     let requested = request.get_all(ACCESS_CONTROL_REQUEST_HEADERS).iter().filter_map(|names| names.to_str().ok());

@@ -160,8 +160,7 @@ impl<C: Channel> GatewayBuilder<C> {
 
     /// Sets the maximum number of concurrent event streams (default: 1,000). Further ones are refused with status 503.
     ///
-    /// Each stream needs a file descriptor. For more than 1,024, also raise
-    /// [`with_max_streaming_calls_per_connection`](rpcnet::ClientConfigBuilder::with_max_streaming_calls_per_connection)
+    /// Each stream needs a file descriptor. For more than 1,024, also raise `with_max_streaming_calls_per_connection`
     /// on the channel and the server.
     pub fn with_max_event_streams(mut self, streams: usize) -> Self {
         self.settings.streams_max = streams;

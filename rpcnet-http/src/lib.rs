@@ -6,7 +6,7 @@
 //! | `POST /Service.method/events` | a stream as events that say whether they are an item, the end or an error |
 //! | `POST /Service.method/all` | all items of a stream as one array |
 //! | `GET /openapi.json` | the description of all methods for [OpenAPI](https://www.openapis.org) tools |
-//! | `GET /livez`, `GET /readyz` | status 200 while the gateway runs, and while it reaches the server and is not draining |
+//! | `GET /livez`, `GET /readyz` | status 200 while the gateway is alive, or ready for calls |
 //!
 //! A [`Gateway`] is a client of the server, in the same process or in another one. So calls pass through the server's
 //! interceptors and limits, and handlers notice no difference. The server needs the features `json` and `reflection` of

@@ -19,5 +19,5 @@ pub(crate) const STREAMS: MetricDefinition =
 pub(crate) const STREAM_ENDS: MetricDefinition = MetricDefinition::counter(
     "rpcnet.gateway.stream.ends",
     &["rpc.status_code"],
-    "Event streams that have ended with `OK` or an error, without those that their clients have closed",
+    "Event streams that have ended with `OK` or an error. A stream that its client closes does not count",
 );

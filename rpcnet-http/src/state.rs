@@ -91,7 +91,7 @@ impl<C: Channel> State<C> {
     }
 }
 
-/// The default number of connections in addition to those of event streams.
+/// The default number of connections in addition to one for each event stream.
 const OTHER_CONNECTIONS: usize = 512;
 
 /// The maximum memory in bytes for all large requests together. A separate limit of the same size applies to all large

@@ -32,7 +32,7 @@ pub(crate) fn reachable<'a>(
     found
 }
 
-/// Returns the fields of a struct, or those of each variant of an enum.
+/// Returns the fields of a struct, or of each variant of an enum.
 pub(crate) fn bodies(definition: &TypeDefinition) -> Vec<&Fields> {
     match definition {
         TypeDefinition::Struct(fields) => vec![fields],

@@ -71,7 +71,7 @@ impl<'a> Operations<'a> {
         let text = |meaning: &str| json!({"type": "string", "description": meaning});
         let schema = Object::default()
             .with("kind", text("The kind of the error, such as `APPLICATION` or `UNAUTHENTICATED`."), true)
-            .with("message", text("What has failed."), true)
+            .with("message", text("The reason for the failure."), true)
             .with("executed", json!({"type": "string", "enum": ["no", "maybe", "yes"]}), true)
             .with("class", text("The class of the handler's error, such as `NOT_FOUND`."), false)
             .with("details", self.schemas.schema(details, Direction::Response), false);
