@@ -92,28 +92,21 @@ async fn serves_a_thousand_streams_by_default() -> TestResult {
     Ok(())
 }
 
-/// With Nagle's algorithm, an event waits for the delayed acknowledgement of the previous one, which takes 40 ms.
+/// With Nagle's algorithm, an event waits for the delayed acknowledgement of the head, which takes 40 ms.
 #[tokio::test]
 async fn events_do_not_wait_for_acknowledgements() -> TestResult {
-    let values = tokio::sync::watch::Sender::new(0);
-    let (_server, gateway) = serve(FeedServer::new(MyFeed(values.clone()))).await?;
-    let mut reader = begin(gateway.local_addr(), "follow").await?;
-    let mut fastest = Duration::MAX;
-    for value in 0..20 {
-        // Linux acknowledges at once unless the connection looks interactive.
-        reader.write_all(b"\r\n").await?;
-        read_until(&mut reader, &format!("data: {}\n", 2 * value)).await?;
-        reader.write_all(b"\r\n").await?;
-        values.send(2 * value + 1)?;
-        read_until(&mut reader, &format!("data: {}\n", 2 * value + 1)).await?;
+    let (_server, gateway) = start(|gateway| gateway).await?;
+    let (mut connection, mut times) = (TcpStream::connect(gateway.local_addr()).await?, Vec::new());
+    let request = "POST /shop.Orders.watch HTTP/1.1\r\nAuthorization: Bearer secret\r\nContent-Length: 8\r\n\r\n";
+    for _ in 0..40 {
         let start = Instant::now();
-        values.send(2 * value + 2)?;
-        reader.peek(&mut [0]).await?;
-        if value >= 10 {
-            fastest = fastest.min(start.elapsed());
-        }
+        connection.write_all(format!(r#"{request}{{"to":1}}"#).as_bytes()).await?;
+        read_until(&mut connection, "\r\n0\r\n\r\n").await?;
+        times.push(start.elapsed());
     }
-    assert!(fastest < Duration::from_millis(25), "{fastest:?}");
+    // Linux acknowledges at once at the start of a connection, and occasionally later.
+    let fast = times.iter().filter(|time| **time < Duration::from_millis(35)).count();
+    assert!(fast >= 10, "{times:?}");
     Ok(())
 }
 
