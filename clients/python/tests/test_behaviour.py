@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import multiprocessing
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -179,6 +180,29 @@ async def test_cancelled_stream_does_not_look_complete(api, direct):
         await failure_of(anext(stream), ErrorKind.CANCELLED)
 
 
+async def test_tasks_that_share_a_stream_get_each_item_once(api, direct):
+    async with direct:
+        stream = api.BehaviourClient(direct).items(50, False)
+        first, second = await asyncio.gather(collect(stream), collect(stream))
+        assert sorted(first + second) == list(range(50))
+        stream = api.BehaviourClient(direct).numbers(10, 2, 0)
+        assert await asyncio.gather(anext(stream), anext(stream)) == [0, 1]
+        await stream.aclose()
+        assert not direct._connection.streams
+
+
+async def test_failed_stream_fails_for_each_reader(api, direct):
+    async with direct:
+        client = api.BehaviourClient(direct)
+        for stream, kind in [
+            (client.items(3, True), ErrorKind.APPLICATION),
+            (client.with_options(timeout=0).items(3, False), ErrorKind.DEADLINE_EXCEEDED),
+        ]:
+            await asyncio.gather(failure_of(collect(stream), kind), failure_of(collect(stream), kind))
+            await stream.aclose()
+            await failure_of(anext(stream), kind)
+
+
 async def test_closing_fails_calls_in_flight_and_later_ones(api, direct):
     client = api.BehaviourClient(direct).with_options(timeout=30)
     async with direct:
@@ -223,6 +247,8 @@ def test_blocking_client_makes_calls_from_threads_and_reads_streams(api, targets
         with client.items(1, True) as items, pytest.raises(api.ProblemException):
             assert next(items) == 0
             next(items)
+        with pytest.raises(api.ProblemException):
+            next(items)
         endless = client.flood("blocking")
         assert next(endless)
     with pytest.raises(RpcError, match="closed"):
@@ -245,3 +271,21 @@ def test_blocked_source_of_requests_blocks_no_other_call(api, targets):
         release.set()
         with pytest.raises(OSError, match="the disk failed"):
             upload.result()
+
+
+def test_blocking_client_refuses_calls_in_a_forked_process(api, targets):
+    def call():
+        with pytest.raises(RpcError, match="fork") as raised:
+            client.echo(b"")
+        assert raised.value.kind is ErrorKind.CONFIGURATION
+        connection.close()
+
+    with rpcnet.BlockingClient(targets["unix"]) as connection:
+        client, child = (
+            api.BehaviourBlockingClient(connection),
+            multiprocessing.get_context("fork").Process(target=call),
+        )
+        child.start()
+        child.join(20)
+        child.kill()
+        assert (child.exitcode, client.echo(b"parent")) == (0, b"parent")

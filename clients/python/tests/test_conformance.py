@@ -138,7 +138,7 @@ async def error_in_response_stream(m, client, _):
     numbers = client.count(2, failure := m.FailureRequested(42, "on request"))
     assert [await anext(numbers), await anext(numbers)] == [1, 2]
     await fails_with(m, anext(numbers), failure)
-    assert await anext(numbers, None) is None
+    await fails_with(m, anext(numbers), failure)  # No item follows, and no regular end.
 
 
 @case

@@ -273,6 +273,28 @@ async def test_responses_have_the_status_and_the_class(api, tmp_path):
     await serve_script(api, tmp_path, overload, handlers, max_calls=1)
 
 
+async def test_requests_do_not_look_complete_after_a_cancelled_or_failed_read(api, tmp_path):
+    method, has_waited, results = api._Behaviour_ignore, asyncio.Event(), asyncio.Queue()
+    start = wire.STREAMING + frame(wire.REQUEST, wire.REQUEST_HEAD.pack(0, 0, method.id) + b"\x00")
+    start += frame(wire.MESSAGE, b"\x80")
+
+    async def read(requests):
+        with suppress(TimeoutError):
+            await asyncio.wait_for(anext(requests), 0.01)
+        has_waited.set()
+        results.put_nowait(await asyncio.gather(*(anext(requests) for _ in range(3)), return_exceptions=True))
+
+    async def script(_, writer, __):
+        writer.write(data(5, start))
+        await has_waited.wait()
+        rest = frame(wire.MESSAGE, b"\xc4\x01a") + frame(wire.MESSAGE, b"\xc1") + frame(wire.END)
+        writer.write(data(5, rest, len(start)))
+        first, *others = await results.get()
+        assert (first, [type(other) for other in others]) == (b"a", [RpcError] * 2)
+
+    await serve_script(api, tmp_path, script, [(method, read)])
+
+
 async def test_unread_stream_suspends_its_generator_until_it_is_cancelled(api, tmp_path):
     produced, is_closed = [], asyncio.Event()
 

@@ -57,6 +57,16 @@ async def test_failed_handler_is_logged_and_tells_the_caller_no_details(api, tar
     assert "secret" in caplog.text and "expected str, got int" in caplog.text
 
 
+async def test_error_of_another_method_is_not_the_handlers_own(api, targets, caplog):
+    async def forward(_):
+        await api.PatternsClient(connection).check_transparent(["secret"])
+
+    async with rpcnet.Client(targets["unix"], services=serving(api, forward)) as connection:
+        with pytest.raises(api.ProblemException, match="the handler failed") as raised:
+            await api.BehaviourClient(connection).call_back("")
+    assert "secret" in caplog.text and "secret" not in str(raised.value)
+
+
 @pytest.mark.parametrize("carrier", ["fragile_tcp", "fragile_ws"])
 async def test_worker_is_found_by_its_tags_and_registers_again(api, targets, config, director, carrier):
     async with rpcnet.Worker(carrier, targets[carrier], serving(api, shout), config, tags={"via": carrier}) as worker:

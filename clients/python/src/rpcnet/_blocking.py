@@ -1,6 +1,7 @@
 """A client for programs without an event loop. Its own loop runs on a thread."""
 
 import asyncio
+import os
 import threading
 from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator
 from concurrent.futures import Future
@@ -23,7 +24,7 @@ class BlockingClient:
 
     def __init__(self, target: str, config: Config | None = None) -> None:
         self._client, self._loop = Client(target, config), asyncio.new_event_loop()
-        self._lock, self._is_closed = threading.Lock(), False
+        self._lock, self._is_closed, self._process = threading.Lock(), False, os.getpid()
         self._thread = threading.Thread(target=self._loop.run_forever, name="rpcnet", daemon=True)
         self._thread.start()
 
@@ -39,7 +40,9 @@ class BlockingClient:
         self.close()
 
     def close(self) -> None:
-        """Cancels the calls in flight, and ends the thread."""
+        """Cancels the calls in flight, and ends the thread. Does nothing in a forked process, which lacks both."""
+        if os.getpid() != self._process:
+            return
         with self._lock:
             was_closed, self._is_closed = self._is_closed, True
         if not was_closed:
@@ -54,6 +57,9 @@ class BlockingClient:
         await wait(asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True), 1)
 
     def _run(self, coroutine: Coroutine[Any, Any, T], executed: Executed = Executed.NO) -> T:
+        if os.getpid() != self._process:
+            coroutine.close()
+            raise RpcError(ErrorKind.CONFIGURATION, executed, "the client was created before a fork: create a new one")
         with self._lock:
             if self._is_closed:
                 coroutine.close()

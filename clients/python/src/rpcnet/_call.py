@@ -164,5 +164,7 @@ class Call:
             return message
         if status != Status.APPLICATION:
             raise from_status(status, message)
-        error = self.method.decode(self.method.error, message)
-        raise self.method.exception(error, _CLASSES.get(fields.get(CLASS_FIELD, b"")))
+        value = self.method.decode(self.method.error, message)
+        error = self.method.exception(value, _CLASSES.get(fields.get(CLASS_FIELD, b"")))
+        error._received_from = self.method.name
+        raise error

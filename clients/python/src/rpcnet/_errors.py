@@ -42,6 +42,8 @@ class RpcError(Exception):
 class ApplicationError(RpcError, Generic[E]):
     """The handler's own error, whose value is `error`. Handlers raise it, and callers catch it."""
 
+    _received_from: str | None = None  # The method whose call has failed. To other handlers, it is any exception.
+
     def __init__(self, error: E, error_class: ErrorClass | None = None) -> None:
         super().__init__(ErrorKind.APPLICATION, Executed.YES, f"the handler returned an error: {error!r}")
         self.error, self.error_class = error, error_class

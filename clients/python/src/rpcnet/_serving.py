@@ -176,6 +176,8 @@ class _Incoming:
             try:
                 status, message = Status.OK, await self._run(*self._entry, reader, is_streaming)
             except ApplicationError as error:
+                if error._received_from not in (None, self._entry[0].name):
+                    raise
                 status, error_class = Status.APPLICATION, error.error_class
                 message = self._encode(self._entry[0], self._entry[0].error, error.error)
             fields = wire.write_fields(self._context.response_metadata, error_class=error_class)
@@ -204,7 +206,7 @@ class _Incoming:
             raise _Failed(Status.MALFORMED, error.message) from None
         self._has_run = True
         result = handler(
-            *arguments, *[_requests(method, method.requests, reader)] if reader and method.requests else ()
+            *arguments, *[_Requests(method, method.requests, reader)] if reader and method.requests else ()
         )
         result = await result if inspect.isawaitable(result) else result
         if not (reader and method.streams_responses):
@@ -237,8 +239,24 @@ class _Incoming:
         return message
 
 
-async def _requests(method: Method[Any], codec: Codec, reader: Reader) -> AsyncIterator[Any]:
-    while (result := await reader.read(wire.MESSAGE, wire.END))[0] != wire.END:
-        if result[0] == wire.TOO_LARGE:
-            raise RpcError(ErrorKind.MESSAGE_TOO_LARGE, Executed.YES, "a request exceeds `max_message_size`")
-        yield method.decode(codec, result[1])
+class _Requests(AsyncIterator[Any]):
+    """The requests of a call. Unlike a generator, it does not look complete after a failed or cancelled read."""
+
+    def __init__(self, method: Method[Any], codec: Codec, reader: Reader) -> None:
+        self._method, self._codec, self._reader, self._turn = method, codec, reader, asyncio.Lock()
+        self._end: Exception | None = None
+
+    async def __anext__(self) -> Any:
+        async with self._turn:
+            if self._end:
+                raise self._end.with_traceback(None)
+            try:
+                kind, message = await self._reader.read(wire.MESSAGE, wire.END)
+                if kind == wire.END:
+                    raise StopAsyncIteration
+                if kind == wire.TOO_LARGE:
+                    raise RpcError(ErrorKind.MESSAGE_TOO_LARGE, Executed.YES, "a request exceeds `max_message_size`")
+                return self._method.decode(self._codec, message)
+            except Exception as end:
+                self._end = end
+                raise

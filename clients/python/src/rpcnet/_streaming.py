@@ -139,30 +139,28 @@ class ResponseStream(AsyncIterator[T_co]):
 
     The iteration ends without an error only if the stream is complete. Leaving `async with`, `aclose`, cancelling the
     reading task and dropping the stream all cancel the call. `resumptions` counts the moves to other connections.
+    Tasks that read the same stream take turns.
     """
 
     def __init__(self, connect: Connect, call: Call, requests: Requests) -> None:
         self._attempt: Attempt | None = None
         self._connect, self._call, self._requests, self.resumptions = connect, call, requests, 0
         # The number of items of the current attempt, and the cursor of the last one.
-        self._count, self._cursor, self._has_ended, self._is_cancelled = 0, object(), False, False
+        self._count, self._cursor = 0, object()
+        self._turn, self._has_ended = asyncio.Lock(), False
+        self._failure: Exception | None = None  # Why the stream is incomplete. Each further read raises it.
 
     async def __aenter__(self) -> Self:
-        if not self._attempt and not self._has_ended:
-            try:
-                self._attempt, last = await start(self._connect, self._call, self._requests)
-            except BaseException as error:
-                self._end(is_cancelled=not isinstance(error, Exception))
-                raise
-            if last is not None or self._has_ended:
-                self._end(self._is_cancelled)
+        if not self._attempt:
+            async with self._turn:
+                await self._open()
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
     async def aclose(self) -> None:
-        self._end(is_cancelled=self._is_cancelled or not self._has_ended)
+        self._end(asyncio.CancelledError())
 
     def __del__(self) -> None:
         # The garbage collector can run on any thread, and after the loop was closed.
@@ -172,27 +170,37 @@ class ResponseStream(AsyncIterator[T_co]):
 
     async def __anext__(self) -> T_co:
         method = self._call.method
-        while (attempt := (await self.__aenter__())._attempt) and not self._has_ended:
-            try:
+        async with self._turn:
+            await self._open()
+            while (attempt := self._attempt) and not self._has_ended:
                 try:
-                    kind, message = await attempt.read(wire.MESSAGE)
-                except RpcError as error:
-                    await self._resume(attempt, error)
-                    continue
-                if kind == wire.MESSAGE:
-                    item: T_co = method.decode(method.response, message)
-                    self._count, self._call.unanswered = self._count + 1, 0
-                    self._cursor = method.cursor and getattr(item, method.cursor)
-                    return item
-                self._end(is_cancelled=False)
+                    try:
+                        kind, message = await attempt.read(wire.MESSAGE)
+                    except RpcError as error:
+                        await self._resume(attempt, error)
+                        continue
+                    if kind == wire.MESSAGE:
+                        item: T_co = method.decode(method.response, message)
+                        self._count, self._call.unanswered = self._count + 1, 0
+                        self._cursor = method.cursor and getattr(item, method.cursor)
+                        return item
+                    self._end(None)
+                except BaseException as error:
+                    self._end(error)
+                    if isinstance(error, RpcError):
+                        error.executed = Executed.YES
+                    raise
+        raise self._failure.with_traceback(None) if self._failure else StopAsyncIteration
+
+    async def _open(self) -> None:
+        if not self._attempt and not self._has_ended:
+            try:
+                self._attempt, last = await start(self._connect, self._call, self._requests)
             except BaseException as error:
-                self._end(is_cancelled=self._is_cancelled or not isinstance(error, Exception))
-                if isinstance(error, RpcError):
-                    error.executed = Executed.YES
+                self._end(error)
                 raise
-        if self._is_cancelled:
-            raise RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the stream was cancelled before its end")
-        raise StopAsyncIteration
+            if last is not None or self._has_ended:
+                self._end(None)
 
     async def _resume(self, attempt: Attempt, error: RpcError) -> None:
         """Continues the stream after `error`, or raises."""
@@ -211,10 +219,14 @@ class ResponseStream(AsyncIterator[T_co]):
             call.message = method.encode(lambda value, _: values | {method.resume: encode(value, True)}, position)
         call.start_deadline = min(monotonic() + attempt.connection.config.timeout, call.deadline)
         self._attempt, self._count = None, 0
-        await self.__aenter__()
+        await self._open()
         self.resumptions += 1
 
-    def _end(self, is_cancelled: bool) -> None:
-        self._has_ended, self._is_cancelled = True, is_cancelled
+    def _end(self, cause: BaseException | None) -> None:
+        """Keeps the first cause. One that is no `Exception` is a cancellation."""
+        if not (cause is None or isinstance(cause, Exception)):
+            cause = RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the stream was cancelled before its end")
+        if not self._has_ended:
+            self._has_ended, self._failure = True, cause
         if self._attempt:
             self._attempt.close()
