@@ -1,7 +1,9 @@
 """Values of each serde pattern are the same there and back, or the call fails."""
 
+import dataclasses
 import json
 import math
+from enum import Enum
 
 import msgpack
 import pytest
@@ -145,6 +147,8 @@ def struct(*fields):
 
 
 U8, F64, OPAQUE = {"primitive": "u8"}, {"primitive": "f64"}, {"opaque": {"name": "Value"}}
+STRING, ITEMS = {"primitive": "string"}, field("items", {"list": U8}, omitted=True)
+INHERITED = sorted({*dir(type), *dir(type(Enum)), *vars(Enum), "_abc_impl", "_is_protocol"})
 UNUSUAL = {
     "Key": struct(field("id", U8)),
     "Keys": struct(
@@ -162,6 +166,21 @@ UNUSUAL = {
         field("value", OPAQUE, optional=True), field("level", {"optional": {"named": "Level"}}, optional=True)
     ),
     "Number": enum("untagged", ("Real", {"newtype": F64}), ("Whole", {"newtype": U8})),
+    "Content": enum("untagged", ("Text", {"newtype": STRING}), ("Data", {"newtype": "binary"})),
+    "Listing": struct(ITEMS),
+    "Reply": enum(
+        "untagged",
+        ("Many", {"named": [ITEMS]}),
+        ("Nested", {"named": [field("inner", {"named": "Listing"})]}),
+        ("Failed", {"named": [field("error", STRING)]}),
+        ("Other", {"named": [field("inner", {"named": "Key"})]}),
+    ),
+    "Vague": enum("untagged", ("Many", {"named": [ITEMS]}), ("Counted", {"named": [field("count", U8), ITEMS]})),
+    "Limits": struct(
+        field("timeout", {"optional": U8}, optional=True, omitted=True), field("size", {"optional": U8}, omitted=True)
+    ),
+    "Inherited": struct(*(field(name, U8) for name in INHERITED), field("last", U8)),
+    "_abc_impl": enum("external", *((name, "unit") for name in INHERITED)),
     "Chain": {"struct": {"newtype": {"optional": {"named": "Chain"}}}},
     "Forest": {"struct": {"newtype": {"list": {"named": "Forest"}}}},
     "Hidden": {"struct": "opaque"},
@@ -209,6 +228,10 @@ def test_unusual_types_have_the_form_of_serde(unusual):
         ("Flat", m.Flat(mode=m.ModeOn(1), key=m.Key(2), rest={}), pack({"On": 1, "id": 2})),
         ("Absent", m.Absent(), pack({"level": None})),
         ("Absent", m.Absent(Some(None)), pack({"value": None, "level": None})),
+        ("Limits", m.Limits(size=None), pack({"timeout": None, "size": None})),
+        ("Reply", m.ReplyFailed("disk full"), pack({"error": "disk full"})),
+        ("Reply", m.ReplyOther(m.Key(1)), pack({"inner": {"id": 1}})),
+        ("Content", m.ContentData(b"\xff"), pack(b"\xff")),
         ("Chain", Some(None), b"\xd4\x00\xc0"),
         ("Forest", [[], [[]]], b"\x92\x90\x91\x90"),
         (
@@ -225,12 +248,36 @@ def test_unusual_types_have_the_form_of_serde(unusual):
 def test_values_that_the_receiver_would_misread_are_errors(unusual):
     for name, value, text in [
         ("Number", unusual.NumberWhole(1), "would read"),
+        ("Content", unusual.ContentData(b"text"), "would read"),
         ("Chain", Some(Some(None)), "no form"),
         ("Flat", unusual.Flat(mode=unusual.ModeOff(), rest={"id": 1}), "the name of another field"),
     ]:
         method = method_of(unusual, name)
         with pytest.raises(RpcError, match=text):
             method.encode(method.response, value)
+
+
+def test_variant_that_lacks_a_required_field_is_chosen_only_if_no_other_fits(unusual):
+    method = method_of(unusual, "Vague")
+    assert method.decode(method.response, msgpack.packb({})) == unusual.VagueMany(None)
+    with pytest.raises(RpcError, match="several variants"):
+        method.decode(method.response, msgpack.packb({"count": 1}))
+
+
+def test_option_that_rust_left_out_is_sent_back_without_a_value(unusual):
+    method = method_of(unusual, "Limits")
+    limits = method.decode(method.response, msgpack.packb({}))
+    assert method.response(limits, True) == {"size": None}
+    assert method.response(dataclasses.replace(limits), True) == {"timeout": None, "size": None}
+    limits.timeout = 5
+    assert method.response(limits, True) == {"timeout": 5, "size": None}
+
+
+def test_names_that_classes_inherit_can_be_fields_and_variants(unusual):
+    method, values = method_of(unusual, "Inherited"), dict.fromkeys([*INHERITED, "last"], 1)
+    assert method.response(method.response(values, False), True) == values
+    method = method_of(unusual, "_abc_impl")
+    assert [method.response(method.response(name, False), True) for name in INHERITED] == INHERITED
 
 
 def test_malformed_messages_are_errors(unusual):

@@ -1,8 +1,9 @@
 """Converts between Python's values and serde's. Generated code combines these codecs as the schema prescribes."""
 
 import struct
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
@@ -12,6 +13,9 @@ from ._messages import Pairs, Some, UnknownVariant, to_map
 
 # Converts a value for the wire if the second argument is true, and from the wire otherwise.
 Codec = Callable[[Any, bool], Any]
+# How data is read. `_STRICT` requires the fields that Rust requires. `_RUST` also makes Rust's conversions.
+_LENIENT, _STRICT, _RUST = range(3)
+_READING = ContextVar("rpcnet.reading", default=_LENIENT)
 
 
 class Mismatch(ValueError):
@@ -52,6 +56,13 @@ def _float(layout: struct.Struct) -> Codec:
     return convert
 
 
+def _string(value: Any, encodes: bool) -> Any:
+    if not encodes and isinstance(value, bytes | bytearray | memoryview) and _READING.get() == _RUST:
+        with suppress(UnicodeDecodeError):
+            return str(value, "utf-8")
+    return _check(value, str, "str")
+
+
 def _binary(value: Any, encodes: bool) -> Any:
     if isinstance(value, list) and not encodes:
         return bytes(U8(item, encodes) for item in value)
@@ -59,7 +70,7 @@ def _binary(value: Any, encodes: bool) -> Any:
 
 
 OPAQUE: Codec = lambda value, _: value
-BOOL, STR, UNIT, CHAR, BINARY = _scalar(bool), _scalar(str), _scalar(type(None)), _scalar(str, 1), _binary
+BOOL, STR, UNIT, CHAR, BINARY = _scalar(bool), _string, _scalar(type(None)), _scalar(str, 1), _binary
 U8, U16, U32, U64, U128 = (_integer(0, (1 << bits) - 1) for bits in (8, 16, 32, 64, 128))
 I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (7, 15, 31, 63, 127))
 F32, F64 = _float(struct.Struct("<f")), _float(struct.Struct("<d"))
@@ -125,6 +136,7 @@ class Field:
     codec: Codec
     optional: bool = False  # Rust accepts a missing entry.
     absent_as_none: bool = False  # `None` stands for a missing entry, in both directions.
+    omitted: bool = False  # Rust requires the entry, but may leave it out itself.
     flattened: bool = False
     claims: Sequence[str] | None = None  # The keys that a flattened value takes. Without them, it sees all others.
     written_as: str | None = None
@@ -140,12 +152,15 @@ class Fields:
         self.names = {name: field for field in plain for name in (*field.aliases, field.name)}
         self.names |= {field.written_as or field.name: field for field in plain}
         self._owners = {key: field for field in reversed(fields) for key in field.claims or ()} | self.names
+        options = (field for field in plain if field.optional and not field.absent_as_none)
+        self._options = {it.attribute: [key for key in self.names if self.names[key] is it] for it in options}
 
-    def encode(self, values: Sequence[Any]) -> dict[Any, Any]:
+    def encode(self, values: Sequence[Any], absent: Container[str] = ()) -> dict[Any, Any]:
+        """Also leaves out the attributes in `absent` if they are `None`."""
         data: dict[Any, Any] = {}
         for field, value in zip(self.fields, values):
             try:
-                if value is None and field.absent_as_none:
+                if value is None and (field.absent_as_none or field.attribute in absent):
                     if not field.optional:
                         raise Mismatch("the receiver requires a value")
                 elif field.flattened:
@@ -173,13 +188,17 @@ class Fields:
             try:
                 if field.attribute in found:
                     values[field.attribute] = field.codec(found[field.attribute], False)
-                elif not field.optional and not field.absent_as_none:
+                elif not field.optional and not (field.omitted and _READING.get() == _LENIENT):
                     raise Mismatch("missing")
             except Mismatch as error:
                 # As in serde, a flattened `Option` is `None` if the entries do not fit.
                 if not (field.flattened and field.absent_as_none):
                     raise Mismatch(f"{field.attribute}: {error}") from None
         return values
+
+    def absent(self, data: dict[Any, Any]) -> list[str]:
+        """Returns the `Option`s that `data` lacks. Only Rust knows whether their default is `None`."""
+        return [attribute for attribute, keys in self._options.items() if data.keys().isdisjoint(keys)]
 
 
 def _flat(data: Any) -> Any:
@@ -192,9 +211,12 @@ def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
 
     def convert(value: Any, encodes: bool) -> Any:
         if not encodes:
-            return cls(**table.decode(value))
+            instance = cls(**table.decode(value))
+            if absent := table.absent(value):
+                instance.__absent__ = absent
+            return instance
         _check(value, cls, cls.__name__)
-        return table.encode([getattr(value, field.attribute) for field in fields])
+        return table.encode([getattr(value, field.attribute) for field in fields], getattr(value, "__absent__", ()))
 
     return convert
 
@@ -259,16 +281,28 @@ class Untagged(Tagged):
     """An enum whose value is the first variant that fits the data."""
 
     def _encode(self, variant: Variant, data: Any) -> Any:
-        if (first := self._first(self._variants[: self._variants.index(variant)], data)) is not None:
-            raise Mismatch(f"the receiver would read this `{variant.name}` as `{type(first).__name__}`")
+        if first := self._fitting(self._variants[: self._variants.index(variant)], data, _RUST):
+            raise Mismatch(f"the receiver would read this `{variant.name}` as `{type(first[0]).__name__}`")
         return data
 
     def _decode(self, data: Any) -> Any:
-        if (value := self._first(self._variants, data)) is None:
-            raise Mismatch("the data fits no variant of the untagged enum")
-        return value
+        values = self._fitting(self._variants, data, max(_READING.get(), _STRICT))
+        if not values and _READING.get() == _LENIENT:
+            # Rust has left out a field that it requires itself, so its order of the variants decides nothing.
+            values = self._fitting(self._variants, data, _LENIENT)
+        if len(values) != 1:
+            raise Mismatch(f"the data fits {'several variants' if values else 'no variant'} of the untagged enum")
+        return values[0]
 
-    def _first(self, variants: Sequence[Variant], data: Any) -> Any:
-        for variant in variants:
-            with suppress(Mismatch):
-                return variant.decode(data)
+    def _fitting(self, variants: Sequence[Variant], data: Any, reading: int) -> list[Any]:
+        """Returns the value of the first variant that fits, or those of all if the reading is lenient."""
+        values, token = [], _READING.set(reading)
+        try:
+            for variant in variants:
+                with suppress(Mismatch):
+                    values.append(variant.decode(data))
+                    if reading != _LENIENT:
+                        break
+        finally:
+            _READING.reset(token)
+        return values

@@ -147,14 +147,15 @@ impl<'a> Module<'a> {
         let or_none = |ty| self.present(ty).map(|it| Spelling { annotation: it.annotation + " | None", ..it });
         let (Spelling { annotation, codec }, absent_as_none) = match &field.ty {
             Type::Optional(inner) if field.flattened => (or_none(inner)?, true),
-            ty @ Type::Optional(_) => (self.spell(ty)?, field.omitted && field.optional),
+            ty @ Type::Optional(_) => (self.spell(ty)?, false),
             // Only Rust knows the default of a field, so `None` leaves it out.
             ty if (field.optional || field.omitted) && !field.flattened => (or_none(ty)?, true),
             ty => (self.spell(ty)?, false),
         };
         let mut arguments = vec![text::literal(attribute), text::literal(&field.name), codec];
         let flags = [("optional", has_default(field)), ("absent_as_none", absent_as_none)];
-        arguments.extend(text::flags(flags.into_iter().chain([("flattened", field.flattened)])));
+        let omitted = ("omitted", field.omitted && !field.optional);
+        arguments.extend(text::flags(flags.into_iter().chain([omitted, ("flattened", field.flattened)])));
         let claims = self.shapes.claims(&field.ty).filter(|_| field.flattened);
         arguments.extend(claims.map(|claims| format!("claims={}", text::list(claims))));
         arguments.extend(text::keyword("written_as", field.written_as.as_ref()));
@@ -189,9 +190,10 @@ import rpcnet
 from rpcnet import codec
 ";
 
+/// Python's keywords, and the attributes that stubs, protocols and all classes have.
 const KEYWORDS: &str = "False None True and as assert async await break class continue def del elif else except \
     finally for from global if import in is lambda nonlocal not or pass raise return try while with yield self \
-    with_options _client _options";
+    with_options _client _options _abc_impl _is_protocol _is_runtime_protocol mro";
 /// The imports that annotations use.
 const ANNOTATIONS: &str = "builtins rpcnet AsyncIterable AsyncIterator Awaitable Iterable";
 /// The other names that the module uses.
