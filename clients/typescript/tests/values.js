@@ -2,7 +2,7 @@
 
 import { codec, SOME_NULL } from "rpcnet";
 
-import { Map_Codec, MixedCodec, Promise_Codec } from "./generated/unusual.js";
+import { AliasedCodec, Map_Codec, MixedCodec, Promise_Codec } from "./generated/unusual.js";
 import { ensure, equal } from "./support.js";
 
 const map = (object) => new Map(Object.entries(object));
@@ -62,4 +62,39 @@ export function an_unknown_argument_in_place_of_an_optional_one_is_refused() {
 export function opaque_objects_keep_the_key_proto() {
   const value = codec.opaque.decode(new Map([["__proto__", map({ polluted: true })]]));
   equal([Object.keys(value), value.polluted], [["__proto__"], undefined]);
+}
+
+export function an_alias_stands_for_its_field() {
+  equal(AliasedCodec.decode(map({ zip: 1, z: 2 })), { code: 1, rest: map({ z: 2 }) });
+  refuses(() => AliasedCodec.encode({ rest: map({ zip: 1 }) }), "flattened keys");
+}
+
+const untagged = (variants) => codec.untagged(Object.entries(variants).map(([name, codec]) => ({ name, codec })));
+const [id, items] = [
+  { name: "id", codec: codec.u8 },
+  { name: "items", codec: codec.list(codec.u8), omitted: true },
+];
+
+export function a_variant_that_lacks_a_required_field_is_chosen_only_if_no_other_fits() {
+  const [Many, One] = [codec.struct([items]), codec.struct([id])];
+  converts(untagged({ Many, One }), { tag: "One", value: { id: 1 } }, map({ id: 1 }));
+  const lists = untagged({ Many: codec.list(Many), One: codec.list(One) });
+  converts(lists, { tag: "One", value: [{ id: 1 }] }, [map({ id: 1 })]);
+  const vague = untagged({ Many, Both: codec.struct([id, items]) });
+  equal(vague.decode(map({})), { tag: "Many", value: {} });
+  refuses(() => vague.decode(map({ id: 1 })), "exactly one");
+}
+
+export function a_variant_that_rust_would_read_as_an_earlier_one_is_not_sent() {
+  for (const [First, Second, value] of [
+    [codec.struct([id]), codec.struct([id, items]), { id: 1, items: [] }],
+    [codec.struct([{ ...id, name: "key", aliases: ["id"] }]), codec.struct([id]), { id: 1 }],
+    [codec.f64, codec.i64, 1n],
+    [codec.f32, codec.u64, 2n ** 64n - 1n],
+    [codec.string, codec.bytes, Uint8Array.of(97)],
+  ]) {
+    refuses(() => untagged({ First, Second }).encode({ tag: "Second", value }), "would not read as First");
+  }
+  const value = Uint8Array.of(255);
+  converts(untagged({ Text: codec.string, Data: codec.bytes }), { tag: "Data", value }, value);
 }

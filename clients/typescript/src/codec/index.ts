@@ -1,7 +1,7 @@
 // The codecs from which generated code builds those of its types. This file has the structs and enums.
 
 import type { Entries, Wire } from "./msgpack.js";
-import { type Codec, entriesOf, expected, firstThatFits, unit, within } from "./values.js";
+import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
 
 export * from "./values.js";
 
@@ -10,6 +10,7 @@ export interface Member {
   name: string;
   codec?: Codec<unknown>; // Missing for a variant without data.
   writtenAs?: string; // The name that Rust writes, if it differs.
+  aliases?: string[]; // Further names that Rust reads.
   optional?: boolean; // Rust accepts a value without the field.
   omitted?: boolean; // Rust may write a value without the field.
   flattened?: boolean; // The entries of the field stand beside those of its struct.
@@ -23,10 +24,13 @@ function get(object: unknown, name: string): unknown {
   return name in Object.prototype && !Object.hasOwn(object, name) ? undefined : (object as Properties)[name];
 }
 
+const hasKey = ({ name, writtenAs, aliases, flattened }: Field, key: Wire) =>
+  !flattened && typeof key === "string" && (key === name || key === writtenAs || aliases?.includes(key));
+
 /** Adds the entries of a flattened value. A variant without data is its name with a null. */
 function merge(entries: Entries, wire: Wire, fields: Field[] = []): Entries {
   for (const [key, item] of typeof wire === "string" ? [[wire, null]] : entriesOf(wire ?? new Map())) {
-    const isTaken = entries.has(key) || fields.some(({ name, flattened }) => name === key && !flattened);
+    const isTaken = entries.has(key) || fields.some((field) => hasKey(field, key));
     entries.set(isTaken ? expected("flattened keys that differ from all other fields") : key, item);
   }
   return entries;
@@ -54,12 +58,12 @@ export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Co
   },
   decode(wire, outer) {
     const [entries, taken, properties] = [entriesOf(wire), outer ?? new Set<Wire>(), [] as [string, unknown][]];
-    for (const { name, codec, writtenAs = name, optional, omitted, flattened } of fields) {
+    for (const { name, codec, writtenAs = name, aliases, optional, omitted, flattened } of fields) {
       try {
-        const key = entries.has(writtenAs) ? writtenAs : name;
+        const key = entries.has(writtenAs) ? writtenAs : (aliases?.find((alias) => entries.has(alias)) ?? name);
         if (flattened) properties.push([name, codec.decode(without(entries, taken), taken)]);
         else if (entries.has(key) && taken.add(key)) properties.push([name, codec.decode(entries.get(key) as Wire)]);
-        else if (!optional && !omitted) expected("a value");
+        else if (!optional && !(omitted && reading === "lenient")) expected("a value");
       } catch (error) {
         within(name, error);
       }
@@ -139,14 +143,31 @@ export function withTag<T>([tag, content]: string[], variants: Member[], accepts
 /** Returns the codec of an enum with `#[serde(untagged)]`. Like serde, it decodes the first variant that fits. */
 export function untagged<T>(variants: Member[]): Codec<T> {
   const [byTag] = finders(variants);
-  const decode = (variant: Member, wire: Wire, taken?: Set<Wire>) =>
-    tagged<T>(variant, variant.codec ? wire : unit.decode(wire), "tag", "value", taken);
+  /** Returns the first variant that fits, or all of them if the reading is lenient. */
+  function fitting(candidates: Member[], wire: Wire, how: typeof reading, isFlattened?: boolean) {
+    const found = [];
+    for (const variant of candidates) {
+      const keys = isFlattened ? new Set<Wire>() : undefined;
+      const read = () => tagged<T>(variant, variant.codec ? wire : unit.decode(wire), "tag", "value", keys);
+      const value = attempt(how, read);
+      if (value && found.push({ name: variant.name, value, keys }) && how !== "lenient") break;
+    }
+    return found;
+  }
   return {
-    encode: (value) => byTag(get(value, "tag")).codec?.encode(get(value, "value")) ?? null,
-    decode: (wire, taken) =>
-      firstThatFits(
-        variants.map((variant) => decode.bind(null, variant, wire)),
-        taken,
-      ),
+    encode(value) {
+      const variant = byTag(get(value, "tag"));
+      const wire = variant.codec?.encode(get(value, "value")) ?? null;
+      const [earlier] = fitting(variants.slice(0, variants.indexOf(variant)), wire, "rust");
+      return earlier ? expected(`a ${variant.name} that the receiver would not read as ${earlier.name}`) : wire;
+    },
+    decode(wire, taken) {
+      let found = fitting(variants, wire, reading === "lenient" ? "strict" : reading, Boolean(taken));
+      // Rust may have left out a field that it requires itself. Its order of the variants then decides nothing.
+      if (found.length === 0 && reading === "lenient") found = fitting(variants, wire, reading, Boolean(taken));
+      if (found.length !== 1) expected("a value that fits exactly one of the untagged variants");
+      found[0].keys?.forEach((key) => taken?.add(key));
+      return found[0].value;
+    },
   };
 }

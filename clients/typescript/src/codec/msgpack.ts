@@ -16,7 +16,8 @@ export type Wire = null | boolean | number | bigint | string | Uint8Array | Floa
 export type Entries = Map<Wire, Wire>;
 
 const DEPTH_MAX = 128;
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+/** @internal */
+export const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 class WireEncoder extends Encoder {
   protected override encodeObject(value: unknown, depth: number): void {

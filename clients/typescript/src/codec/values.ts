@@ -1,6 +1,6 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
-import { type Entries, Float, Float32, SOME_NULL, type Wire } from "./msgpack.js";
+import { type Entries, Float, Float32, SOME_NULL, strictUtf8, type Wire } from "./msgpack.js";
 
 /** Converts between the values of a type and wire values. Both directions throw if a value does not fit. */
 export interface Codec<T> {
@@ -17,6 +17,23 @@ export function expected(what: string): never {
 /** Adds a field, a variant or an index to the error that has occurred in it. */
 export function within(place: string | number, error: unknown): never {
   throw error instanceof TypeError ? new TypeError(`${place}: ${error.message}`) : error;
+}
+
+/** How data is read. `strict` requires the fields that Rust requires. `rust` also makes Rust's conversions. */
+type Reading = "lenient" | "strict" | "rust";
+export let reading: Reading = "lenient";
+
+/** Returns the result of `decode` with this reading, or `undefined` if the data does not fit. */
+export function attempt<T>(how: Reading, decode: () => T): T | undefined {
+  const outer = reading;
+  try {
+    reading = how;
+    return decode();
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+  } finally {
+    reading = outer;
+  }
 }
 
 export const entriesOf = (wire: Wire): Entries => (wire instanceof Map ? wire : expected("a map"));
@@ -44,7 +61,9 @@ function big(min: bigint, end: bigint): Codec<bigint> {
 
 export const unit = checked<null>("null", (value) => value === null);
 export const bool = checked<boolean>("a boolean", (value) => typeof value === "boolean");
-export const string = checked<string>("a string without lone surrogates", isText);
+export const string = checked<string>("a string without lone surrogates", isText, (wire) =>
+  reading === "rust" && wire instanceof Uint8Array ? strictUtf8.decode(wire) : wire,
+);
 export const char = checked<string>("one character", (value) => isText(value) && /^.$/su.test(value));
 export const [u8, u16, u32] = [8, 16, 32].map((bits) => small(0, 2 ** bits));
 export const [i8, i16, i32] = [7, 15, 31].map((bits) => small(-(2 ** bits), 2 ** bits));
@@ -53,7 +72,10 @@ export const [i64, i128] = [63n, 127n].map((bits) => big(-1n << bits, 1n << bits
 
 export const f64: Codec<number> = {
   encode: (value) => (typeof value === "number" ? new Float(value) : expected("a number")),
-  decode: (wire) => (wire instanceof Float || isWhole(Number(i64.decode(wire))) ? Number(wire) : expected("a float")),
+  decode(wire) {
+    const fits = wire instanceof Float || isWhole(Number(i128.decode(wire))) || reading === "rust";
+    return fits ? Number(wire) : expected("a float");
+  },
 };
 export const f32: Codec<number> = {
   encode(value) {
@@ -75,7 +97,10 @@ export const option = <T>(content: Codec<T>): Codec<T | null> => ({
   encode: (value) => (value === null || value === undefined ? null : content.encode(value)),
   decode(wire, taken) {
     if (!taken) return wire === null ? null : content.decode(wire);
-    return firstThatFits<T | null>([(own) => content.decode(wire, own), () => null], taken);
+    const own = new Set<Wire>();
+    const value = attempt(reading, () => content.decode(wire, own));
+    if (value !== undefined) own.forEach((key) => taken.add(key));
+    return value ?? null;
   },
 });
 
@@ -88,21 +113,6 @@ export const nestedOption = <T>(content: Codec<T>): Codec<{ some: T } | null> =>
     },
     decode: (wire, taken) => ({ some: content.decode(wire === SOME_NULL ? null : wire, taken) }),
   });
-
-/** Returns the result of the first decoder that succeeds. Only its keys are added to `taken`. */
-export function firstThatFits<T>(decoders: ((taken?: Set<Wire>) => T)[], taken?: Set<Wire>): T {
-  for (const decode of decoders) {
-    try {
-      const own = taken && new Set<Wire>();
-      const value = decode(own);
-      own?.forEach((key) => taken?.add(key));
-      return value;
-    } catch (error) {
-      if (!(error instanceof TypeError)) throw error;
-    }
-  }
-  expected("a value that fits one of the untagged variants");
-}
 
 function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, length?: number): Codec<T> {
   function convert(items: unknown, direction: "encode" | "decode"): unknown[] {

@@ -163,7 +163,10 @@ impl<'a> Types<'a> {
             let mark = if optional || field.omitted { "?" } else { "" };
             properties.push(format!("{}{name}{mark}: {ty};", comment(&field.documentation)));
             let flags = [("optional", optional), ("omitted", field.omitted), ("flattened", field.flattened)];
-            let flags: Vec<_> = flags.iter().filter(|flag| flag.1).map(|flag| format!(", {}: true", flag.0)).collect();
+            let mut flags: Vec<_> =
+                flags.iter().filter(|flag| flag.1).map(|flag| format!(", {}: true", flag.0)).collect();
+            let aliases: Vec<_> = field.aliases.iter().map(|alias| literal(alias)).collect();
+            flags.extend((!aliases.is_empty()).then(|| format!(", aliases: [{}]", aliases.join(", "))));
             // A flattened map takes all entries that are left.
             let takes_all = matches!(self.resolve(&field.ty), Type::Map(..)) || self.is_opaque(&field.ty);
             let order = if field.flattened { 1 + u8::from(takes_all) } else { 0 };

@@ -48,6 +48,7 @@ fn untagged_variants_that_differ_only_in_a_format_are_refused() {
         (newtype(&json!({"list": address})), newtype(&json!({"list": text})), true),
         (newtype(&json!({"opaque": {"name": "Secret"}})), json!("unit"), true),
         (named("host", &address), named("host", &text), true),
+        (json!({"named": [{"name": "ip", "aliases": ["host"], "type": address}]}), named("host", &text), true),
         (newtype(&address), newtype(&number), false),
         (newtype(&text), newtype(&address), false),
         (named("address", &address), named("name", &text), false),

@@ -64,7 +64,9 @@ fn fields_hide<'a>(types: &Types<'a>, first: &'a Fields, second: &'a Fields, dep
         (_, Fields::Newtype(second)) => inner(second).is_some_and(|second| fields_hide(types, first, second, depth)),
         (Fields::Tuple(first), Fields::Tuple(second)) => elements_hide(types, first, second, depth),
         (Fields::Named(first), Fields::Named(second)) => {
-            let namesake = |field: &Field| second.iter().find(|other| other.name == field.name);
+            let namesake = |field: &Field| {
+                second.iter().find(|other| names(other).any(|name| names(field).any(|own| own == name)))
+            };
             first.iter().all(|field| field.optional || namesake(field).is_some())
                 && first
                     .iter()
@@ -76,4 +78,8 @@ fn fields_hide<'a>(types: &Types<'a>, first: &'a Fields, second: &'a Fields, dep
 
 fn elements_hide<'a>(types: &Types<'a>, first: &'a [Type], second: &'a [Type], depth: u8) -> bool {
     first.len() == second.len() && first.iter().zip(second).any(|(first, second)| hides(types, first, second, depth))
+}
+
+fn names(field: &Field) -> impl Iterator<Item = &String> {
+    field.written_as.iter().chain([&field.name]).chain(&field.aliases)
 }
