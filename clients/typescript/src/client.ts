@@ -4,7 +4,7 @@ import { invalid, RpcError, withExecuted } from "./errors.js";
 import type { MetadataInit } from "./metadata.js";
 import { decode, encode, type Method } from "./method.js";
 import { Call, type CallOptions, Calls, DELAY_MAX, type Waiters } from "./session/call.js";
-import type { Caller } from "./session/caller.js";
+import { type Caller, SILENT } from "./session/caller.js";
 import { Connection, type Platform, type Settings } from "./session/connection.js";
 import { PART_BYTES_MAX } from "./session/frames.js";
 import type { Items, Service } from "./session/handler.js";
@@ -18,7 +18,9 @@ export interface ClientOptions {
   timeout?: number;
   /** Limits each attempt to connect, and the wait of calls after a loss of the connection. The default is 10 s. */
   connectTimeout?: number;
-  /** The silence after which the server counts as lost. The default is 30 s. */
+  /** With pings unanswered, new and idempotent calls move to a new connection after this time. The default is 2 s. */
+  silenceTimeout?: number;
+  /** With pings unanswered, the other calls fail after this time. The default is 30 s. */
   idleTimeout?: number;
   /** The shortest and the longest delay between attempts to reconnect. The default is 20 ms and 10 s. */
   reconnectBackoff?: [number, number];
@@ -39,6 +41,7 @@ export type ConnectionState = "connected" | "connecting" | "unreachable" | "clos
 type Listener = (state: ConnectionState, error?: RpcError) => void;
 
 const CLOSED = new RpcError("connection", "no", "the client was closed");
+const GONE_AWAY = new RpcError("draining", "no", "the server has asked for a new connection");
 const STABLE_AGE = 1000; // The age from which a connection without calls resets the backoff.
 
 /** A connection to a server, which is replaced when it is lost. Generated clients share it. */
@@ -60,7 +63,8 @@ export class Client {
   private constructor(url: string, platform: Platform, options: ClientOptions) {
     const { timeout = 30_000, connectTimeout = 10_000, idleTimeout = 30_000, maxMessageSize = 4 << 20 } = options;
     const { reconnectBackoff: backoff = [20, 10_000], onHandlerError = console.error, waitForReady } = options;
-    const limits = { timeout, connectTimeout, idleTimeout, maxMessageSize };
+    const { silenceTimeout = 2000 } = options;
+    const limits = { timeout, connectTimeout, silenceTimeout, idleTimeout, maxMessageSize };
     for (const [name, value] of [...Object.entries(limits), ...[0, 1].map((at) => ["reconnectBackoff", backoff[at]])]) {
       if (typeof value !== "number" || !(value >= 1 && value <= DELAY_MAX))
         throw invalid(`${name} must be 1 to 2^31 - 1`);
@@ -182,17 +186,18 @@ export class Client {
     if (mux.error) this.#connections.delete(connection);
     if (connection === this.#current && (mux.error || caller?.isDraining)) {
       [this.#current, this.#connectedAt] = [undefined, undefined];
-      this.#error = mux.error ?? new RpcError("draining", "no", "the server has asked for a new connection");
+      this.#error = mux.error ?? (connection.isSilent ? SILENT : GONE_AWAY);
       if (caller?.hasServed || performance.now() - (connectedAt ?? Infinity) >= STABLE_AGE) this.#failures = 0;
       if (this.#closed) return this.#finishClosing();
       this.#setState(connectedAt === undefined ? this.#state : "connecting");
       return connectedAt === undefined ? this.#retry() : this.#startConnecting();
     }
     if (this.#closed) return this.#finishClosing();
+    if (connection.isSilent && this.#current?.caller) this.#calls.forEach((call) => call.move?.());
     if (connection !== this.#current || !caller || connectedAt !== undefined) return;
     [this.#connectedAt, this.#error] = [performance.now(), undefined];
     clearTimeout(this.#limitTimer);
-    this.#calls.forEach((call) => call.onConnected?.());
+    this.#calls.forEach((call) => call.move?.());
     this.#setState("connected");
   }
 

@@ -3,7 +3,7 @@
 import { messageOf, RpcError, tooLarge, withExecuted } from "./errors.js";
 import { decode, encode } from "./method.js";
 import type { Call } from "./session/call.js";
-import type { Attempt, Caller } from "./session/caller.js";
+import { type Attempt, type Caller, SILENT } from "./session/caller.js";
 import { END, FRAGMENT, type Frame, MESSAGE, nextFrame, putFrame, putMessage, readFields } from "./session/frames.js";
 import { PART_BYTES_MAX, readMessage, readResponse, RESPONSE, STARTED, Status } from "./session/frames.js";
 import { iteratorOf } from "./session/handler.js";
@@ -29,7 +29,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   #attempt?: Attempt;
   #hasStarted = false;
   #isOver = false;
-  #turn: Promise<unknown>; // The start, or the last call of `next`. The following call waits for it.
+  #turn: Promise<unknown>; // The start, or the last call of `next`. The next one waits, and shares its error.
   #requests?: AsyncIterator<unknown> | Iterator<unknown>;
   #nextRequest?: Promise<IteratorResult<unknown>> | IteratorResult<unknown>; // It passes to the next attempt.
   #hasTakenRequest = false;
@@ -50,7 +50,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
 
   next(): Promise<IteratorResult<T>> {
     const next = this.#turn.then(() => this.#next().catch(this.#fail));
-    this.#turn = next.catch(() => (this.#isOver = true));
+    (this.#turn = next).catch(() => {});
     return next;
   }
 
@@ -74,6 +74,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
         const attempt = (this.#attempt = await caller.open(call, message, isUnary));
         call.interrupt = (error) => this.#end(withExecuted(error, "maybe"));
         if (call.error) call.interrupt(call.error);
+        const canRepeat = () => caller.connection.isSilent && !this.#hasTakenRequest;
+        if (definition.idempotent) call.move = () => canRepeat() && attempt.close(SILENT);
         if (!isUnary) void this.#sendRequests(attempt);
         const frame = await nextFrame(attempt.stream, RESPONSE, definition.streamsResponses ? STARTED : RESPONSE);
         if (frame.type === RESPONSE) return await this.#finish(attempt, frame);
@@ -82,7 +84,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
         call.executed = "yes";
         call.receive(readFields(frame.payload));
         call.limitWait(false);
-        if (definition.resume) call.onConnected = () => attempt.close(MOVED);
+        call.move = definition.resume && (() => caller.isDraining && attempt.close(MOVED));
         return;
       } catch (error) {
         this.#recover(error, !this.#hasTakenRequest);
@@ -93,7 +95,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   /** Ends the attempt that has failed. Throws unless another one may follow. */
   #recover(error: unknown, isRepeatable: boolean): void {
     const attempt = this.#attempt;
-    this.#attempt = this.call.onConnected = undefined;
+    this.#attempt = this.call.move = undefined;
     const connection = attempt?.caller.connection;
     connection?.check(error);
     const isUnsent = attempt && attempt.stream.sent < attempt.end;
@@ -132,6 +134,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
         await this.#open(this.#args);
       }
     }
+    if (this.call.error) throw this.call.error;
     return DONE;
   }
 

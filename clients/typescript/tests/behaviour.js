@@ -90,6 +90,31 @@ export async function a_silent_server_is_replaced_and_an_idle_one_is_kept({ lang
   equal([await calls.echo({ data }), changes], [data, []]);
 }
 
+export async function calls_leave_a_silent_server_if_that_is_safe({ languages }) {
+  const connection = await open(languages.fragile_ws, { silenceTimeout: 500, idleTimeout: 600_000 });
+  const calls = new BehaviourClient(connection);
+  const items = calls.numbers({ to: 4n, batch: 2n, from: 0n });
+  equal([(await items.next()).value, (await items.next()).value], [0n, 1n]);
+  await (await client(languages.ws)).freeze();
+  const unsafe = fails(calls.echo({ data }, { timeout: 600_000 }), "connection", "maybe");
+  const unstarted = calls.numbers({ to: 1n, batch: 1n, from: 0n });
+  const safe = [calls.loseIdempotent({ key: newKey(), losses: 0 }), collect(items), collect(unstarted)];
+  equal(await Promise.all(safe), [1, [2n, 3n], [0n]]);
+  equal(await calls.echo({ data }), data);
+  await connection.close(0);
+  ensure((await unsafe).message.includes("the client was closed"), (await unsafe).message);
+}
+
+export async function a_failed_or_closed_stream_fails_for_each_reader({ languages }) {
+  const calls = await client(languages.ws);
+  const [failed, closed] = [calls.items({ count: 3, fails: true }), calls.flood({ key: newKey() })];
+  await Promise.all([fails(collect(failed), "application"), fails(collect(failed), "application")]);
+  await fails(failed.next(), "application");
+  await closed.next();
+  await closed.return();
+  await fails(closed.next(), "cancelled", "yes");
+}
+
 export async function streams_resume_after_the_last_delivered_item({ languages }) {
   const [calls, control] = [await client(languages.fragile_ws), await client(languages.ws)];
   for (const [method, position] of [

@@ -73,7 +73,7 @@ export async function error_in_response_stream(settings) {
   const numbers = (await connect(settings)).count({ to: 2, then: REQUESTED });
   equal([(await numbers.next()).value, (await numbers.next()).value], [1, 2]);
   await failsWith(numbers.next(), Conformance.count, REQUESTED);
-  equal((await numbers.next()).done, true);
+  await failsWith(numbers.next(), Conformance.count, REQUESTED); // No item follows, and no regular end.
 }
 
 export async function error_in_request_stream(settings) {

@@ -53,6 +53,20 @@ export async function a_caller_that_finishes_after_its_requests_does_not_cancel(
   await Promise.all([trigger, connection.close(0)]);
 }
 
+export async function requests_do_not_look_complete_after_a_failed_read(settings) {
+  const method = new Method({ ...Behaviour.ignore.definition, id: 0n, requests: codec.u8 });
+  const results = event();
+  async function read(_, __, requests) {
+    const iterator = requests[Symbol.asyncIterator]();
+    results.resolve(await Promise.allSettled([iterator.next(), iterator.next(), iterator.next()]));
+  }
+  const connection = await connect(settings, "bad_request", { services: [[route(method, read)]] });
+  const trigger = fails(echo(connection), "connection");
+  const outcomes = (await results).map(({ value, reason }) => reason?.kind ?? value.value);
+  equal(outcomes, [1, "serialization", "serialization"]);
+  await Promise.all([trigger, connection.close(0)]);
+}
+
 export async function optional_frames_and_fields_are_ignored(settings) {
   equal(await echo(await connect(settings, "optional_frames")), data);
 }

@@ -96,6 +96,8 @@ const SCRIPTS = {
   },
   /** Makes a streaming call of the method with the id 0, and finishes its direction at once. */
   finished_caller: calling([5, ...request(0), ...frame(0xa1, [0x80]), ...frame(0xa2)], true),
+  /** Makes such a call with a valid and an invalid request. */
+  bad_request: calling([5, ...request(0), ...[0x80, 1, 0xc1].flatMap((byte) => frame(0xa1, [byte])), ...frame(0xa2)]),
   no_progress: (peer) => (peer.stream(STREAMING, STARTED), peer.socket.close()),
   /** Sends the position that was asked for, and goes away. The third connection ends the stream. */
   moving(peer, record) {

@@ -50,7 +50,7 @@ export class Call {
   expiry = Infinity; // The time at which the call fails. It differs from the deadline for streams.
   error?: RpcError; // Why the call was aborted.
   interrupt?: (error: RpcError) => void; // Stops the current step, which knows whether the handler may have run.
-  onConnected?: () => void; // Called when the client has a new connection.
+  move?: () => void; // Ends the attempt if it is better off on the client's newest connection, which is open.
   failures = 0; // The attempts in a row that have failed although they may have run.
   executed: Executed = "no"; // Whether an earlier attempt has run.
 

@@ -17,6 +17,7 @@ type Pending = { resolve(response: Response): void; reject(error: unknown): void
 export type Attempt = { caller: Caller; stream: Stream; end: number; close(error?: RpcError): void };
 
 const DRAINING = new RpcError("draining", "no", "the server shut down before it handled the request");
+export const SILENT = new RpcError("connection", "maybe", "connection lost: no answer to pings");
 
 export class Caller {
   isDraining = false; // Whether new calls must use another connection.
@@ -65,8 +66,10 @@ export class Caller {
           if (this.#pending[id] === pending) putFrame(lane, CANCEL, 4).uint(id, 4);
           reject(withExecuted(error, "maybe"));
         };
+        if (call.method.definition.idempotent) call.move = () => this.connection.isSilent && call.interrupt?.(SILENT);
       });
     } finally {
+      call.move = undefined;
       this.#leave();
     }
   }

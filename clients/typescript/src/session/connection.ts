@@ -17,7 +17,9 @@ const lost = (why: string) => new RpcError("connection", "maybe", `connection lo
 /** What differs between browsers and Node. `defer` runs a task after all pending promise callbacks. */
 export type Platform = { open(): WebSocket; defer(task: () => void): void };
 
-export interface Settings extends Record<"connectTimeout" | "idleTimeout" | "maxMessageSize", number> {
+type Limit = "connectTimeout" | "silenceTimeout" | "idleTimeout" | "maxMessageSize";
+
+export interface Settings extends Record<Limit, number> {
   platform: Platform;
   routes?: Map<bigint, Route>;
   onHandlerError(error: unknown, method: string): void;
@@ -31,10 +33,11 @@ export class Connection implements MuxEvents {
   readonly #control: Stream;
   readonly #greeted: Promise<void>;
   #timer: ReturnType<typeof setTimeout>; // For the hello, then for keep-alive.
-  #silence = 0;
+  #silence?: number; // The time for which pings have been unanswered, if there are any.
+  #hasHeard = false; // Whether a record has arrived since the last tick.
   #isFlushDue = false;
 
-  /** `onChange` is called when the connection is ready, starts to drain, or has ended. */
+  /** `onChange` is called when the connection is ready, starts to drain, is silent, or has ended. */
   constructor(
     readonly settings: Settings,
     readonly onChange: () => void,
@@ -49,6 +52,10 @@ export class Connection implements MuxEvents {
     this.mux = new Mux(this, [settings.routes ? CALL_STREAMS_MAX : 0, RESPONSE_STREAMS_MAX]);
     this.#control = this.mux.open(BIDIRECTIONAL);
     this.#greeted = this.#greet().catch((error) => this.close(error, CloseCode.violation));
+  }
+
+  get isSilent(): boolean {
+    return (this.#silence ?? 0) >= this.settings.silenceTimeout;
   }
 
   /** Completes the calls in flight of both directions, and then closes. */
@@ -94,22 +101,30 @@ export class Connection implements MuxEvents {
     if (routes && hello.isDuplex) this.#server = new Server(this);
     const { drain } = (this.caller = new Caller(this, hello));
     clearTimeout(this.#timer);
-    this.#keepAlive();
+    this.#keepAlive(this.caller);
     const reading = eachFrame(control, { [GO_AWAY]: drain });
     void reading.catch(this.check).then(drain);
     this.onChange();
   }
 
-  /** Pings the peer. Counts intervals instead of measuring the silence, which also passes while a page is frozen. */
-  #keepAlive(): void {
-    const { idleTimeout } = this.settings;
+  /** Pings the peer, at each tick while calls wait. Counts ticks, because time also passes while a page is frozen. */
+  #keepAlive(caller: Caller): void {
+    const { silenceTimeout, idleTimeout } = this.settings;
     const interval = Math.min(idleTimeout, this.mux.peer[IDLE_TIMEOUT] || Infinity) / 4;
-    this.#timer = setTimeout(() => {
-      if (this.#silence >= idleTimeout) return this.close(lost(`no answer to pings for ${idleTimeout} ms`));
-      this.#silence += interval;
-      this.mux.ping();
-      this.#keepAlive();
-    }, interval);
+    const tick = Math.max(10, Math.min(500, silenceTimeout / 4, interval / 2));
+    let pingedAt = performance.now();
+    this.#timer = setInterval(() => {
+      if (this.#silence !== undefined) this.#silence += tick;
+      if ((this.#silence ?? 0) >= idleTimeout) return this.close(lost(`no answer to pings for ${idleTimeout} ms`));
+      if ((caller.active > 0 && !this.#hasHeard) || performance.now() - pingedAt >= interval) {
+        [this.#silence, pingedAt] = [this.#silence ?? 0, performance.now()];
+        this.mux.ping();
+      }
+      this.#hasHeard = false;
+      if (!this.isSilent) return;
+      if (caller.isDraining) this.onChange();
+      else caller.drain();
+    }, tick);
   }
 
   async onStream(stream: Stream): Promise<void> {
@@ -145,7 +160,8 @@ export class Connection implements MuxEvents {
   };
 
   #receive(data: unknown): void {
-    this.#silence = 0;
+    this.#silence = undefined;
+    this.#hasHeard = true;
     try {
       if (!(data instanceof ArrayBuffer)) throw new Violation("it sent text");
       this.mux.receive(new Uint8Array(data));

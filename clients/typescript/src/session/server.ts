@@ -129,15 +129,21 @@ export class Server {
     return message;
   }
 
-  /** Yields the requests of a streaming call. Ends regularly only if all of them have arrived. */
-  async *#requests({ definition: { requests } }: Method, stream?: Stream): AsyncGenerator<unknown> {
-    try {
-      for (let frame; requests && stream && (frame = await nextFrame(stream, FRAGMENT, MESSAGE, END)).type !== END;) {
-        yield decode(requests, await readMessage(stream, this.connection.settings.maxMessageSize, frame));
+  /** Returns the requests of a streaming call. Unlike a generator, they end regularly only if all have arrived. */
+  #requests({ definition: { requests } }: Method, stream?: Stream): AsyncIterable<unknown> {
+    const read = async (last: IteratorResult<unknown>): Promise<IteratorResult<unknown>> => {
+      try {
+        const frame = !last.done && requests && stream && (await nextFrame(stream, FRAGMENT, MESSAGE, END));
+        if (!frame || frame.type === END) return { done: true, value: undefined };
+        const message = await readMessage(stream, this.connection.settings.maxMessageSize, frame);
+        return { done: false, value: decode(requests, message) };
+      } catch (error) {
+        throw this.connection.check(error);
       }
-    } catch (error) {
-      throw this.connection.check(error);
-    }
+    };
+    let turn = Promise.resolve<IteratorResult<unknown>>({ value: undefined });
+    const iterator = { next: () => (turn = turn.then(read)), [Symbol.asyncIterator]: () => iterator };
+    return iterator;
   }
 
   async #sendItems(call: Invocation, { definition }: Method, stream: Stream, items: unknown): Promise<void> {
