@@ -41,7 +41,7 @@ pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), 
     check(traced, complete, conditional, path.as_ref(), accept, in_ci).map_err(LockError)
 }
 
-/// Calls [`update`] with the complete description. In CI, also accepts a file that contains only the traced one, as
+/// Calls [`update`] with the complete description. In CI, only warns about a file that contains just the traced one, as
 /// earlier versions of rpcnet wrote it, so that an upgrade does not fail the test.
 fn check(
     traced: &ServiceDescription,
@@ -51,10 +51,13 @@ fn check(
     accept: bool,
     in_ci: bool,
 ) -> Result<(), String> {
-    if in_ci && update(&traced.without_documentation(), conditional, path, false, true).is_ok() {
-        return Ok(());
+    match update(&complete.for_lock_file(), conditional, path, accept, in_ci) {
+        Err(outdated) if in_ci && update(&traced.without_documentation(), conditional, path, false, true).is_ok() => {
+            warn(&format!("{outdated}; it lacks details that generated clients need"));
+            Ok(())
+        }
+        result => result,
     }
-    update(&complete.for_lock_file(), conditional, path, accept, in_ci)
 }
 
 /// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
