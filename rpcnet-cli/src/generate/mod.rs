@@ -16,7 +16,11 @@ use std::{
 use rpcnet::reflection::{MethodDescription, ServiceDescription};
 
 use self::file::GeneratedFile;
-use crate::{connection::ConnectionOptions, output::printable, schema::source::Source};
+use crate::{
+    connection::ConnectionOptions,
+    output::{print_warnings, printable},
+    schema::source::Source,
+};
 
 /// Generate client and server code: Rust from service definitions, or another language from their descriptions
 #[derive(Debug, clap::Args)]
@@ -77,9 +81,7 @@ impl Module {
     /// Writes or checks the module. `comment` starts a comment in its language.
     async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
         let mut services = select(self.input.read_documented(&self.options).await?, &self.services)?;
-        for warning in services.iter().flat_map(ServiceDescription::warnings) {
-            writeln!(io::stderr(), "warning: {}", printable(&warning))?;
-        }
+        print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         types::unify(&mut services)?;
         let file = GeneratedFile::new(self.output, comment, &generate(&services)?)?;
         let (mut stdout, path) = (io::stdout(), printable(&file.path.to_string_lossy()));
