@@ -67,15 +67,10 @@ pub(crate) async fn call<C: Channel>(
     if state.drain.phase() >= Phase::Closing {
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Draining, "the gateway is stopping"));
     }
-    let response = tokio::select! {
+    tokio::select! {
         biased;
         response = forward(state, exchange, target) => response,
         () = in_flight.reached(Phase::Cancelling) => Err(Problem::stopped(Executed::Maybe)),
-    };
-    match response {
-        // Clients of server-sent events hide the body of an error status, and repeat the request without end.
-        Err(problem) if target.form == Form::Events && exchange.body.is_none() => Ok(events::failure(state, &problem)),
-        response => response,
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) fn response<C: Channel>(
     let (sender, events) = mpsc::channel(1);
     let (state, mut in_flight, mut task) = (Arc::clone(state), state.drain.begin(), JoinSet::new());
     let guard = (guard, in_flight.clone(), meters::count(Gauge::Streams));
+    // A client that reconnects by itself before the first item must not run the method again either.
+    let start = (form == Form::Events && position.is_none()).then(|| Ok(format!("id: {NO_POSITION}\n\n").into()));
     task.spawn(async move {
         let result = tokio::select! {
             biased;
@@ -53,7 +55,8 @@ pub(crate) fn response<C: Channel>(
         })
     });
     // The task fails only if it panics or its runtime stops. The last event is then missing, as after a crash.
-    let frames = frames.map(|event| Ok::<_, Infallible>(Frame::data(event.unwrap_or_default())));
+    let frames =
+        stream::iter(start).chain(frames).map(|event| Ok::<_, Infallible>(Frame::data(event.unwrap_or_default())));
     with_headers(StreamBody::new(frames).boxed_unsync())
 }
 

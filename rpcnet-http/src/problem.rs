@@ -66,6 +66,10 @@ impl Problem {
         Self { executed, ..self }
     }
 
+    pub(crate) fn status(&self) -> StatusCode {
+        self.status
+    }
+
     pub(crate) fn kind(&self) -> ErrorKind {
         self.kind
     }

@@ -19,12 +19,14 @@ use crate::{
     call::{self, Form, Target},
     connection::Busy,
     drain::Phase,
-    linger, meters,
+    events, linger, meters,
     problem::Problem,
     state::State,
 };
 
 pub(crate) type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+const METHOD_VERBS: &str = "POST, OPTIONS";
 
 /// A request that is being answered.
 pub(crate) struct Exchange {
@@ -67,7 +69,7 @@ async fn route<C: Channel>(state: &Arc<State<C>>, exchange: &mut Exchange) -> Re
         browsers::check_caller(&state.settings, head)?;
     }
     let is_resource = matches!(&*path, "livez" | "readyz" | "openapi.json");
-    let allowed = if is_resource { "GET, HEAD, OPTIONS" } else { "POST, OPTIONS" };
+    let allowed = if is_resource { "GET, HEAD, OPTIONS" } else { METHOD_VERBS };
     match head.method {
         // This succeeds for unknown paths too, so that a page can read the error of its call.
         Method::OPTIONS => {
@@ -79,25 +81,42 @@ async fn route<C: Channel>(state: &Arc<State<C>>, exchange: &mut Exchange) -> Re
         Method::GET | Method::HEAD if is_resource => resource(state, head, &path).await,
         _ if is_resource => Ok(wrong_verb(allowed)),
         _ => {
-            let (name, form) = Form::split(&path);
-            let mut snapshot = state.catalog.current();
-            if snapshot.method(name).is_none() && name.contains('.') && head.method == Method::POST {
-                state.catalog.refresh().await;
-                snapshot = state.catalog.current();
+            let is_events = head.method == Method::POST && Form::split(&path).1 == Form::Events;
+            match method(state, exchange, &path).await {
+                // Clients of server-sent events hide the body of an error status, and repeat the request without end.
+                // That is right only for a request that has not arrived in time.
+                Err(problem) if is_events && problem.status() != StatusCode::REQUEST_TIMEOUT => {
+                    Ok(events::failure(state, &problem))
+                }
+                response => response,
             }
-            let found = snapshot.method(name).filter(|(_, method)| form == Form::Plain || method.streams_responses);
-            let Some((service, method)) = found else {
-                let message = format!("the server has no method `{path}`: see `/openapi.json`");
-                return Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message));
-            };
-            exchange.method = Some(name.to_owned());
-            if head.method != Method::POST {
-                return Ok(wrong_verb(allowed));
-            }
-            let has_binary = snapshot.with_binary.contains(name);
-            call::call(state, exchange, Target { name, service, method, form, has_binary }).await
         }
     }
+}
+
+/// Answers a request for the path of a method.
+async fn method<C: Channel>(
+    state: &Arc<State<C>>,
+    exchange: &mut Exchange,
+    path: &str,
+) -> Result<Response<Body>, Problem> {
+    let ((name, form), is_post) = (Form::split(path), exchange.head.method == Method::POST);
+    let mut snapshot = state.catalog.current();
+    if snapshot.method(name).is_none() && name.contains('.') && is_post {
+        state.catalog.refresh().await;
+        snapshot = state.catalog.current();
+    }
+    let found = snapshot.method(name).filter(|(_, method)| form == Form::Plain || method.streams_responses);
+    let Some((service, method)) = found else {
+        let message = format!("the server has no method `{path}`: see `/openapi.json`");
+        return Err(Problem::new(StatusCode::NOT_FOUND, ErrorKind::UnknownMethod, message));
+    };
+    exchange.method = Some(name.to_owned());
+    if !is_post {
+        return Ok(wrong_verb(METHOD_VERBS));
+    }
+    let has_binary = snapshot.with_binary.contains(name);
+    call::call(state, exchange, Target { name, service, method, form, has_binary }).await
 }
 
 async fn resource<C: Channel>(state: &State<C>, head: &Parts, path: &str) -> Result<Response<Body>, Problem> {

@@ -22,7 +22,24 @@ async fn tagged_events_end_with_end_or_error() -> TestResult {
         assert_eq!(events.len(), items + 1, "{events:?}");
         assert!(events[items]["type"] == "error" && events[items]["error"]["kind"] == kind, "{events:?}");
     }
-    assert!(post(gateway.local_addr(), "watch/events", r#"{"to":1}"#, "").await?.1.contains("id: -\n"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn tagged_events_forbid_a_repetition_before_the_first_item() -> TestResult {
+    let (_server, gateway) = start(|gateway| gateway).await?;
+    let (_, text) = post(gateway.local_addr(), "watch/events", r#"{"to":0}"#, "").await?;
+    assert!(text.starts_with("id: -\n\n"), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn tagged_events_report_errors_of_unread_requests() -> TestResult {
+    let (_server, gateway) = start(|gateway| gateway.with_max_request_size(4)).await?;
+    for (method, kind) in [("watch/events", "MESSAGE_TOO_LARGE"), ("removed/events", "UNKNOWN_METHOD")] {
+        let (status, text) = post(gateway.local_addr(), method, r#"{"to":1}"#, "").await?;
+        assert!(status == 200 && text.starts_with(r#"data: {"type":"error""#) && text.contains(kind), "{text}");
+    }
     Ok(())
 }
 
