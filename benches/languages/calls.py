@@ -8,8 +8,9 @@ from collections.abc import Awaitable, Callable
 import echo_pb2
 import echo_pb2_grpc
 import grpc
-import rpcnet
 from echo import EchoClient
+
+import rpcnet
 
 DATA, IN_FLIGHT = bytes(range(64)), 64
 

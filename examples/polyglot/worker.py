@@ -4,8 +4,9 @@ import asyncio
 import sys
 from collections.abc import AsyncIterator
 
-import rpcnet
 from chat import ChatServer, Token
+
+import rpcnet
 
 
 class Model:
