@@ -50,6 +50,8 @@ chapters! {
     errors: "errors.md",
     evolution: "evolution.md",
     command_line: "command-line.md",
+    typescript: "typescript.md",
+    python: "python.md",
     http: "http.md",
     security: "security.md",
     clusters_overview: "clusters/overview.md",

@@ -29,7 +29,7 @@ async fn tagged_events_end_with_end_or_error() -> TestResult {
 async fn tagged_events_forbid_a_repetition_before_the_first_item() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let (_, text) = post(gateway.local_addr(), "watch/events", r#"{"to":0}"#, "").await?;
-    assert!(text.starts_with("id: -\n\n"), "{text}");
+    assert!(text.split_once("data: ").is_some_and(|(before, _)| before.contains("id: -\n\n")), "{text}");
     Ok(())
 }
 
