@@ -168,7 +168,8 @@ async fn send(addr: SocketAddr, line: &str, headers: &str) -> Result<String, Box
 async fn begin(addr: SocketAddr, method: &str) -> Result<TcpStream, Box<dyn Error>> {
     let mut connection = TcpStream::connect(addr).await?;
     let request = format!(
-        "POST /shop.Orders.{method} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Bearer secret\r\n\r\n"
+        "POST /shop.Orders.{method} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
+         Authorization: Bearer secret\r\n\r\n"
     );
     connection.write_all(request.as_bytes()).await?;
     Ok(connection)

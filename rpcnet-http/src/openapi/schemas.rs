@@ -214,8 +214,11 @@ fn is_one_way(definition: &TypeDefinition) -> bool {
         }
         _ => false,
     };
-    types::bodies(definition).into_iter().any(in_fields)
-        || matches!(definition, TypeDefinition::Enum { variants, .. } if variants.iter().any(|variant| variant.written_as.is_some()))
+    let renames_variant = match definition {
+        TypeDefinition::Enum { variants, .. } => variants.iter().any(|variant| variant.written_as.is_some()),
+        _ => false,
+    };
+    renames_variant || types::bodies(definition).into_iter().any(in_fields)
 }
 
 /// Returns a schema with the keyword `anyOf` or `oneOf`, which must not be empty.

@@ -182,9 +182,10 @@ patterns! {
         NestedOptions { number: Some(None), unit: Some(()) },
         NestedOptions { number: Some(Some(0)), unit: None },
     ];
-    integer_keys samples_integer_keys check_integer_keys: IntegerKeys = [
-        IntegerKeys { small: [(-1, "a".into()), (300, "b".into())].into(), large: [(1, true), (u64::MAX, false)].into() },
-    ];
+    integer_keys samples_integer_keys check_integer_keys: IntegerKeys = [IntegerKeys {
+        small: [(-1, "a".into()), (300, "b".into())].into(),
+        large: [(1, true), (u64::MAX, false)].into(),
+    }];
     other_keys samples_other_keys check_other_keys: OtherKeys = [OtherKeys {
         texts: [("__proto__".into(), 1), ("constructor".into(), 2), ("7".into(), 3)].into(),
         colors: [(Color::Red, 1), (Color::Green, 2)].into(),
