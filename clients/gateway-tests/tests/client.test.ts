@@ -77,13 +77,13 @@ test("the last event says whether the stream is complete", async () => {
   assert.deepEqual(await events({ body: { count: -1, fails: false } }), ["SERIALIZATION"]);
 });
 
-/** Returns options with which the first connection fails after one event. */
-function interrupted(): { fetch: typeof fetch; sseDefaultRetryDelay: number } {
+/** Returns options with which the first connection fails after this many events, including those without data. */
+function interrupted(count = 1): { fetch: typeof fetch; sseDefaultRetryDelay: number } {
   let attempts = 0;
-  const fetchOneEvent: typeof fetch = async (request) => {
+  const fetchEvents: typeof fetch = async (request) => {
     const response = await fetch(request);
     if (attempts++ > 0) return response;
-    const parts = [new TextEncoder().encode((await response.text()).split("\n\n")[0] + "\n\n")];
+    const parts = [new TextEncoder().encode((await response.text()).split("\n\n", count).join("\n\n") + "\n\n")];
     const pull = async (body: ReadableStreamDefaultController) => {
       if (parts.length > 0) return body.enqueue(parts.pop());
       await delivered;
@@ -93,11 +93,13 @@ function interrupted(): { fetch: typeof fetch; sseDefaultRetryDelay: number } {
   };
   let onSseEvent = () => {};
   const delivered = new Promise<void>((resolve) => (onSseEvent = resolve));
-  return { fetch: fetchOneEvent, sseDefaultRetryDelay: 0, ...{ onSseEvent } };
+  return { fetch: fetchEvents, sseDefaultRetryDelay: 0, ...{ onSseEvent } };
 }
 
 test("an interrupted stream fails instead of starting again", async () => {
-  assert.deepEqual(await events({ body: { count: 2, fails: false }, ...interrupted() }), [0, "TRUNCATED"]);
+  const body = { count: 2, fails: false };
+  assert.deepEqual(await events({ body, ...interrupted(1) }), ["TRUNCATED"]);
+  assert.deepEqual(await events({ body, ...interrupted(2) }), [0, "TRUNCATED"]);
 });
 
 test("an interrupted stream continues if it is resumable", async () => {
