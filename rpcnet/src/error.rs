@@ -271,6 +271,12 @@ impl RpcError {
         source.downcast_ref::<std::io::Error>().map(std::io::Error::kind)
     }
 
+    /// Returns whether this error was caused by an `E`.
+    #[cfg(feature = "tcp")]
+    pub(crate) fn has_source<E: Error + 'static>(&self) -> bool {
+        self.inner.source.as_deref().is_some_and(|source| source.is::<E>())
+    }
+
     /// Marks the error as a [refusal](Self::is_refusal).
     pub(crate) fn by_refusal(mut self) -> Self {
         self.inner.refused = true;

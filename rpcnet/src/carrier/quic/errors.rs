@@ -32,17 +32,18 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
             lost("handshake timed out; check that it is an rpcnet server of this version, with a common cipher suite")
         }
         ConnectionFailure::Transport { code, .. } if code.as_u64() == TLS_NO_APPLICATION_PROTOCOL => {
-            RpcError::new(ErrorKind::Tls, Executed::Maybe, "the peer does not support rpcnet/1; check the port")
+            other_program("the peer does not support rpcnet/1")
         }
         ConnectionFailure::Transport { code, reason, initiator, .. } if tls_alert(code.as_u64()).is_some() => {
             let alert = code.as_u64() as u8;
             // The explanations are written for clients, because only clients call this function before the handshake is
             // complete.
-            let message: Cow<'static, str> = match tls::explain_alert(alert).filter(|_| initiator.is_remote()) {
-                Some(reason) => reason.into(),
-                None => format!("the TLS handshake failed (alert {alert}) {reason}").trim_end().to_owned().into(),
-            };
-            RpcError::new(ErrorKind::Tls, Executed::Maybe, message)
+            match tls::explain_alert(alert).filter(|_| initiator.is_remote()) {
+                Some(reason) => RpcError::new(ErrorKind::Tls, Executed::Maybe, reason),
+                None => {
+                    other_program(format!("the TLS handshake failed (alert {alert}) {reason}").trim_end().to_owned())
+                }
+            }
         }
         ConnectionFailure::Transport { code, initiator, .. } if code.as_u64() == CONNECTION_REFUSED => {
             let error = lost("connection refused: the server is at its limit of connections, or shutting down");
@@ -50,6 +51,21 @@ pub(super) fn connection_error(failure: ConnectionFailure) -> RpcError {
         }
         other => lost(format!("the connection failed: {other}")),
     }
+}
+
+/// The cause of a TLS handshake that has failed for another reason than a certificate.
+#[derive(Debug, thiserror::Error)]
+#[error("check the port, which may belong to another program, such as an HTTP/3 server")]
+struct OtherProgram;
+
+pub(crate) fn other_program(message: impl Into<Cow<'static, str>>) -> RpcError {
+    RpcError::new(ErrorKind::Tls, Executed::Maybe, message).with_source(OtherProgram)
+}
+
+/// Returns whether an attempt to connect has failed in a way that says nothing about the server on the TCP port.
+#[cfg(feature = "tcp")]
+pub(crate) fn is_other_program(error: &RpcError) -> bool {
+    error.has_source::<OtherProgram>()
 }
 
 /// Returns the TLS alert in an error code (`CRYPTO_ERROR`, RFC 9000, section 20.1).

@@ -35,6 +35,10 @@ use s2n_quic::{
 use tokio::sync::Notify;
 
 pub(crate) use client::{SharedEndpoint, connect};
+#[cfg(feature = "tcp")]
+pub(crate) use errors::is_other_program;
+#[cfg(all(test, feature = "tcp"))]
+pub(crate) use errors::other_program;
 pub(crate) use handover::SharedPort;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;

@@ -5,22 +5,35 @@ use std::{future::Future, io, pin::pin, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{RaceFailures, is_permanent};
-use crate::RpcError;
+use super::{Preferred, RaceFailures, is_permanent};
+use crate::{RpcError, carrier::quic::is_other_program};
 
-/// Returns the first connection that is ready. TCP starts after [`HEAD_START`], or when QUIC has failed. If TCP
-/// wins, QUIC gets a last attempt, because the earlier ones may have arrived while the server was restarting.
+/// Returns a connection over the carrier `first`, or over the other one if `first` fails or is slow.
 ///
-/// If both fail, returns the error of QUIC, because the TCP port may belong to another program. Errors are stored in
-/// `failures` at once, because the race may be cancelled by a timeout.
+/// Errors are stored in `failures` at once, because the race may be cancelled by a timeout.
 pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
+    first: Preferred,
     quic: impl Fn() -> Q,
     tcp: impl Future<Output = Result<T, RpcError>>,
     failures: &Mutex<RaceFailures>,
 ) -> Result<T, RpcError> {
-    let (mut attempt, mut tcp) = (Box::pin(quic()), Box::pin(tcp));
+    match first {
+        Preferred::Quic => quic_first(quic, tcp, failures).await,
+        Preferred::Tcp => tcp_first(quic, tcp, failures).await,
+    }
+}
+
+/// Starts TCP after [`HEAD_START`], or when QUIC has failed. If TCP wins, QUIC gets a last attempt, because the earlier
+/// ones may have arrived while the server was restarting.
+async fn quic_first<T, Q: Future<Output = Result<T, RpcError>>>(
+    quic: impl Fn() -> Q,
+    tcp: impl Future<Output = Result<T, RpcError>>,
+    failures: &Mutex<RaceFailures>,
+) -> Result<T, RpcError> {
+    let mut attempt = Box::pin(quic());
+    let mut tcp = Box::pin(tcp);
     let mut failed = match timeout(HEAD_START, &mut attempt).await {
-        Ok(Err(error)) if !is_permanent(&error) => Some(error),
+        Ok(Err(error)) if !ends_race(&error) => Some(error),
         Ok(ended) => return ended,
         Err(_) => None,
     };
@@ -35,7 +48,7 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
                     attempt.set(quic());
                 }
                 match attempt.as_mut().await {
-                    Err(error) if !is_permanent(&error) => failed = Some(error),
+                    Err(error) if !ends_race(&error) => failed = Some(error),
                     ended => return ended,
                 }
             }
@@ -46,22 +59,89 @@ pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
             ended = &mut tcp => ended,
         }
     };
-    let Err(error) = over_tcp else {
+    let Err(tcp_error) = over_tcp else {
         attempt.set(quic());
         let last = timeout(tcp_started.elapsed().max(LAST_ATTEMPT_MIN), attempt).await;
         return last.ok().filter(Result::is_ok).unwrap_or(over_tcp);
     };
-    if error.io_kind().is_none_or(|kind| kind == io::ErrorKind::PermissionDenied) {
-        failures.lock().tcp = Some(error);
+    let over_quic = async {
+        match failed {
+            Some(error) => Err(error),
+            None => attempt.await,
+        }
+    };
+    after_tcp_failed(tcp_error, over_quic, failures).await
+}
+
+/// Starts QUIC after [`HEAD_START`], or when TCP has failed. If QUIC wins, TCP can still finish its longer handshake.
+async fn tcp_first<T, Q: Future<Output = Result<T, RpcError>>>(
+    quic: impl Fn() -> Q,
+    tcp: impl Future<Output = Result<T, RpcError>>,
+    failures: &Mutex<RaceFailures>,
+) -> Result<T, RpcError> {
+    let mut tcp = Box::pin(tcp);
+    match timeout(HEAD_START, &mut tcp).await {
+        Ok(Ok(connection)) => return Ok(connection),
+        Ok(Err(error)) => return after_tcp_failed(error, Box::pin(quic()), failures).await,
+        Err(_) => {}
     }
-    match failed {
-        Some(error) => Err(error),
-        None => attempt.await,
+    let mut over_quic = Box::pin(async {
+        loop {
+            let started = Instant::now();
+            match quic().await {
+                Err(error) if !ends_race(&error) => failures.lock().quic = Some(error),
+                ended => return ended.map(|connection| (connection, started.elapsed())),
+            }
+            sleep(HEAD_START).await;
+        }
+    });
+    tokio::select! {
+        biased;
+        ended = &mut tcp => match ended {
+            Ok(connection) => Ok(connection),
+            Err(error) => {
+                drop(over_quic);
+                after_tcp_failed(error, Box::pin(quic()), failures).await
+            }
+        },
+        ended = &mut over_quic => {
+            let (connection, handshake) = ended?;
+            let last = timeout(TCP_HANDSHAKE_FACTOR * handshake, tcp).await;
+            Ok(last.ok().and_then(Result::ok).unwrap_or(connection))
+        }
     }
 }
 
-/// The time for which QUIC tries alone. TCP needs two round trips more, so QUIC also wins on long paths.
+/// Waits for QUIC. If it fails too, returns its error, because the TCP port may belong to another program. If the UDP
+/// port belongs to one, returns the error of TCP.
+async fn after_tcp_failed<T>(
+    tcp_error: RpcError,
+    over_quic: impl Future<Output = Result<T, RpcError>>,
+    failures: &Mutex<RaceFailures>,
+) -> Result<T, RpcError> {
+    if tcp_error.io_kind().is_none_or(|kind| kind == io::ErrorKind::PermissionDenied) {
+        failures.lock().tcp = Some(tcp_error.clone());
+    }
+    match over_quic.await {
+        Err(error) if is_other_program(&error) => {
+            failures.lock().tcp = None;
+            Err(tcp_error.followed_by(format_args!("; over UDP: {error}")))
+        }
+        ended => ended,
+    }
+}
+
+/// Returns whether TCP would fail with the same error as QUIC has, as after a rejected certificate.
+fn ends_race(quic_error: &RpcError) -> bool {
+    is_permanent(quic_error) && !is_other_program(quic_error)
+}
+
+/// The time for which the preferred carrier tries alone. TCP needs two round trips more, so QUIC also wins on long
+/// paths if it is preferred.
 const HEAD_START: Duration = Duration::from_millis(200);
+
+/// How many times as long as QUIC's handshake that of TCP takes: four round trips instead of two.
+const TCP_HANDSHAKE_FACTOR: u32 = 2;
 
 /// The minimum time for the last attempt of QUIC. It gets as long as TCP has needed, if that is longer.
 const LAST_ATTEMPT_MIN: Duration = Duration::from_millis(50);
@@ -71,7 +151,7 @@ mod tests {
     use std::{cell::Cell, future::pending};
 
     use super::*;
-    use crate::{ErrorKind, Executed};
+    use crate::{ErrorKind, Executed, carrier::quic::other_program};
 
     /// The milliseconds that an attempt takes, and its result. `None` never ends.
     type Attempt = Option<(u64, Result<&'static str, ErrorKind>)>;
@@ -79,16 +159,27 @@ mod tests {
     async fn attempt(attempt: Attempt) -> Result<&'static str, RpcError> {
         let Some((ms, result)) = attempt else { return pending().await };
         sleep(Duration::from_millis(ms)).await;
-        result.map_err(|kind| RpcError::new(kind, Executed::No, "failed"))
+        result.map_err(|kind| match kind {
+            OTHER_PROGRAM => other_program("failed"),
+            _ => RpcError::new(kind, Executed::No, "failed"),
+        })
     }
 
     /// Returns the milliseconds that the race takes, and its result.
     async fn run(quic: &[Attempt], tcp: Attempt) -> (u128, Result<&'static str, ErrorKind>) {
+        run_with(Preferred::Quic, quic, tcp).await
+    }
+
+    async fn run_with(first: Preferred, quic: &[Attempt], tcp: Attempt) -> (u128, Result<&'static str, ErrorKind>) {
         let (start, next) = (Instant::now(), Cell::new(0));
-        let result = race(|| attempt(quic[next.replace(next.get() + 1)]), attempt(tcp), &Mutex::default()).await;
+        let quic = || attempt(quic[next.replace(next.get() + 1)]);
+        let result = race(first, quic, attempt(tcp), &Mutex::default()).await;
         (start.elapsed().as_millis(), result.map_err(|error| error.kind()))
     }
 
+    /// Stands for the error of an HTTP/3 server, whose kind is `Tls`.
+    const OTHER_PROGRAM: ErrorKind = ErrorKind::UnknownMethod;
+    const HTTP3: Attempt = Some((5, Err(OTHER_PROGRAM)));
     const REFUSED: Attempt = Some((1, Err(ErrorKind::Connection)));
     const TCP: Attempt = Some((10, Ok("tcp")));
 
@@ -126,7 +217,36 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn refusal_of_quic_is_kept_if_tcp_never_answers() {
         let failures = Mutex::default();
-        assert!(timeout(10 * HEAD_START, race(|| attempt(REFUSED), attempt(None), &failures)).await.is_err());
-        assert!(failures.into_inner().quic.is_some());
+        for first in [Preferred::Quic, Preferred::Tcp] {
+            let racing = race(first, || attempt(REFUSED), attempt(None), &failures);
+            assert!(timeout(10 * HEAD_START, racing).await.is_err());
+            assert!(failures.lock().quic.take().is_some());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn another_program_on_the_udp_port_leaves_the_result_to_tcp() {
+        for first in [Preferred::Quic, Preferred::Tcp] {
+            let result = async |tcp| run_with(first, &[HTTP3; 10], tcp).await.1;
+            assert_eq!(result(TCP).await, Ok("tcp"));
+            assert_eq!(result(Some((1000, Ok("tcp")))).await, Ok("tcp"));
+            assert_eq!(result(REFUSED).await, Err(ErrorKind::Connection), "the server may be restarting");
+            assert_eq!(result(Some((1, Err(ErrorKind::Tls)))).await, Err(ErrorKind::Tls));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn preferred_tcp_wins_also_on_a_long_path() {
+        assert_eq!(run_with(Preferred::Tcp, &[], TCP).await, (10, Ok("tcp")));
+        let far = run_with(Preferred::Tcp, &[Some((1200, Ok("quic")))], Some((2400, Ok("tcp")))).await;
+        assert_eq!(far, (2400, Ok("tcp")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn quic_is_used_if_preferred_tcp_fails_or_is_silent() {
+        let quic = Some((20, Ok("quic")));
+        assert_eq!(run_with(Preferred::Tcp, &[quic], REFUSED).await, (21, Ok("quic")));
+        assert_eq!(run_with(Preferred::Tcp, &[quic], None).await, (260, Ok("quic")));
+        assert_eq!(run_with(Preferred::Tcp, &[REFUSED, quic], None).await, (461, Ok("quic")));
     }
 }

@@ -100,6 +100,14 @@ struct Attempt<'a> {
     race: Mutex<RaceFailures>,
 }
 
+/// The carrier that gets a head start in a race between QUIC and TCP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(dead_code)]
+pub(crate) enum Preferred {
+    Quic,
+    Tcp,
+}
+
 /// The latest errors in a race between QUIC and TCP.
 #[derive(Default)]
 struct RaceFailures {
@@ -133,7 +141,8 @@ impl Attempt<'_> {
             if *route != Route::Any {
                 return stream.await;
             } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
-                return fallback::race(quic, stream, &self.race).await.inspect(|first| self.log_fallback(first));
+                let connected = fallback::race(Preferred::Quic, quic, stream, &self.race).await;
+                return connected.inspect(|first| self.log_fallback(first));
             }
         }
         quic().await
