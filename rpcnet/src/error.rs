@@ -125,6 +125,7 @@ struct Inner {
     kind: ErrorKind,
     executed: Executed,
     class: Option<ErrorClass>,
+    late_refusal: Option<ErrorKind>,
     method: Option<Cow<'static, str>>,
     peer: Option<Arc<str>>,
     message: Cow<'static, str>,
@@ -139,6 +140,16 @@ struct Inner {
     response: Option<(Status, Bytes)>,
     ended_by: EndedBy,
 }
+
+/// The errors with which a handler blames the caller or its own load, and the statuses that name them on the wire.
+const LATE_REFUSALS: [(ErrorKind, Status); 6] = [
+    (ErrorKind::Unauthenticated, Status::Unauthenticated),
+    (ErrorKind::PermissionDenied, Status::PermissionDenied),
+    (ErrorKind::ResourceExhausted, Status::ResourceExhausted),
+    (ErrorKind::Overloaded, Status::Overloaded),
+    (ErrorKind::MessageTooLarge, Status::RequestTooLarge),
+    (ErrorKind::Serialization, Status::MalformedRequest),
+];
 
 /// The component that caused an error: the connection or the server, or an interceptor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -194,6 +205,23 @@ impl RpcError {
         self.inner.class
     }
 
+    /// Returns the kind of error with which the server has refused the call after its handler had started. Returns
+    /// `None` for all kinds other than [`ErrorKind::Internal`].
+    ///
+    /// A raw handler, or an interceptor after the handler, may return an error such as
+    /// [`permission_denied`](Self::permission_denied). The caller's error has the kind `Internal`, because the kinds of
+    /// refusals promise that the handler never ran. It does not mean that the server is faulty.
+    pub fn late_refusal(&self) -> Option<ErrorKind> {
+        self.inner.late_refusal
+    }
+
+    /// Returns the status for this error of a handler or an interceptor, if the handler has started.
+    pub(crate) fn status_after_start(&self) -> Status {
+        // An error with a method comes from another call, so it is no refusal of this one.
+        let refusal = LATE_REFUSALS.iter().find(|(kind, _)| *kind == self.kind() && self.method().is_none());
+        refusal.map_or(Status::Internal, |(_, status)| Status::RefusedLate(status.byte()))
+    }
+
     /// Sets the class of an [`application`](Self::application) error. Does nothing for other kinds.
     #[must_use]
     pub fn with_class(mut self, class: ErrorClass) -> Self {
@@ -238,6 +266,7 @@ impl RpcError {
         let ended_by = EndedBy::default();
         Self {
             inner: Box::new(Inner {
+                late_refusal: None,
                 kind,
                 executed,
                 class: None,
@@ -397,6 +426,7 @@ impl RpcError {
             }
             Status::CancelledBeforeStart => (Kind::Cancelled, "the call was cancelled before its handler ran"),
             Status::Internal => (Kind::Internal, "the handler failed: see the log of the server"),
+            Status::RefusedLate(_) => (Kind::Internal, "the server refused the call after its handler had started"),
             Status::Cancelled => (Kind::Cancelled, "the call was cancelled and its handler stopped"),
             Status::DeadlineExceeded => (Kind::DeadlineExceeded, "the deadline passed and the handler was stopped"),
             Status::ResponseTooLarge => (
@@ -420,6 +450,10 @@ impl RpcError {
         };
         if kind == Kind::DeadlineExceeded {
             error.inner.body = detail;
+        }
+        if let Status::RefusedLate(byte) = status {
+            let refusal = LATE_REFUSALS.iter().find(|(_, status)| status.byte() == byte);
+            error.inner.late_refusal = refusal.map(|(kind, _)| *kind);
         }
         error
     }

@@ -115,7 +115,7 @@ fn raw_reply(result: Result<Bytes, RpcError>) -> Reply {
         Err(error) if error.kind() == ErrorKind::Application => {
             Reply::status(Status::Application(error.class()), error.into_body())
         }
-        Err(error) => Reply::status(Status::Internal, error.to_string()),
+        Err(error) => Reply::status(error.status_after_start(), error.to_string()),
     }
 }
 

@@ -24,6 +24,8 @@ pub(crate) struct Fields {
     pub(crate) compression: Compression,
     /// The class of the application error in a response.
     pub(crate) error_class: Option<ErrorClass>,
+    /// The status with which the server would have refused the call, had its handler not started.
+    pub(crate) late_refusal: Option<u8>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
@@ -75,6 +77,7 @@ impl Fields {
             match tag {
                 METADATA => fields.metadata = value,
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
+                LATE_REFUSAL => fields.late_refusal = value.first().copied(),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
@@ -107,6 +110,7 @@ impl Fields {
             && self.encoding.field().is_empty()
             && self.compression == Compression::None
             && self.error_class.is_none()
+            && self.late_refusal.is_none()
     }
 
     /// Returns the size of the encoded fields.
@@ -134,6 +138,9 @@ impl Fields {
         if let Some(class) = self.error_class {
             out.put_slice(&[ERROR_CLASS, 1, 0, class.byte()]);
         }
+        if let Some(status) = self.late_refusal {
+            out.put_slice(&[LATE_REFUSAL, 1, 0, status]);
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -143,7 +150,8 @@ impl Fields {
         let metadata = if self.metadata.is_empty() { 0 } else { FIELD_HEADER_BYTES + self.metadata.len() };
         let metadata = if self.schema == 0 { metadata } else { metadata + FIELD_HEADER_BYTES + SCHEMA_BYTES };
         let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
-        metadata + error_class + self.compression.field().len() + self.encoding.field().len()
+        let late_refusal = self.late_refusal.map_or(0, |_| FIELD_HEADER_BYTES + 1);
+        metadata + error_class + late_refusal + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -171,6 +179,7 @@ impl Compression {
 
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
+const LATE_REFUSAL: u8 = 0x08;
 const SCHEMA: u8 = 0x03;
 const SCHEMA_BYTES: usize = 8;
 #[cfg(feature = "compression")]

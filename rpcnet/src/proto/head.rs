@@ -83,7 +83,8 @@ impl ResponseHead {
 
     pub(crate) fn new(call_id: u32, status: Status) -> Self {
         let error_class = if let Status::Application(class) = status { class } else { None };
-        Self { call_id, status, fields: Fields { error_class, ..Fields::default() } }
+        let late_refusal = if let Status::RefusedLate(refusal) = status { Some(refusal) } else { None };
+        Self { call_id, status, fields: Fields { error_class, late_refusal, ..Fields::default() } }
     }
 
     /// Adds metadata, if there is any.
@@ -120,8 +121,10 @@ impl ResponseHead {
         let call_id = payload.get_u32_le();
         let mut status = Status::from_byte(payload.get_u8());
         let fields = read_fields(payload.get_u8(), &mut payload)?;
-        if let Status::Application(class) = &mut status {
-            *class = fields.error_class;
+        match status {
+            Status::Application(_) => status = Status::Application(fields.error_class),
+            Status::Internal => status = fields.late_refusal.map_or(status, Status::RefusedLate),
+            _ => {}
         }
         Ok((Self { call_id, status, fields }, payload))
     }
@@ -312,5 +315,14 @@ mod tests {
         assert_eq!(read(&frame), status);
         frame[15] = 200;
         assert_eq!(read(&frame), Status::Application(None), "a class of a later version");
+    }
+
+    #[test]
+    fn a_late_refusal_is_an_internal_error_with_a_field_that_peers_may_ignore() {
+        let status = Status::RefusedLate(Status::PermissionDenied.byte());
+        let mut frame = BytesMut::new();
+        ResponseHead::new(0, status).put(&mut frame, &[]);
+        assert_eq!(frame[8..], [0x20, HAS_FIELDS, 4, 0, 0x08, 1, 0, 0x19]);
+        assert_eq!(ResponseHead::read(frame.freeze().slice(4..)).expect("valid").0.status, status);
     }
 }

@@ -15,6 +15,10 @@ macro_rules! statuses {
             $($(#[$documentation])* $Name,)*
             /// The handler returned an error. The message is the encoded error. Its class is sent in a field.
             Application(Option<ErrorClass>),
+            /// The call was refused after its handler had started. A field carries the byte of the refusal's status.
+            ///
+            /// That status would promise that the handler never ran, so the status on the wire is [`Self::Internal`].
+            RefusedLate(u8),
             /// An unknown status from 0x10 to 0x1f, which means that the handler never ran.
             UnknownRefusal(u8),
             /// Any other unknown status.
@@ -26,6 +30,7 @@ macro_rules! statuses {
                 match self {
                     $(Self::$Name => $byte,)*
                     Self::Application(_) => 0x01,
+                    Self::RefusedLate(_) => Self::Internal.byte(),
                     Self::UnknownRefusal(byte) | Self::UnknownFailure(byte) => byte,
                 }
             }

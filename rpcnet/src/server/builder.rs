@@ -199,6 +199,8 @@ impl<I: Interceptor> ServerBuilder<I> {
     ///
     /// Callers use [`Client::call`](crate::Client::call). If the handler returns [`RpcError::application`], its body is
     /// sent to the caller. Any other error reaches the caller as [`ErrorKind::Internal`](crate::ErrorKind::Internal).
+    /// A refusal such as [`RpcError::permission_denied`] also sets [`RpcError::late_refusal`], so that a cluster client
+    /// does not count it as a failure of the server.
     ///
     /// [`ServerBuilder::start`] returns an error if a typed service has a method of this name. The memory of `name` is
     /// never freed, so do not generate names without limit.

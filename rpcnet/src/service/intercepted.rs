@@ -91,8 +91,12 @@ fn failure(method: &Method, error: RpcError, has_run: bool) -> Reply {
         ErrorKind::Overloaded => Some(Status::Overloaded),
         _ => None,
     };
-    // If the handler has run, only this status can be used: the others would tell the caller that it has not run.
-    let status = refusal.filter(|_| !has_run).unwrap_or(Status::Internal);
+    let status = match refusal {
+        // The status of a refusal would tell the caller that the handler has not run.
+        Some(_) if has_run => error.status_after_start(),
+        Some(status) => status,
+        None => Status::Internal,
+    };
     if refusal.is_some() && error.method().is_none() {
         return Reply::status(status, error.to_string());
     }

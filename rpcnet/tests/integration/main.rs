@@ -44,6 +44,7 @@ mod interceptors;
 mod json;
 #[cfg(feature = "json")]
 mod json_patterns;
+mod late_refusals;
 mod limits;
 mod load;
 mod many_streams;

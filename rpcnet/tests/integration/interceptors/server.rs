@@ -175,6 +175,7 @@ async fn call_refused_after_its_handler_has_run_is_reported_as_executed() {
     let (_server, client) = serve(&MyKinds::default(), |server| server.interceptor(RefusesAfterwards)).await;
     let error = failure(KindsClient::new(client).user().await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Internal, Executed::Yes));
+    assert_eq!(error.late_refusal(), Some(ErrorKind::PermissionDenied));
     assert!(error.to_string().contains("too late"), "{error}");
 }
 
