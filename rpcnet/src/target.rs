@@ -1,6 +1,7 @@
 //! The address that a client connects to.
 
 mod carrier;
+mod parts;
 mod route;
 #[cfg(feature = "tcp")]
 mod streams;
@@ -49,6 +50,8 @@ enum Inner {
     /// A resolved address, and the host name in the server's certificate.
     Named(SocketAddr, String),
     Host(String, u16),
+    /// A host and a port, and another name in the server's certificate.
+    NamedHost(String, u16, String),
     /// The name of a target without an address.
     Local(String),
     /// Invalid text and the reason, which are reported when the client connects.
@@ -102,7 +105,7 @@ impl Target {
     pub(crate) async fn resolve(&self) -> Result<Vec<SocketAddr>, RpcError> {
         let (host, port) = match &self.inner {
             Inner::Address(addr) | Inner::Named(addr, _) => return Ok(connectable(*addr)),
-            Inner::Host(host, port) => (host.as_str(), *port),
+            Inner::Host(host, port) | Inner::NamedHost(host, port, _) => (host.as_str(), *port),
             Inner::Local(_) => return Ok(vec![NO_ADDR]),
             Inner::Invalid(..) => return self.check().map(|()| Vec::new()),
         };
@@ -126,7 +129,9 @@ impl Target {
     #[cfg(feature = "simulation")]
     pub(crate) async fn resolve_simulated(&self) -> Result<Vec<SocketAddr>, RpcError> {
         match &self.inner {
-            Inner::Host(host, port) => Ok(vec![(turmoil::lookup(host.as_str()), *port).into()]),
+            Inner::Host(host, port) | Inner::NamedHost(host, port, _) => {
+                Ok(vec![(turmoil::lookup(host.as_str()), *port).into()])
+            }
             Inner::Address(_) | Inner::Named(..) | Inner::Local(_) | Inner::Invalid(..) => self.resolve().await,
         }
     }
@@ -138,7 +143,9 @@ impl Target {
             Inner::Address(addr) => addr.ip().to_canonical().to_string(),
             // The interface of a link-local address, as in `fe80::1%eth0`, is not part of the name.
             Inner::Host(host, _) => host.split('%').next().unwrap_or_default().to_owned(),
-            Inner::Named(_, host) | Inner::Local(host) | Inner::Invalid(host, _) => host.clone(),
+            Inner::Named(_, host) | Inner::NamedHost(_, _, host) | Inner::Local(host) | Inner::Invalid(host, _) => {
+                host.clone()
+            }
         }
     }
 }
@@ -234,6 +241,7 @@ impl fmt::Display for Target {
             Inner::Named(addr, host) => write!(f, "{addr} ({host})"),
             Inner::Host(host, port) if host.contains(':') => write!(f, "[{host}]:{port}"),
             Inner::Host(host, port) => write!(f, "{host}:{port}"),
+            Inner::NamedHost(host, port, name) => write!(f, "{host}:{port} ({name})"),
             Inner::Local(text) | Inner::Invalid(text, _) => f.write_str(text),
         }
     }

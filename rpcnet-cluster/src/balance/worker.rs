@@ -43,7 +43,8 @@ impl Worker {
         self.tags().get("label").unwrap_or(self.id().as_str())
     }
 
-    /// Returns the address at which the worker accepts calls.
+    /// Returns the address at which the worker accepts calls, or `0.0.0.0:0` if its [target](WorkerInfo::target) is a
+    /// host name or a Unix socket.
     pub fn addr(&self) -> SocketAddr {
         self.0.info.addr
     }

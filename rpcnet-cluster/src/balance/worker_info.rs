@@ -1,6 +1,9 @@
 //! The description of a worker, as its source reports it.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::Arc,
+};
 
 use rpcnet::Target;
 
@@ -14,7 +17,8 @@ use crate::{MemberState, Node, NodeId, Tags, dial_in::DialedIn, membership::Node
 pub struct WorkerInfo {
     /// The worker's name, which stays the same after a restart. Sources without names use the address.
     pub id: NodeId,
-    /// The address at which the worker accepts calls.
+    /// The address at which the worker accepts calls. After [`from_target`](Self::from_target), it only describes the
+    /// target, and is `0.0.0.0:0` for a host name or a Unix socket.
     pub addr: SocketAddr,
     /// A number that identifies one run of the worker's process, or 0 if the source does not know it. A worker with a
     /// new generation starts with fresh statistics.
@@ -34,14 +38,38 @@ pub struct WorkerInfo {
     pub(crate) node: Option<NodeIdHash>,
     /// The worker's own connection, if it has dialed in. Clients then do not connect to `addr`.
     pub(crate) dialed_in: Option<DialedIn>,
+    /// The target to connect to instead of `addr`.
+    pub(crate) target: Option<Arc<Target>>,
 }
 
 impl WorkerInfo {
     /// Describes a worker by its name and address, without tags.
     pub fn new(id: NodeId, addr: SocketAddr) -> Self {
-        let (generation, server_name, tags) = (0, None, Tags::default());
-        let (suspect, degraded, draining) = (false, false, false);
-        Self { id, addr, generation, server_name, tags, suspect, degraded, draining, node: None, dialed_in: None }
+        Self {
+            id,
+            addr,
+            generation: 0,
+            server_name: None,
+            tags: Tags::default(),
+            suspect: false,
+            degraded: false,
+            draining: false,
+            node: None,
+            dialed_in: None,
+            target: None,
+        }
+    }
+
+    /// Describes a worker by its name and any [`Target`], such as `tcp://10.0.0.7:7443`, `wss://gpu-1.example/rpc` or
+    /// `unix:/run/worker.sock`.
+    ///
+    /// A host name is resolved for each connection. If the target is invalid, the worker is unreachable, and the errors
+    /// of calls contain the reason.
+    pub fn from_target(id: NodeId, target: impl Into<Target>) -> Self {
+        let target = target.into();
+        let mut info = Self::new(id, target.socket_addr().unwrap_or(NO_ADDR));
+        info.target = Some(Arc::new(target));
+        info
     }
 
     /// Describes a worker by its address, which is also its name.
@@ -58,10 +86,12 @@ impl WorkerInfo {
         self
     }
 
-    pub(crate) fn target(&self) -> Target {
+    /// Returns the target that clients connect to, including the [`server_name`](Self::server_name).
+    pub fn target(&self) -> Target {
+        let target = self.target.as_deref().map_or_else(|| self.addr.into(), Target::clone);
         match &self.server_name {
-            Some(name) => Target::named(self.addr, &**name),
-            None => self.addr.into(),
+            Some(name) => target.with_server_name(name),
+            None => target,
         }
     }
 
@@ -92,6 +122,10 @@ impl From<&Node> for WorkerInfo {
             draining: node.draining,
             node: Some(node.id.to_hash()),
             dialed_in: None,
+            target: None,
         }
     }
 }
+
+/// The address of a worker whose target has none.
+const NO_ADDR: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);

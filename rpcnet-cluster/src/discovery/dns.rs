@@ -2,11 +2,11 @@
 
 use std::{future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
-use rpcnet::__channel::LogLimit;
+use rpcnet::{__channel::LogLimit, Target};
 use tokio::time::timeout;
 
 use super::{WorkerSink, WorkerSource};
-use crate::{ConfigError, Seed, Tags, balance::WorkerInfo, environment};
+use crate::{ConfigError, NodeId, Seed, Tags, balance::WorkerInfo, environment};
 
 /// Finds workers by periodically resolving a host name, such as that of a headless Kubernetes service.
 ///
@@ -21,22 +21,35 @@ use crate::{ConfigError, Seed, Tags, balance::WorkerInfo, environment};
 pub struct DnsWorkers {
     host: Arc<str>,
     port: u16,
+    /// The target with a scheme that each address is connected with, or `None` for the default carriers.
+    url: Option<Target>,
     interval: Duration,
     tags: Tags,
 }
 
 impl DnsWorkers {
-    /// Creates a source for the workers at `host:port`.
+    /// Creates a source for the workers at `host:port`, or at a [`Target`] with a scheme and a host, such as
+    /// `tcp://host:7443` or `wss://host/rpc`.
     ///
     /// # Errors
     ///
-    /// Returns an error if `host_and_port` is invalid.
+    /// Returns an error if `host_and_port` is invalid, or if its scheme needs a feature that is disabled.
     pub fn new(host_and_port: &str) -> Result<Self, ConfigError> {
-        let name: Seed = host_and_port.parse().map_err(|_| {
-            let reason = format!("`{host_and_port}` is not a host name and a port, such as `workers.example.com:7443`");
-            ConfigError::setting("DnsWorkers::new", reason)
-        })?;
-        Ok(Self { host: name.host().into(), port: name.port(), interval: INTERVAL, tags: Tags::default() })
+        if let Ok(name) = host_and_port.parse::<Seed>() {
+            return Ok(Self::at(name.host(), name.port(), None));
+        }
+        // The errors show the target instead of the text, because a URL may contain a secret.
+        let url = Target::from(host_and_port);
+        let invalid = |reason: String| ConfigError::setting("DnsWorkers::new", reason);
+        match (url.host_and_port(), url.check()) {
+            (Some((host, port)), _) if url.has_scheme() && port != 0 => Ok(Self::at(&host, port, Some(url))),
+            (_, Err(error)) if host_and_port.contains("://") => Err(invalid(error.to_string())),
+            _ => Err(invalid(format!("`{url}` is not a host name and a port, such as `workers.example.com:7443`"))),
+        }
+    }
+
+    fn at(host: &str, port: u16, url: Option<Target>) -> Self {
+        Self { host: host.into(), port, url, interval: INTERVAL, tags: Tags::default() }
     }
 
     /// Sets the interval between lookups (default: 5 s, minimum: 100 ms).
@@ -54,7 +67,10 @@ impl DnsWorkers {
     }
 
     fn worker(&self, addr: SocketAddr) -> WorkerInfo {
-        let mut info = WorkerInfo::at(addr);
+        let mut info = match &self.url {
+            Some(url) => WorkerInfo::from_target(NodeId::from_addr(addr), url.resolved_to(addr)),
+            None => WorkerInfo::at(addr),
+        };
         info.server_name = Some(Arc::clone(&self.host));
         info.tags = self.tags.clone();
         info
@@ -113,6 +129,20 @@ mod tests {
 
     fn addr(last: u8) -> SocketAddr {
         ([10, 0, 0, last], 7443).into()
+    }
+
+    #[test]
+    fn each_address_is_connected_with_the_scheme() {
+        let source = DnsWorkers::new("tcp://workers.example:7443").expect("a valid target");
+        assert_eq!(source.worker(addr(1)).target().to_string(), "tcp://10.0.0.1:7443 (workers.example)");
+    }
+
+    #[test]
+    fn rejects_targets_without_a_host_and_shows_no_secret() {
+        for text in ["unix:/run/worker.sock", "tcp://workers.example", "https://workers.example/?token=secret"] {
+            let error = DnsWorkers::new(text).expect_err(text).to_string();
+            assert!(!error.contains("secret"), "{error}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

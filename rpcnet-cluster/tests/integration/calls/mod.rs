@@ -18,6 +18,7 @@ mod rolling_restart;
 mod sources;
 mod stream_start;
 mod streams;
+mod targets;
 mod unresponsive_workers;
 mod versions;
 mod workers;
