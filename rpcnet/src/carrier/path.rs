@@ -220,6 +220,7 @@ mod tests {
         let now_ms = path.active_at_ms.load(Ordering::Relaxed);
         assert!(!path.is_silent_at(now_ms.wrapping_add(1 << 30)), "there is no idle timeout");
         path.set_idle_timeout(Duration::from_secs(2));
+        let now_ms = path.active_at_ms.load(Ordering::Relaxed);
         assert!(!path.is_silent_at(now_ms.wrapping_add(1_999)));
         assert!(path.is_silent_at(now_ms.wrapping_add(2_000)));
         assert!(!path.is_silent_at(now_ms.wrapping_sub(1)), "the clock was read before the packet was recorded");
