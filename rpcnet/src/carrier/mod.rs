@@ -3,7 +3,7 @@
 //!
 //! | question | answer |
 //! |---|---|
-//! | Was the data delivered? | [`SendStream::poll_acknowledged`], then [`Connection::delivered`] |
+//! | Was the data delivered? | [`SendStream::delivered`], or [`Connection::delivered`] for all acknowledged data |
 //! | Did the data never leave? | [`Path::sent`] is the same as before the data was passed on |
 //! | Is the peer alive? | [`Path::heard`] changes after [`Connection::ping`] |
 //!

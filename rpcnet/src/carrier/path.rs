@@ -44,11 +44,17 @@ impl Path {
         Self { is_byte_stream: true, ..Self::default() }
     }
 
-    /// Records the duration of a ping (RFC 9002, section 5).
+    /// Records the duration of a ping. Pings are rare, and one may have waited for a paused process or behind a large
+    /// message. So the estimate rises slowly, and falls quickly.
     pub(crate) fn record_round_trip(&self, rtt: Duration) {
+        let smoothed_rtt = self.smoothed_rtt();
+        let estimate = match rtt < smoothed_rtt {
+            true => (smoothed_rtt + rtt) / 2,
+            false => (3 * smoothed_rtt + rtt.min(2 * smoothed_rtt + TCP_TIMEOUT_MIN)) / 4,
+        };
         match self.min_rtt() {
             Duration::ZERO => self.record(0, rtt, rtt),
-            min_rtt => self.record(0, (7 * self.smoothed_rtt() + rtt) / 8, min_rtt.min(rtt)),
+            min_rtt => self.record(0, estimate, min_rtt.min(rtt)),
         }
     }
 }

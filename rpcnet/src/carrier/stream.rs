@@ -94,6 +94,16 @@ impl SendStream {
         poll_fn(|cx| self.poll_acknowledged(cx))
     }
 
+    /// Waits until everything has reached the peer's process, or the stream has failed.
+    pub(crate) async fn delivered(&mut self) {
+        self.acknowledged().await;
+        // On a byte stream, acknowledged data has only reached the socket.
+        #[cfg(feature = "tcp")]
+        if let Self::QMux(stream) = self {
+            stream.delivered().await;
+        }
+    }
+
     pub(crate) fn finish(&mut self) -> Result<(), RpcError> {
         by_carrier!(self, stream => stream.finish())
     }

@@ -60,7 +60,7 @@ impl RequestSink {
     /// Waits until the server has received all requests, or the stream has failed.
     pub(super) async fn delivered(&mut self) {
         if let Target::Stream { send, .. } = &mut self.target {
-            send.acknowledged().await;
+            send.delivered().await;
         }
     }
 

@@ -50,6 +50,8 @@ pub(crate) struct ConnectionDraft {
 pub(crate) struct ConnectionSettings {
     pub(crate) idle_timeout: Duration,
     pub(crate) keep_alive_interval: Option<Duration>,
+    /// Whether the user has neither set the keep-alive interval nor disabled it.
+    pub(crate) has_default_keep_alive: bool,
     pub(crate) max_mtu: Option<u16>,
     /// The maximum time to wait for a reply without sleeping. Zero disables busy polling.
     pub(crate) busy_polling: Duration,
@@ -78,6 +80,7 @@ impl Default for ConnectionSettings {
         Self {
             idle_timeout: Duration::from_secs(30),
             keep_alive_interval: None,
+            has_default_keep_alive: true,
             max_mtu: None,
             busy_polling: Duration::ZERO,
             congestion_controller: CongestionController::default(),
@@ -116,6 +119,7 @@ impl ConnectionDraft {
         // The default must be shorter than the idle timeout, and tolerate two lost packets.
         let default = keep_alive_default.map(|interval| interval.min(settings.idle_timeout / 3));
         settings.keep_alive_interval = keep_alive_interval.unwrap_or(default);
+        settings.has_default_keep_alive = keep_alive_interval.is_none();
         if let Some(Some(interval)) = keep_alive_interval {
             check_keep_alive(interval, settings.idle_timeout)?;
         }

@@ -326,10 +326,11 @@ impl ServerConfigBuilder {
         #[doc(alias = "timeout")]
         pub fn with_max_unary_timeout(timeout: Duration) => limits.timeout_max = timeout;
 
-        /// Sets the interval of keep-alive packets on an idle connection (default: `None`, because clients already send
-        /// them).
+        /// Sets the interval of keep-alive packets on an idle connection.
         ///
-        /// Takes a `Duration` of at least 1 ms and less than the idle timeout, or `None`.
+        /// Takes a `Duration` of at least 1 ms and less than the idle timeout, or `None` to send none. By default, the
+        /// server leaves them to its clients. It only pings a WebSocket client from which nothing has arrived for half
+        /// the idle timeout, because browsers throttle the timers of hidden tabs.
         pub fn with_keep_alive_interval(interval: impl Into<Option<Duration>>)
             => connection.keep_alive_interval = Some(interval.into());
 

@@ -5,7 +5,7 @@
 
 use std::{
     future::{Future, poll_fn},
-    io, mem,
+    io,
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, ready},
@@ -20,17 +20,14 @@ use tokio::{
 
 use super::{
     Shared, State, UNCOUNTED_BYTES,
+    in_flight::InFlight,
     mux::{Mux, register},
-    record::RECORD_BYTES,
+    timers::{Due, Timers},
 };
-use crate::{
-    carrier::{
-        Path,
-        errors::lost,
-        path::PING_INTERVAL,
-        tcp::{BUFFER_BYTES, LINGER_TIME, Socket, linger, socket_error, spare},
-    },
-    config::ConnectionSettings,
+use crate::carrier::{
+    Path,
+    errors::lost,
+    tcp::{LINGER_TIME, Socket, arrived, linger, socket_error, spare},
 };
 
 pub(crate) struct Driver {
@@ -41,23 +38,13 @@ pub(crate) struct Driver {
     unsent: Option<Bytes>,
     /// Whether writing has failed. Reading continues, because the reason may have arrived before.
     is_broken: bool,
-    idle_timeout: Duration,
-    keep_alive_interval: Option<Duration>,
     started_at: Instant,
-    /// When the idle timeout has started: at the last reception, or at the first batch after it (RFC 9000, section
-    /// 10.1).
-    active_at: Instant,
-    heard_at: Instant,
-    sent_at: Instant,
-    kept_alive_at: Instant,
-    /// The number of bytes that have arrived since the last batch was sent.
-    unanswered: usize,
-    /// The ping that measures the round-trip time: its count, and when it was sent.
-    timed_ping: Option<(u64, Instant)>,
+    timers: Timers,
+    in_flight: InFlight,
 }
 
 impl Driver {
-    pub(super) fn new(socket: Socket, shared: Arc<Shared>, path: Arc<Path>, settings: &ConnectionSettings) -> Self {
+    pub(super) fn new(socket: Socket, shared: Arc<Shared>, path: Arc<Path>, timers: Timers) -> Self {
         let now = Instant::now();
         // The first ping measures the round-trip time.
         let _ = shared.with(Mux::ping);
@@ -67,21 +54,15 @@ impl Driver {
             path,
             unsent: None,
             is_broken: false,
-            idle_timeout: settings.idle_timeout,
-            keep_alive_interval: settings.keep_alive_interval,
             started_at: now,
-            active_at: now,
-            heard_at: now,
-            sent_at: now,
-            kept_alive_at: now,
-            unanswered: 0,
-            timed_ping: None,
+            timers,
+            in_flight: InFlight::new(now),
         }
     }
 
     /// Runs until the socket is closed. Returns whether the idle timeout has ended the connection.
     pub(crate) async fn run(&mut self) -> bool {
-        let mut timer = pin!(sleep(self.idle_timeout));
+        let mut timer = pin!(sleep(self.timers.idle_timeout));
         let is_idle = poll_fn(|cx| self.poll_drive(timer.as_mut(), cx)).await;
         // Errors do not matter any more.
         let _ = timeout(LINGER_TIME, self.close()).await;
@@ -108,6 +89,7 @@ impl Driver {
 
     /// Processes the bytes that have arrived. Returns whether the connection has ended.
     fn read(&mut self, now: Instant, cx: &mut Context<'_>) -> bool {
+        let arrived_before = arrived::total();
         let mut received = 0;
         while let Poll::Ready(read) = self.socket.as_mut().poll_fill_buf(cx) {
             let bytes = match read {
@@ -130,6 +112,8 @@ impl Driver {
             self.socket.as_mut().consume(length);
             received += length;
         }
+        // A part of a TLS record or of a WebSocket message is a sign of life, too.
+        let received = received.max(arrived::total().wrapping_sub(arrived_before));
         if received > 0 {
             self.on_received(received, now);
         }
@@ -137,23 +121,22 @@ impl Driver {
     }
 
     fn on_received(&mut self, bytes: usize, now: Instant) {
-        (self.active_at, self.heard_at) = (now, now);
-        self.unanswered = self.unanswered.saturating_add(bytes);
-        self.path.record_received();
-        self.path.record_activity(now - self.started_at);
+        let needs_sign_of_life = self.timers.on_received(bytes, now);
         let (peer, pongs, unread) = self.shared.with(|mux| {
-            // The peer's pings wait behind its large message. On a slow path, it needs another sign of life.
-            if self.unanswered >= RECORD_BYTES / 4 && now - self.sent_at >= PING_INTERVAL {
+            if needs_sign_of_life {
                 let _ = mux.ping();
             }
             (mux.peer, mux.pongs, mux.unread())
         });
         if let Some(peer) = peer.filter(|peer| peer.idle_timeout_ms > 0) {
-            self.idle_timeout = self.idle_timeout.min(Duration::from_millis(peer.idle_timeout_ms));
+            self.timers.idle_timeout = self.timers.idle_timeout.min(Duration::from_millis(peer.idle_timeout_ms));
         }
-        self.path.set_idle_timeout(self.idle_timeout);
-        if let Some((_, sent_at)) = self.timed_ping.take_if(|(count, _)| pongs >= *count) {
-            self.path.record_round_trip(now - sent_at);
+        // This also restarts the path's timeout. Data that has waited during a pause must not make it expire.
+        self.path.set_idle_timeout(self.timers.idle_timeout);
+        self.path.record_received();
+        self.path.record_activity(now - self.started_at);
+        if let Some(rtt) = self.in_flight.on_answered(pongs, now) {
+            self.path.record_round_trip(rtt);
         }
         if unread >= UNCOUNTED_BYTES {
             self.shared.unread_grown.notify_one();
@@ -162,19 +145,15 @@ impl Driver {
 
     /// Sends keep-alive pings. Returns `Ready` after the idle timeout.
     fn poll_idle(&mut self, mut timer: Pin<&mut Sleep>, now: Instant, cx: &mut Context<'_>) -> Poll<()> {
-        let interval = self.keep_alive_interval.map(|interval| interval.min(self.idle_timeout * 3 / 4));
-        if interval.is_some_and(|interval| now >= self.kept_alive_at + interval) {
-            self.kept_alive_at = now;
-            let _ = self.shared.with(Mux::ping);
+        let (due, next_check) = self.timers.check(now);
+        match due {
+            Due::Nothing => {}
+            Due::Ping => drop(self.shared.with(Mux::ping)),
+            Due::IdleTimeout => return Poll::Ready(()),
         }
-        let expiry = self.active_at + self.idle_timeout;
-        if now >= expiry {
-            return Poll::Ready(());
-        }
-        let due = interval.map_or(expiry, |interval| expiry.min(self.kept_alive_at + interval));
         // The timer is not moved to a later time before it has fired, which would be necessary for each read.
-        if timer.is_elapsed() || timer.deadline() > due {
-            timer.as_mut().reset(due);
+        if timer.is_elapsed() || timer.deadline() > next_check {
+            timer.as_mut().reset(next_check);
         }
         if timer.poll(cx).is_ready() {
             cx.waker().wake_by_ref();
@@ -190,24 +169,26 @@ impl Driver {
             self.shared.with(Mux::written);
         }
         let mut batch = spare::take();
-        let pings = self.shared.with_state(|State { mux, driver }| {
+        self.shared.with_state(|State { mux, driver }| {
             *driver = None;
+            if !mux.may_transmit() {
+                return;
+            }
             let pings = mux.pings;
-            let stream_bytes = mux.transmit(&mut batch, BUFFER_BYTES);
+            let stream_bytes = mux.transmit(&mut batch, self.in_flight.budget(mux.peers_bulk, now));
             // This is recorded under the lock, so that it is final once the connection is closed.
             if stream_bytes > 0 {
                 self.path.send();
                 self.path.record_stream_bytes(stream_bytes);
+                self.in_flight.on_sent(stream_bytes, now);
             }
-            (mux.pings > pings).then_some(mux.pings)
+            if mux.pings > pings {
+                self.in_flight.on_ping(mux.pings, mux.peers_bulk, now);
+            }
         });
-        self.timed_ping = self.timed_ping.or(pings.map(|count| (count, now)));
         let mut written = Poll::Ready(Ok(()));
         if !batch.is_empty() {
-            self.unanswered = 0;
-            if mem::replace(&mut self.sent_at, now) <= self.heard_at {
-                self.active_at = now;
-            }
+            self.timers.on_sent(now);
             self.path.record_activity(now - self.started_at);
             let mut rest = &batch[..];
             written = poll_write_all(&mut self.socket, &mut rest, cx);

@@ -2,6 +2,8 @@
 
 use bytes::BufMut;
 
+use super::record::FRAMES_BYTES_MAX;
+
 /// A frame. The `kind` of a stream is [`BIDIRECTIONAL`] or [`UNIDIRECTIONAL`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Frame<'a> {
@@ -68,7 +70,9 @@ impl Violation {
     pub(super) const ENCODING: Self = Self(0x07, "malformed or unknown frame");
     pub(super) const RECORD_SIZE: Self = Self(0x07, "record of more than 16,382 bytes");
     pub(super) const PARAMETER: Self = Self(0x08, "invalid transport parameter");
-    pub(super) const FIRST_FRAME: Self = Self(0x08, "transport parameters missing or repeated");
+    pub(super) const FIRST_FRAME: Self = Self(0x0a, "transport parameters missing or repeated");
+    pub(super) const PING_NUMBER: Self = Self(0x0a, "ping whose number does not increase");
+    pub(super) const PONG_NUMBER: Self = Self(0x0a, "answer to a ping that was not sent");
     pub(super) const GAP: Self = Self(0x0a, "stream data out of order");
 }
 
@@ -147,13 +151,17 @@ pub(super) fn stream_head_bytes(id: u64, offset: u64) -> usize {
 }
 
 impl Parameters {
-    /// Ignores unknown parameters. These include the peer's record size, since the default is always permitted.
+    /// Ignores unknown parameters. Only checks the peer's record size, since the default is always permitted.
     fn read(mut list: &[u8]) -> Result<Self, Violation> {
         let mut parameters = Self::default();
         while !list.is_empty() {
-            let (id, mut value) = (number(&mut list)?, sized(&mut list)?);
+            let id = number(&mut list)?;
+            let mut value = sized(&mut list)?;
+            let mut read_value = || number(&mut value).ok().filter(|_| value.is_empty()).ok_or(Violation::PARAMETER);
             if let Some((_, field)) = parameters.by_id().into_iter().find(|(known, _)| *known == id) {
-                *field = number(&mut value).ok().filter(|_| value.is_empty()).ok_or(Violation::PARAMETER)?;
+                *field = read_value()?;
+            } else if id <= LAST_QUIC_PARAMETER || id == MAX_RECORD_SIZE && read_value()? < FRAMES_BYTES_MAX as u64 {
+                return Err(Violation::PARAMETER);
             }
         }
         Ok(parameters)
@@ -222,6 +230,10 @@ const APPLICATION_CLOSE: u64 = 0x1d;
 const PARAMETERS: u64 = 0x3f51_5330_0d0a_0d0a;
 const PING: u64 = 0x348c_6752_9ef8_c7bd;
 const PONG: u64 = PING + 1;
+
+/// The highest id of RFC 9000's transport parameters. QMux prohibits all of them that [`Parameters`] lacks.
+const LAST_QUIC_PARAMETER: u64 = 0x10;
+const MAX_RECORD_SIZE: u64 = 0x0571_c594_29cd_0845;
 
 const HAS_OFFSET: u64 = 0x04;
 const HAS_LENGTH: u64 = 0x02;

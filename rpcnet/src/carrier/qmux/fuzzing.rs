@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::{
     frame::{BIDIRECTIONAL, Frame, Parameters, UNIDIRECTIONAL},
+    in_flight::Budget,
     mux::Mux,
     record::{Batch, RECORD_BYTES, Splitter},
 };
@@ -47,7 +48,7 @@ pub(crate) fn records(data: &[u8]) {
             }
         });
         let mut sent = Vec::new();
-        mux.transmit(&mut sent, RECORD_BYTES);
+        mux.transmit(&mut sent, Budget::of_batch(RECORD_BYTES));
         mux.written();
         let (records, is_valid) = split([&sent[..]]);
         assert!(is_valid);

@@ -1,7 +1,8 @@
 //! The stream carrier: QUIC's streams and flow control on any byte stream (QMux, draft-ietf-quic-qmux-02).
 //!
 //! [`mux`] is the state of a connection. The session changes it through the handles in this file, and one task
-//! ([`driver`]) moves [`record`]s between it and the socket.
+//! ([`driver`]) moves [`record`]s between it and the socket. [`timers`] and [`in_flight`] tell the task when to ping, and
+//! how much to send.
 //!
 //! QMux has no acknowledgements. Data counts as acknowledged when the socket has taken it, and
 //! [`Connection::delivered`] confirms with a ping that it has arrived.
@@ -10,11 +11,13 @@ mod driver;
 mod frame;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
+mod in_flight;
 mod mux;
 pub(super) mod record;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod timers;
 
 use std::{
     any::Any,
@@ -30,7 +33,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 pub(crate) use driver::Driver;
 
@@ -45,6 +48,7 @@ use super::{
 use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
 use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
 use mux::Mux;
+use timers::{KeepAlive, Timers};
 
 /// The other end of a byte stream.
 #[derive(Clone, Debug)]
@@ -90,7 +94,16 @@ pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &Connectio
     let state = Mutex::new(State { mux: Mux::new(is_server, own), driver: None });
     let shared = Arc::new(Shared { state, changed: Notify::new(), unread_grown: Notify::new() });
     let path = Arc::new(Path::of_byte_stream());
-    let driver = Driver::new(socket, Arc::clone(&shared), Arc::clone(&path), settings);
+    let keep_alive = match settings.keep_alive_interval {
+        Some(interval) => KeepAlive::After(interval),
+        // Browsers throttle the timers of hidden tabs, but deliver their messages.
+        None if is_server && peer.carrier == Carrier::WebSocket && settings.has_default_keep_alive => {
+            KeepAlive::AsBackup
+        }
+        None => KeepAlive::Never,
+    };
+    let timers = Timers::new(settings.idle_timeout, keep_alive, Instant::now());
+    let driver = Driver::new(socket, Arc::clone(&shared), Arc::clone(&path), timers);
     let connection = Connection {
         shared: Arc::clone(&shared),
         carrier: peer.carrier,
@@ -148,6 +161,13 @@ impl Shared {
         }
     }
 
+    /// Waits until the peer has read everything that the socket has taken, or the connection has ended.
+    async fn delivered(&self) {
+        if let Ok(answered) = self.with(Mux::ping) {
+            self.wait(|mux| (mux.pongs >= answered || mux.end.is_some()).then_some(())).await;
+        }
+    }
+
     fn receive(self: &Arc<Self>, id: u64) -> super::ReceiveStream {
         super::ReceiveStream::QMux(ReceiveStream { shared: Arc::clone(self), id })
     }
@@ -192,9 +212,7 @@ impl Connection {
     }
 
     pub(super) async fn delivered(&self) {
-        if let Ok(answered) = self.shared.with(Mux::ping) {
-            self.shared.wait(|mux| (mux.pongs >= answered || mux.end.is_some()).then_some(())).await;
-        }
+        self.shared.delivered().await;
     }
 
     pub(super) fn close(&self, code: CloseCode) {
@@ -303,6 +321,10 @@ impl SendStream {
 
     pub(super) fn poll_acknowledged(&mut self, cx: &Context<'_>) -> Poll<()> {
         self.shared.with(|mux| mux.poll_written(self.id, cx))
+    }
+
+    pub(super) async fn delivered(&self) {
+        self.shared.delivered().await;
     }
 
     pub(super) fn finish(&mut self) -> Result<(), RpcError> {

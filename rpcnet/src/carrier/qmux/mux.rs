@@ -31,6 +31,8 @@ pub(super) struct Mux {
     streams: BTreeMap<u64, Stream>,
     /// The streams that may have frames to send, in the order of their turns.
     scheduled: VecDeque<u64>,
+    /// The streams whose data waits for the connection's credit or for room on the link. Their turns come first.
+    blocked: VecDeque<u64>,
     /// The streams with frames in the batch that is being written.
     in_batch: Vec<u64>,
     /// For each kind: this end's streams, the peer's streams, and the number of accepted streams.
@@ -46,6 +48,10 @@ pub(super) struct Mux {
     is_ping_due: bool,
     /// The peer's latest ping, if it was not answered. Earlier ones need no answer.
     pong_due: Option<u64>,
+    /// The lowest sequence number that the peer's next ping may have.
+    peers_next_ping: u64,
+    /// The total size of the large records that have arrived, which indicate a queue at the peer.
+    pub(super) peers_bulk: u64,
     /// Why the connection has ended, and the frame that tells the peer.
     pub(super) end: Option<RpcError>,
     farewell: Option<Close>,
@@ -90,7 +96,7 @@ impl Mux {
         self.opened[kind].used += 1;
         let sending = Some(Sending::new(peer.stream_windows[1 + kind]));
         let receiving = (kind == BIDIRECTIONAL).then(|| Receiving::new(self.own.stream_windows[0]));
-        self.streams.insert(id, Stream { sending, receiving, is_scheduled: false });
+        self.streams.insert(id, Stream { sending, receiving, ..Stream::default() });
         Some(Ok(id))
     }
 
@@ -107,7 +113,8 @@ impl Mux {
 
     /// Requests a ping. Returns the value that [`Mux::pongs`] has once it is answered.
     pub(super) fn ping(&mut self) -> Result<u64, RpcError> {
-        (self.is_ping_due, self.has_work) = (true, true);
+        self.is_ping_due = true;
+        self.has_work = true;
         self.check_open().map(|()| self.pings + 1)
     }
 
@@ -117,7 +124,9 @@ impl Mux {
         if self.end.is_some() {
             return;
         }
-        (self.end, self.farewell, self.has_changed) = (Some(error), farewell, true);
+        self.end = Some(error);
+        self.farewell = farewell;
+        self.has_changed = true;
         for stream in self.streams.values_mut() {
             if let Some(sending) = &mut stream.sending {
                 sending.reset();
@@ -243,7 +252,9 @@ impl Mux {
     /// Forgets a stream that is over, so that the peer may open another one.
     fn retire_if_over(&mut self, id: u64) {
         if self.streams.get_mut(&id).is_some_and(Stream::is_over) {
-            self.streams.remove(&id);
+            if self.streams.remove(&id).is_some_and(|stream| stream.is_blocked) {
+                self.blocked.retain(|blocked| *blocked != id);
+            }
             if !self.is_own(id) {
                 self.has_work |= self.incoming[kind_of(id)].release(1);
             }

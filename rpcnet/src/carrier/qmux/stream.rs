@@ -82,6 +82,8 @@ pub(super) struct Stream {
     pub(super) receiving: Option<Receiving>,
     /// Whether the stream waits for its turn to send frames.
     pub(super) is_scheduled: bool,
+    /// Whether its data waits until the connection may send more.
+    pub(super) is_blocked: bool,
 }
 
 #[derive(Debug, Default)]
@@ -134,16 +136,16 @@ impl Sending {
         }
     }
 
-    /// Returns whether there is a frame to send, given the credit of the connection.
-    pub(super) fn can_send(&self, connection: &Credit) -> bool {
+    /// Returns whether there is a frame to send, if the connection permits it.
+    pub(super) fn has_frame(&self) -> bool {
         match self.queued {
             0 => self.end.is_some() && !self.is_end_sent,
-            _ => self.credit.left().min(connection.left()) > 0,
+            _ => self.credit.left() > 0,
         }
     }
 
-    /// Writes the next frame, if [`Sending::can_send`]. Returns the number of its bytes of data.
-    pub(super) fn transmit(&mut self, id: u64, connection: &mut Credit, batch: &mut Batch<'_>) -> usize {
+    /// Writes the next frame, if [`Sending::has_frame`], with up to `length_max` bytes of data. Returns their number.
+    pub(super) fn transmit(&mut self, id: u64, length_max: usize, batch: &mut Batch<'_>) -> usize {
         let offset = self.credit.used;
         if self.end == Some(End::Reset) {
             batch.put(Frame::Reset { id, final_size: offset });
@@ -151,10 +153,9 @@ impl Sending {
             return 0;
         }
         let room = batch.room() - stream_head_bytes(id, offset);
-        let length = self.queued.min(room).min(self.credit.left()).min(connection.left());
+        let length = self.queued.min(room).min(self.credit.left()).min(length_max);
         self.queued -= length;
         self.credit.used += length as u64;
-        connection.used += length as u64;
         self.is_end_sent = self.queued == 0 && self.end.is_some();
         put_stream_head(batch.0, id, offset, length, self.is_end_sent);
         let end = batch.0.len() + length;

@@ -1,15 +1,19 @@
 //! Tests of QMux against frames that are written by hand, and of two ends in virtual time.
 
-use std::{future::poll_fn, task::Waker};
+mod links;
 
+use std::{future::poll_fn, io, pin::Pin, task::Waker};
+
+use futures::future::BoxFuture;
 use proptest::{prelude::*, test_runner::RngSeed};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex},
+    io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, ReadBuf, duplex},
     time::{Instant, sleep},
 };
 
 use super::{
     frame::{Frame, Violation},
+    in_flight::Budget,
     record::{Batch, RECORD_BYTES},
     *,
 };
@@ -41,7 +45,7 @@ fn server(client: Parameters) -> Mux {
 
 fn transmit(mux: &mut Mux) -> Vec<u8> {
     let mut batch = Vec::new();
-    mux.transmit(&mut batch, 4 * RECORD_BYTES);
+    mux.transmit(&mut batch, Budget::of_batch(4 * RECORD_BYTES));
     mux.written();
     batch
 }
@@ -65,6 +69,8 @@ fn violations_close_the_connection_with_their_code() {
         (encode(&[last, data(0, 2, b"c")]), Violation::FINAL_SIZE),
         (encode(&[last, Frame::Reset { id: 0, final_size: 1 }]), Violation::FINAL_SIZE),
         (encode(&[Frame::Parameters(SMALL)]), Violation::FIRST_FRAME),
+        (encode(&[Frame::Ping(5), Frame::Ping(5)]), Violation::PING_NUMBER),
+        (encode(&[Frame::Pong(0)]), Violation::PONG_NUMBER),
         (vec![1, 0x02], Violation::ENCODING),
         (vec![3, 0x0a, 0, 5], Violation::ENCODING),
         (vec![0x7f, 0xff], Violation::RECORD_SIZE),
@@ -75,6 +81,42 @@ fn violations_close_the_connection_with_their_code() {
         assert!(error.kind() == ErrorKind::Protocol && error.to_string().ends_with(text), "{text}: {error}");
         assert_eq!(mux.last_record(), encode(&[Frame::Close(Close::Transport(code))]));
     }
+}
+
+#[test]
+fn first_frame_must_have_permitted_parameters() {
+    let close_code = |frames: &[u8]| {
+        let mut mux = Mux::new(true, SMALL);
+        transmit(&mut mux);
+        mux.receive(&[&[frames.len() as u8], frames].concat());
+        // The code follows the size of the record and the type of the frame.
+        mux.last_record().get(3).copied()
+    };
+    let parameters = |list: &[u8]| close_code(&[b"\xffQS0\r\n\r\n", &[list.len() as u8][..], list].concat());
+    assert_eq!(close_code(&[0x10, 1]), Some(0x0a));
+    for prohibited in [0x00, 0x02, 0x03].into_iter().chain(0x0a..=0x10) {
+        assert_eq!(parameters(&[prohibited, 1, 0]), Some(0x08), "{prohibited}");
+    }
+    let record_size = |size: [u8; 2]| parameters(&[&b"\xc5\x71\xc5\x94\x29\xcd\x08\x45\x02"[..], &size].concat());
+    assert_eq!(record_size([0x7f, 0xfd]), Some(0x08));
+    assert_eq!(record_size([0x7f, 0xfe]), None);
+    assert_eq!(parameters(&[0x1b, 1, 0xff]), None, "a reserved parameter");
+}
+
+#[test]
+fn blocked_streams_take_turns_and_still_send_other_frames() {
+    let mut mux = server(Parameters { connection_window: 0, ..LARGE });
+    mux.receive(&encode(&[data(4, 0, b"")]));
+    for id in [0, 4] {
+        assert!(mux.poll_send(id, &mut ["abc".into()], &cx()).is_ready());
+    }
+    assert!(transmit(&mut mux).is_empty() && !mux.needs_driver());
+    for (limit, frame) in [(1, data(0, 0, b"a")), (2, data(4, 0, b"a")), (3, data(0, 1, b"b"))] {
+        mux.receive(&encode(&[Frame::MaxData(limit)]));
+        assert_eq!(transmit(&mut mux), encode(&[frame]));
+    }
+    mux.drop_sending(0);
+    assert_eq!(transmit(&mut mux), encode(&[Frame::Reset { id: 0, final_size: 2 }]));
 }
 
 #[test]
@@ -174,6 +216,69 @@ async fn idle_connection_ends_unless_it_is_kept_alive() {
     let [(client, _), _server] = pair(Some(Duration::from_secs(10)));
     sleep(Duration::from_secs(300)).await;
     assert!(client.close_reason().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_websocket_servers_ping_by_default() {
+    for (carrier, has_default_keep_alive, stays_open) in
+        [(Carrier::WebSocket, true, true), (Carrier::WebSocket, false, false), (Carrier::Tcp, true, false)]
+    {
+        let (near, far) = duplex(1000);
+        let (client, _) = end(near, Role::Client, None);
+        let settings = ConnectionSettings { has_default_keep_alive, ..ConnectionSettings::default() };
+        let (_server, mut driver) =
+            start(buffered(far), Peer::new(carrier, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
+        tokio::spawn(async move { driver.run().await });
+        sleep(Duration::from_secs(300)).await;
+        assert_eq!(client.close_reason().is_none(), stays_open, "{carrier} {has_default_keep_alive}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bytes_of_an_incomplete_outer_record_are_life() {
+    let (mut near, far) = duplex(1000);
+    // This layer passes nothing on, like TLS before the end of a record.
+    let (mut reader, writer) = tokio::io::split(buffered(far));
+    let swallowed = async move { drop(tokio::io::copy(&mut reader, &mut tokio::io::sink()).await) };
+    let socket = Box::pin(tokio::io::join(Never(Box::pin(swallowed)), writer));
+    let settings = ConnectionSettings::default();
+    let ((server, _), mut driver) =
+        start(socket, Peer::new(Carrier::Tcp, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
+    tokio::spawn(async move { driver.run().await });
+    assert!(near.read(&mut [0; 1000]).await.expect("the parameters") > 0);
+    for heard in 1..=5 {
+        near.write_all(&[0; 1000]).await.expect("open");
+        sleep(settings.idle_timeout / 2).await;
+        assert_eq!(server.path().heard(), heard);
+    }
+    assert!(server.close_reason().is_none());
+    assert!(near.read(&mut [0; 1000]).await.expect("a sign of life") > 0);
+}
+
+/// A reader that polls a future, and never has data.
+struct Never(BoxFuture<'static, ()>);
+
+impl AsyncRead for Never {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.0.as_mut().poll(cx).map(Ok)
+    }
+}
+
+impl AsyncBufRead for Never {
+    fn poll_fill_buf(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
+        self.0.as_mut().poll(cx).map(|()| Ok(&[][..]))
+    }
+
+    fn consume(self: Pin<&mut Self>, _: usize) {}
+}
+
+#[test]
+fn one_delayed_ping_hardly_changes_the_round_trip_time() {
+    let rtt = Duration::from_millis(40);
+    let path = Path::of_byte_stream();
+    path.record_round_trip(rtt);
+    path.record_round_trip(Duration::from_secs(20));
+    assert!(path.smoothed_rtt() < 3 * rtt);
 }
 
 #[tokio::test(start_paused = true)]

@@ -47,7 +47,9 @@ impl<S: AsyncRead + Unpin> AsyncBufRead for Buffered<S> {
                 this.in_turn = 0;
                 spare::put(mem::take(&mut this.buffer));
             }
-            this.in_turn += ready!(read)?;
+            let length = ready!(read)?;
+            this.in_turn += length;
+            arrived::add(length);
         }
         Poll::Ready(Ok(&this.buffer[this.position..]))
     }
@@ -92,6 +94,25 @@ pub(in crate::carrier) mod spare {
 
     pub(in crate::carrier) fn put(buffer: Vec<u8>) {
         SPARE.set(buffer);
+    }
+}
+
+/// Counts the bytes that the sockets of each thread have read.
+///
+/// TLS, hyper and WebSocket own the socket below them, and pass on only whole records. To notice parts of one, a task
+/// compares the totals before and after it polls the top layer.
+pub(in crate::carrier) mod arrived {
+    use std::cell::Cell;
+
+    thread_local!(static TOTAL: Cell<usize> = const { Cell::new(0) });
+
+    /// Returns the count, which wraps around.
+    pub(in crate::carrier) fn total() -> usize {
+        TOTAL.get()
+    }
+
+    pub(super) fn add(bytes: usize) {
+        TOTAL.set(TOTAL.get().wrapping_add(bytes));
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 pub(crate) use buffered::buffered;
-pub(super) use buffered::{BUFFER_BYTES, spare};
+pub(super) use buffered::{BUFFER_BYTES, arrived, spare};
 pub(super) use client::connect;
 pub(crate) use listener::{Accepted, Listener, bind};
 
@@ -33,7 +33,8 @@ impl<S: AsyncBufRead + AsyncWrite + Send> BufferedStream for S {}
 pub(crate) fn prepare(stream: TcpStream) -> Socket {
     // This fails if the peer has reset the connection, which the first read reports.
     let _ = stream.set_nodelay(true);
-    // The kernel would otherwise take megabytes of a large message, and later calls would wait behind them.
+    // QMux limits its data in flight by the link's rate. If that drops suddenly, the kernel must not hold megabytes of a
+    // large message, because later calls would wait behind them.
     limit_unsent(&stream, BUFFER_BYTES as u32);
     buffered(stream)
 }

@@ -9,6 +9,7 @@ use crate::{
         errors::{closed, closed_by_peer, lost},
         qmux::{
             frame::{BIDIRECTIONAL, Close, Frame, Parameters, Violation},
+            in_flight::STEP_BYTES_MIN,
             stream::{End, Receiving, Sending, Stream},
         },
     },
@@ -19,6 +20,9 @@ impl Mux {
     pub(in crate::carrier::qmux) fn receive(&mut self, bytes: &[u8]) {
         let mut records = mem::take(&mut self.records);
         let received = records.split(bytes, |mut frames| {
+            if frames.len() as u64 >= STEP_BYTES_MIN {
+                self.peers_bulk += frames.len() as u64;
+            }
             while !frames.is_empty() && self.end.is_none() {
                 self.apply(Frame::read(&mut frames)?)?;
             }
@@ -61,22 +65,25 @@ impl Mux {
                     self.schedule(id);
                 }
             }
-            Frame::MaxData(limit) if self.sent.raise(limit) => {
-                let is_waiting = |stream: &Stream| stream.sending.as_ref().is_some_and(|sending| sending.queued > 0);
-                let waiting = self.streams.iter().filter_map(|(id, stream)| is_waiting(stream).then_some(*id));
-                waiting.collect::<Vec<_>>().into_iter().for_each(|id| self.schedule(id));
-            }
+            Frame::MaxData(limit) => self.has_work |= self.sent.raise(limit),
             Frame::MaxStreams { kind, limit } => self.has_changed |= self.opened[kind].raise(limit),
-            Frame::Ping(sequence) => (self.pong_due, self.has_work) = (Some(sequence), true),
-            Frame::Pong(sequence) if (self.pongs..self.pings).contains(&sequence) => {
-                (self.pongs, self.has_changed) = (sequence + 1, true);
+            Frame::Ping(sequence) if sequence < self.peers_next_ping => return Err(Violation::PING_NUMBER),
+            Frame::Ping(sequence) => {
+                self.peers_next_ping = sequence + 1;
+                self.pong_due = Some(sequence);
+                self.has_work = true;
+            }
+            Frame::Pong(sequence) if sequence >= self.pings => return Err(Violation::PONG_NUMBER),
+            Frame::Pong(sequence) => {
+                self.pongs = self.pongs.max(sequence + 1);
+                self.has_changed = true;
             }
             Frame::Close(Close::Application(code)) => self.close(closed_by_peer(code), None),
             Frame::Close(Close::Transport(0)) => self.close(closed().by_refusal(), None),
             Frame::Close(Close::Transport(code)) => {
                 self.close(lost(format!("the peer closed the connection with the QMux error {code:#x}")), None);
             }
-            Frame::MaxData(_) | Frame::Pong(_) | Frame::Ignored => {}
+            Frame::Ignored => {}
         }
         Ok(())
     }
@@ -86,7 +93,8 @@ impl Mux {
         for (opened, limit) in self.opened.iter_mut().zip(peer.streams_max) {
             opened.raise(limit);
         }
-        (self.peer, self.has_changed) = (Some(peer), true);
+        self.peer = Some(peer);
+        self.has_changed = true;
     }
 
     /// Adds `data` at `offset` to a stream. For a reset, `offset` is the final size, which may include unsent data.
@@ -132,7 +140,7 @@ impl Mux {
         for number in first_new..=number {
             let sending = (kind == BIDIRECTIONAL).then(|| Sending::new(limit));
             let receiving = Some(Receiving::new(self.own.stream_windows[1 + kind]));
-            let stream = Stream { sending, receiving, is_scheduled: false };
+            let stream = Stream { sending, receiving, ..Stream::default() };
             self.streams.insert(stream_id(number, kind, !self.is_server), stream);
         }
         self.has_changed = true;

@@ -6,25 +6,26 @@
 use std::mem;
 
 use super::Mux;
-use crate::carrier::qmux::{frame::Frame, record::Batch, stream::shrink_if_empty};
+use crate::carrier::qmux::{frame::Frame, in_flight::Budget, record::Batch, stream::shrink_if_empty};
 
 impl Mux {
-    /// Writes up to `bytes_max` bytes of records to the empty `out`. Returns the size of their stream data.
+    /// Returns whether [`Mux::transmit`] may have something to write.
+    pub(in crate::carrier::qmux) fn may_transmit(&self) -> bool {
+        (self.has_work || !self.blocked.is_empty()) && self.end.is_none()
+    }
+
+    /// Writes a batch of records to the empty `out`. Returns the size of their stream data.
     /// If there are any records, [`Mux::written`] must follow before the next batch.
-    pub(in crate::carrier::qmux) fn transmit(&mut self, out: &mut Vec<u8>, bytes_max: usize) -> usize {
-        if !self.has_work || self.end.is_some() {
+    pub(in crate::carrier::qmux) fn transmit(&mut self, out: &mut Vec<u8>, budget: Budget) -> usize {
+        if !self.may_transmit() {
             return 0;
         }
-        let (mut batch, mut stream_bytes) = (Batch(out), 0);
+        let mut batch = Batch(out);
         if !mem::replace(&mut self.are_parameters_sent, true) {
             batch.put(Frame::Parameters(self.own));
         }
         if let Some(sequence) = self.pong_due.take() {
             batch.put(Frame::Pong(sequence));
-        }
-        if mem::take(&mut self.is_ping_due) {
-            batch.put(Frame::Ping(self.pings));
-            self.pings += 1;
         }
         if let Some(limit) = self.received.advance() {
             batch.put(Frame::MaxData(limit));
@@ -35,36 +36,62 @@ impl Mux {
             }
         }
         self.has_work = false;
-        while !batch.is_full(bytes_max)
-            && let Some(id) = self.scheduled.pop_front()
+        let permitted = self.sent.left().min(budget.stream_bytes);
+        let mut stream_bytes = 0;
+        while !batch.is_full(budget.batch_bytes)
+            && let Some(id) = self.next_turn(stream_bytes < permitted)
         {
-            stream_bytes += self.take_turn(id, &mut batch);
+            let room = budget.batch_bytes - batch.0.len();
+            stream_bytes += self.take_turn(id, room.min(permitted - stream_bytes), &mut batch);
+        }
+        self.sent.used += stream_bytes as u64;
+        // The ping comes last, so that its answer confirms the whole batch.
+        if mem::take(&mut self.is_ping_due) || stream_bytes >= budget.ping_after {
+            batch.put(Frame::Ping(self.pings));
+            self.pings += 1;
         }
         shrink_if_empty(&mut self.scheduled);
-        self.has_work |= !self.scheduled.is_empty();
+        shrink_if_empty(&mut self.blocked);
+        self.has_work |= !self.scheduled.is_empty() || !self.blocked.is_empty() && stream_bytes < permitted;
         self.is_writing = !batch.0.is_empty();
         batch.finish();
         stream_bytes
     }
 
-    /// Writes the due frames of a stream. Returns the number of bytes of data in them.
-    fn take_turn(&mut self, id: u64, batch: &mut Batch<'_>) -> usize {
+    /// Returns the stream whose turn it is.
+    fn next_turn(&mut self, may_send_data: bool) -> Option<u64> {
+        let blocked = if may_send_data { self.blocked.pop_front() } else { None };
+        let id = blocked.or_else(|| self.scheduled.pop_front())?;
+        match self.streams.get_mut(&id) {
+            Some(stream) if blocked.is_some() => stream.is_blocked = false,
+            Some(stream) => stream.is_scheduled = false,
+            None => {}
+        }
+        Some(id)
+    }
+
+    /// Writes the due frames of a stream, with up to `length_max` bytes of data. Returns their number.
+    fn take_turn(&mut self, id: u64, length_max: usize, batch: &mut Batch<'_>) -> usize {
         let Some(stream) = self.streams.get_mut(&id) else { return 0 };
         if let Some(frame) = stream.receiving.as_mut().and_then(|receiving| receiving.next_frame(id)) {
             batch.put(frame);
         }
-        stream.is_scheduled = false;
-        let Some(sending) = stream.sending.as_mut().filter(|sending| sending.can_send(&self.sent)) else { return 0 };
-        let bytes = sending.transmit(id, &mut self.sent, batch);
+        let Some(sending) = stream.sending.as_mut().filter(|sending| sending.has_frame()) else { return 0 };
+        if sending.queued > 0 && length_max == 0 {
+            if !mem::replace(&mut stream.is_blocked, true) {
+                self.blocked.push_back(id);
+            }
+            return 0;
+        }
+        let bytes = sending.transmit(id, length_max, batch);
         if sending.in_batch.is_none() {
             self.in_batch.push(id);
         }
         *sending.in_batch.get_or_insert(0) += bytes;
-        if sending.can_send(&self.sent) {
-            stream.is_scheduled = true;
-            self.scheduled.push_back(id);
-        } else if sending.is_end_sent {
+        if sending.is_end_sent {
             self.retire_if_over(id);
+        } else if sending.has_frame() && !mem::replace(&mut stream.is_scheduled, true) {
+            self.scheduled.push_back(id);
         }
         bytes
     }
