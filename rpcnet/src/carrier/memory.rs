@@ -171,6 +171,14 @@ impl Connection {
         Ok(())
     }
 
+    pub(super) fn close_reason(&self) -> Option<RpcError> {
+        self.end.wire.state.lock().closed.map(closed)
+    }
+
+    pub(super) fn send_buffer_bytes(&self) -> usize {
+        super::windows::STREAM_WINDOW_BYTES as usize
+    }
+
     pub(super) fn close(&self, code: CloseCode) {
         self.end.change(|state| *state.closed.get_or_insert(code));
     }

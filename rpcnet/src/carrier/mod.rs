@@ -112,12 +112,17 @@ impl Connection {
 
     /// Sends a ping, which the peer acknowledges. Does nothing if the connection is closed.
     pub(crate) fn ping(&self) {
-        self.close_reason();
+        let _ = by_carrier!(self, connection => connection.ping());
     }
 
-    /// Returns why the connection has ended. If it is open, sends a ping and returns `None`.
+    /// Returns why the connection has ended, or `None` if it is open. Sends nothing.
     pub(crate) fn close_reason(&self) -> Option<RpcError> {
-        by_carrier!(self, connection => connection.ping().err())
+        by_carrier!(self, connection => connection.close_reason())
+    }
+
+    /// Returns roughly how much memory the carrier takes for a stream that the peer does not read, at most.
+    pub(crate) fn send_buffer_bytes(&self) -> usize {
+        by_carrier!(self, connection => connection.send_buffer_bytes())
     }
 
     /// Waits until the data that counts as acknowledged has reached the peer's process, or the connection has ended.

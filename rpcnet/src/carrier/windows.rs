@@ -34,8 +34,7 @@ pub(super) const RESPONSE_STREAMS_MAX: u64 = 1024;
 /// room for only three.
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 64 * 1024 * 1024;
 
-/// The default flow-control window for one stream. A QUIC peer never has more data than this in transit, because its
-/// send buffer has the same size.
+/// The default flow-control window for one stream, and the smallest size of its send buffer in QUIC.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 1024 * 1024;
 
 /// The default flow-control window for all requests on a connection, as set by the server. It has room for 16 streams

@@ -312,8 +312,8 @@ impl ServerConfigBuilder {
         /// message and does not continue, if it does not read responses, or if it opens a stream and sends nothing. The
         /// disconnection may take up to 1.5 times the timeout. A client is not disconnected while one of its streams
         /// waits for the handler to read it. The timeout is four times as long for a client that only leaves responses
-        /// of streaming calls unread, up to 8 MiB, because QUIC reports late that a client has read data. Other traffic
-        /// on the connection counts as progress.
+        /// of streaming calls unread, up to 8 MiB or, over QUIC, eight [stream windows](Self::with_stream_window_size),
+        /// because QUIC reports late that a client has read data. Other traffic on the connection counts as progress.
         ///
         /// The timeout also limits how long a response stream waits for memory, unless clients can make room by reading
         /// their streams (see [`with_max_memory_for_messages`](Self::with_max_memory_for_messages)).

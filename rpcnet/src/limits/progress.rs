@@ -75,9 +75,10 @@ impl Progress {
     /// A client that only leaves responses of a few streaming calls unread has four times as long. It may be busy with
     /// the last items, and QUIC reports only after a tenth of the stream's window that it has read something.
     ///
-    /// `since` is the state when the client last made progress. `streamed` is the memory of the responses of streaming calls. `sent` is the number of stream bytes that the carrier has sent
-    /// so far. Its growth also counts as progress, because the last megabyte of a response is recorded as acknowledged
-    /// only when the client has acknowledged the whole response.
+    /// `since` is the state when the client last made progress. `streamed` is the memory of the responses of streaming
+    /// calls, or 0 if they are more than a few. `sent` is the number of stream bytes that the carrier has sent so far.
+    /// Its growth also counts as progress, because the last window of a response is recorded as acknowledged only when
+    /// the client has acknowledged the whole response.
     pub(crate) fn is_stalled(
         &self,
         since: &mut Option<LastProgress>,
@@ -96,7 +97,7 @@ impl Progress {
             && sent.wrapping_sub(last.sent) < bytes_min
         {
             last.checks += 1;
-            let is_reader = waiting <= streamed && streamed <= UNREAD_BYTES_MAX;
+            let is_reader = waiting <= streamed;
             return last.checks >= if is_reader { 4 * STALL_CHECKS } else { STALL_CHECKS };
         }
         *since = (!is_blocked && waiting > 0).then_some(LastProgress { waiting, progress, sent, checks: 0 });
@@ -117,9 +118,6 @@ pub(crate) struct LastProgress {
 /// The number of checks without progress after which a client counts as stalled. They are spread over the stall
 /// timeout, so a client is disconnected after at most 1.25 times this timeout.
 pub(crate) const STALL_CHECKS: u32 = 4;
-
-/// The size in bytes of unread responses up to which a client counts as a slow reader. Each stream takes up to 1.1 MiB.
-const UNREAD_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 #[cfg(test)]
 mod tests {

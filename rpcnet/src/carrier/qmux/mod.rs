@@ -42,7 +42,8 @@ use super::{
     errors::lost,
     tcp::Socket,
     windows::{
-        CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, response_streams_of_client, windows,
+        CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES,
+        response_streams_of_client, windows,
     },
 };
 use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
@@ -211,8 +212,16 @@ impl Connection {
         self.shared.with(Mux::ping).map(drop)
     }
 
+    pub(super) fn close_reason(&self) -> Option<RpcError> {
+        self.shared.with(|mux| mux.end.clone())
+    }
+
     pub(super) async fn delivered(&self) {
         self.shared.delivered().await;
+    }
+
+    pub(super) fn send_buffer_bytes(&self) -> usize {
+        STREAM_WINDOW_BYTES as usize
     }
 
     pub(super) fn close(&self, code: CloseCode) {

@@ -235,6 +235,16 @@ async fn only_websocket_servers_ping_by_default() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn asking_for_the_close_reason_sends_nothing() {
+    let [(client, _), (server, _)] = pair(None);
+    sleep(Duration::from_secs(1)).await;
+    let heard = server.path().heard();
+    assert!(client.close_reason().is_none());
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(server.path().heard(), heard);
+}
+
+#[tokio::test(start_paused = true)]
 async fn bytes_of_an_incomplete_outer_record_are_life() {
     let (mut near, far) = duplex(1000);
     // This layer passes nothing on, like TLS before the end of a record.

@@ -60,14 +60,20 @@ pub(crate) struct Connection {
     pub(super) carrier: Carrier,
     pub(super) peer_addr: SocketAddr,
     pub(super) path: Arc<Path>,
+    has_keep_alive: bool,
     streams_max: usize,
+    send_buffer_bytes: u32,
     /// The endpoint, if the next connection has to use the same port.
     pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
     unread_grown: Arc<Notify>,
 }
 
 /// Accepts the streams of each kind that was not passed to another acceptor.
-pub(crate) struct Acceptor(Option<BidirectionalStreamAcceptor>, Option<ReceiveStreamAcceptor>);
+pub(crate) struct Acceptor {
+    bidirectional: Option<BidirectionalStreamAcceptor>,
+    unidirectional: Option<ReceiveStreamAcceptor>,
+    send_buffer_bytes: u32,
+}
 
 impl Connection {
     fn established(
@@ -77,9 +83,12 @@ impl Connection {
         settings: &ConnectionSettings,
         local_port: Option<Arc<dyn Any + Send + Sync>>,
     ) -> Result<Connected, RpcError> {
-        connection.keep_alive(settings.keep_alive_interval.is_some()).map_err(connection_error)?;
+        let has_keep_alive = settings.keep_alive_interval.is_some();
+        connection.keep_alive(has_keep_alive).map_err(connection_error)?;
         let (bidirectional, unidirectional) = connection.split().1.split();
-        let acceptor = Acceptor(Some(bidirectional), Some(unidirectional));
+        let send_buffer_bytes = settings::send_buffer_bytes(settings);
+        let acceptor =
+            Acceptor { bidirectional: Some(bidirectional), unidirectional: Some(unidirectional), send_buffer_bytes };
         let record =
             handle.query_event_context(|record: &Record| (record.addr, Arc::clone(&record.path), record.streams_max));
         let Ok((Some(peer_addr), path, streams_max)) = record else { return Err(super::errors::closed()) };
@@ -92,7 +101,9 @@ impl Connection {
             socket: socket.clone(),
             peer_addr,
             path,
+            has_keep_alive,
             streams_max,
+            send_buffer_bytes,
             local_port,
             unread_grown,
         };
@@ -100,12 +111,13 @@ impl Connection {
     }
 
     pub(super) async fn open(&self) -> Result<Stream, RpcError> {
-        Handle::clone(&self.handle).open_bidirectional_stream().await.map(split).map_err(connection_error)
+        let stream = Handle::clone(&self.handle).open_bidirectional_stream().await.map_err(connection_error)?;
+        Ok(split(stream, self.send_buffer_bytes))
     }
 
     pub(super) async fn open_send(&self) -> Result<super::SendStream, RpcError> {
         let stream = Handle::clone(&self.handle).open_send_stream().await.map_err(connection_error)?;
-        Ok(super::SendStream::Quic(stream.into()))
+        Ok(super::SendStream::Quic(SendStream::new(stream, self.send_buffer_bytes)))
     }
 
     pub(super) fn streams_max(&self) -> usize {
@@ -121,6 +133,15 @@ impl Connection {
 
     pub(super) fn ping(&self) -> Result<(), RpcError> {
         Handle::clone(&self.handle).ping().map_err(connection_error)
+    }
+
+    pub(super) fn close_reason(&self) -> Option<RpcError> {
+        // s2n-quic reports the reason only as the error of an operation. This one changes nothing.
+        Handle::clone(&self.handle).keep_alive(self.has_keep_alive).err().map(connection_error)
+    }
+
+    pub(super) fn send_buffer_bytes(&self) -> usize {
+        self.send_buffer_bytes as usize
     }
 
     pub(super) fn close(&self, code: CloseCode) {
@@ -165,24 +186,25 @@ impl Connection {
 
 impl Acceptor {
     pub(super) fn split_off(&mut self) -> Self {
-        Self(self.0.take(), None)
+        Self { bidirectional: self.bidirectional.take(), unidirectional: None, ..*self }
     }
 
     pub(super) async fn accept(&mut self) -> Result<Option<Stream>, RpcError> {
-        let Some(acceptor) = &mut self.0 else { return Ok(None) };
-        Ok(acceptor.accept_bidirectional_stream().await.map_err(connection_error)?.map(split))
+        let Some(acceptor) = &mut self.bidirectional else { return Ok(None) };
+        let stream = acceptor.accept_bidirectional_stream().await.map_err(connection_error)?;
+        Ok(stream.map(|stream| split(stream, self.send_buffer_bytes)))
     }
 
     pub(super) async fn accept_receive(&mut self) -> Result<Option<super::ReceiveStream>, RpcError> {
-        let Some(acceptor) = &mut self.1 else { return Ok(None) };
+        let Some(acceptor) = &mut self.unidirectional else { return Ok(None) };
         let stream = acceptor.accept_receive_stream().await.map_err(connection_error)?;
         Ok(stream.map(|stream| super::ReceiveStream::Quic(stream.into())))
     }
 }
 
-fn split(stream: BidirectionalStream) -> Stream {
+fn split(stream: BidirectionalStream, send_buffer_bytes: u32) -> Stream {
     let (receive, send) = stream.split();
-    (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(send.into()))
+    (super::ReceiveStream::Quic(receive.into()), super::SendStream::Quic(SendStream::new(send, send_buffer_bytes)))
 }
 
 fn close(handle: &Handle, code: CloseCode) {

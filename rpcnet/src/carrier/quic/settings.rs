@@ -47,11 +47,18 @@ pub(super) fn limits(
     }
     limits
         .with_data_window(windows.connection)
-        .and_then(|limits| limits.with_max_send_buffer_size(SEND_BUFFER_BYTES))
+        .and_then(|limits| limits.with_max_send_buffer_size(send_buffer_bytes(settings)))
         .and_then(|limits| limits.with_bidirectional_local_data_window(windows.stream))
         .and_then(|limits| limits.with_bidirectional_remote_data_window(windows.stream))
         .and_then(|limits| limits.with_unidirectional_data_window(windows.stream))
         .map_err(refused)
+}
+
+/// Returns the size of a stream's send buffer, which holds data until it is acknowledged. It follows this end's window,
+/// because s2n-quic needs it before the peer's is known. Each stream that is not read takes this much memory, so
+/// s2n-quic's default of 4 MiB would be too expensive.
+pub(super) fn send_buffer_bytes(settings: &ConnectionSettings) -> u32 {
+    settings.stream_window_bytes.unwrap_or_default().max(STREAM_WINDOW_BYTES)
 }
 
 /// The maximum MTU to probe for outside of loopback, which is the MTU of Ethernet.
@@ -66,7 +73,3 @@ pub(super) const MTU_MAX_LOOPBACK: u16 = 16_000;
 /// which holds only two or three batches of packets. Each overflow loses a whole batch. With the default, streams of
 /// small items reached only 40% of the throughput, and large messages only half (`benches/peers`, one core each).
 pub(super) const RECEIVE_BUFFER_BYTES: usize = 4 * 1024 * 1024;
-
-/// The size of a stream's send buffer. It permits 10 MB/s with a round-trip time of 100 ms. Each response stream that
-/// is not read takes this much memory, so s2n-quic's default of 4 MiB would be too expensive.
-pub(super) const SEND_BUFFER_BYTES: u32 = STREAM_WINDOW_BYTES;

@@ -34,6 +34,7 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
             return "client disconnected: many connections of its address have a blocked network path";
         }
         let streamed = share.usage(Resource::Streamed).connection;
+        let streamed = if streamed / UNREAD_STREAMS_MAX <= carrier.send_buffer_bytes() { streamed } else { 0 };
         let is_stalled = share.progress.is_stalled(&mut since, streamed, carrier.path().stream_bytes(), progress_min);
         if carrier.has_old_gap(progress_min, STALL_CHECKS) || is_stalled {
             return "client disconnected: stall timeout while sending requests or reading responses";
@@ -67,3 +68,6 @@ const STALL_BYTES_PER_SECOND: usize = 1024;
 /// The maximum number of a peer's connections on which the carrier keeps trying to send without success. So many take
 /// little CPU time.
 const SPINNING_MAX: usize = 64;
+
+/// The number of send buffers with unread responses up to which a client counts as a slow reader.
+const UNREAD_STREAMS_MAX: usize = 8;

@@ -25,10 +25,7 @@ use futures::io::AsyncRead;
 use s2n_quic::{application, stream};
 
 use super::reassembly::ReadOffset;
-use crate::{
-    RpcError,
-    carrier::quic::{errors::stream_error, settings::SEND_BUFFER_BYTES},
-};
+use crate::{RpcError, carrier::quic::errors::stream_error};
 
 /// The receiving half of a stream. Dropping it asks the peer to stop sending.
 pub(crate) struct ReceiveStream {
@@ -100,10 +97,16 @@ impl From<stream::ReceiveStream> for ReceiveStream {
 /// does not treat the data as complete.
 pub(crate) struct SendStream {
     stream: stream::SendStream,
+    buffer_bytes: u32,
     finished: bool,
 }
 
 impl SendStream {
+    /// Wraps a stream whose send buffer has `buffer_bytes`.
+    pub(crate) fn new(stream: stream::SendStream, buffer_bytes: u32) -> Self {
+        Self { stream, buffer_bytes, finished: false }
+    }
+
     pub(crate) fn id(&self) -> u64 {
         self.stream.id()
     }
@@ -122,9 +125,9 @@ impl SendStream {
     pub(crate) fn unacknowledged(&mut self) -> usize {
         // No task waits for the result, so no waker is needed.
         match self.stream.poll_send_ready(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(Ok(available)) => (SEND_BUFFER_BYTES as usize).saturating_sub(available),
+            Poll::Ready(Ok(available)) => (self.buffer_bytes as usize).saturating_sub(available),
             Poll::Ready(Err(_)) => 0,
-            Poll::Pending => SEND_BUFFER_BYTES as usize,
+            Poll::Pending => self.buffer_bytes as usize,
         }
     }
 
@@ -157,12 +160,6 @@ impl Drop for SendStream {
             let _ = self.stream.reset(RESET);
             let _ = self.stream.poll_send_ready(&mut Context::from_waker(Waker::noop()));
         }
-    }
-}
-
-impl From<stream::SendStream> for SendStream {
-    fn from(stream: stream::SendStream) -> Self {
-        Self { stream, finished: false }
     }
 }
 
