@@ -79,8 +79,9 @@ impl ServerConfigBuilder {
         /// usually admits only its own user. A caller's [identity](crate::Context::peer_identity) is its user id, such
         /// as `uid:1000`, for `allow` and [`with_allowed_clients`](Self::with_allowed_clients).
         ///
-        /// The file remains when the server stops. The next server replaces it, unless a process still listens on it.
-        /// For a server without a certificate, start with [`without_tls`](crate::ServerConfig::without_tls).
+        /// The file remains when the server stops. The next server replaces it, unless a process still listens on it,
+        /// and keeps its owner, group and permissions. For a server without a certificate, start with
+        /// [`without_tls`](crate::ServerConfig::without_tls).
         ///
         /// ```no_run
         /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {

@@ -1,5 +1,7 @@
 //! Unix sockets.
 
+mod access;
+
 use std::{
     fs, io,
     os::{fd::OwnedFd, unix::fs::FileTypeExt},
@@ -10,10 +12,13 @@ use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::sockets::BACKLOG;
+use access::Access;
 
-/// Listens on `path`. Replaces a socket file on which no process listens any more, and no other file.
+/// Listens on `path`. Replaces a socket file on which no process listens any more, and no other file. The new file
+/// gets the owner, the group and the permissions of the replaced one.
 pub(crate) fn listen(path: &Path) -> io::Result<Socket> {
     let addr = SockAddr::unix(path)?;
+    let replaced = Access::of(path);
     if let Ok(file) = fs::symlink_metadata(path) {
         if !file.file_type().is_socket() {
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, "the path exists and is not a socket"));
@@ -26,6 +31,13 @@ pub(crate) fn listen(path: &Path) -> io::Result<Socket> {
     }
     let socket = open()?;
     socket.bind(&addr)?;
+    // No client can connect before `listen`.
+    if let Err(error) = replaced.and_then(|access| access.apply_to(path))
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        let path = path.display();
+        tracing::warn!(%error, %path, "cannot keep the owner and permissions of the socket file; set them again");
+    }
     socket.listen(BACKLOG)?;
     Ok(socket)
 }

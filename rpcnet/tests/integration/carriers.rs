@@ -288,3 +288,65 @@ async fn listeners_are_handed_over() {
         }
     }
 }
+
+#[tokio::test]
+async fn restart_keeps_the_owner_group_and_mode_of_a_socket_file() {
+    use std::{
+        fs,
+        os::unix::fs::{MetadataExt, PermissionsExt, chown},
+    };
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("rpc.sock");
+    let config = || ServerConfig::without_tls().with_unix_socket(&path);
+    let access = || path.metadata().map(|file| (file.uid(), file.gid(), file.mode() & 0o777)).expect("it exists");
+    let mut server = serve(config()).await;
+    let (own_uid, _, default_mode) = access();
+    // Only root can give a file away. For other users, the test covers the mode.
+    if own_uid == 0 {
+        chown(&path, Some(1), Some(2)).expect("permitted");
+    }
+    for mode in [0o660, 0o600] {
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("permitted");
+        let before = access();
+        server.shutdown_now().await;
+        server = serve(config()).await;
+        assert_eq!(access(), before);
+    }
+
+    // Anyone could have created another user's file in such a directory.
+    fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o1777)).expect("permitted");
+    server.shutdown_now().await;
+    let _server = serve(config()).await;
+    let (uid, _, mode) = access();
+    assert_eq!((uid, mode), (own_uid, if own_uid == 0 { default_mode } else { 0o600 }));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn restart_keeps_the_access_control_list_of_a_socket_file() {
+    use rustix::fs::{XattrFlags, getxattr, setxattr};
+
+    const ATTRIBUTE: &str = "system.posix_acl_access";
+    const NO_ID: u32 = u32::MAX;
+    // Linux's encoding of `user::rwx,user:UID:rw-,group::---,mask::rw-,other::---`: a version, then for each entry its
+    // tag, permissions and id.
+    let uid = rustix::process::geteuid().as_raw();
+    let entries = [(0x01_u16, 7_u16, NO_ID), (0x02, 6, uid), (0x04, 0, NO_ID), (0x10, 6, NO_ID), (0x20, 0, NO_ID)];
+    let mut list = 2_u32.to_le_bytes().to_vec();
+    for (tag, permissions, id) in entries {
+        list.extend(tag.to_le_bytes());
+        list.extend(permissions.to_le_bytes());
+        list.extend(id.to_le_bytes());
+    }
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("rpc.sock");
+    let config = || ServerConfig::without_tls().with_unix_socket(&path);
+    serve(config()).await.shutdown_now().await;
+    setxattr(&path, ATTRIBUTE, &list, XattrFlags::empty()).expect("a file system with access control lists");
+    let _server = serve(config()).await;
+    let mut kept = vec![0; list.len()];
+    getxattr(&path, ATTRIBUTE, &mut kept[..]).expect("a list");
+    assert_eq!(kept, list);
+}
