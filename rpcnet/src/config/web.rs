@@ -86,17 +86,34 @@ impl WebSettings {
     ) -> SocketAddr {
         let mut client = peer;
         for entry in lines.flat_map(|line| line.split(|byte| *byte == b',')).rev() {
-            let text = str::from_utf8(entry).unwrap_or_default().trim();
-            let addr = text.parse().or_else(|_| text.trim_matches(['[', ']']).parse().map(|ip| SocketAddr::new(ip, 0)));
-            match addr {
-                Ok(addr) if self.proxies.iter().any(|proxy| proxy.contains(&client.ip().to_canonical())) => {
-                    client = addr
-                }
+            let text = str::from_utf8(entry).unwrap_or("unknown").trim();
+            if text.is_empty() {
+                continue;
+            }
+            let is_from_proxy = self.proxies.iter().any(|proxy| proxy.contains(&client.ip().to_canonical()));
+            match forwarded_addr(text) {
+                Some(addr) if is_from_proxy => client = addr,
                 _ => break,
             }
         }
         client
     }
+}
+
+/// Parses an entry of `X-Forwarded-For`: an IP address, which may have quotes, brackets, an interface and a port.
+fn forwarded_addr(entry: &str) -> Option<SocketAddr> {
+    let ip = |text: &str| {
+        let without_interface = text.trim_matches(['[', ']']).split('%').next()?;
+        // An interface ends before the port.
+        let has_port = text.rsplit_once('%').is_some_and(|(_, interface)| interface.contains(':'));
+        without_interface.parse().ok().filter(|_| !has_port).map(|ip: IpAddr| ip.to_canonical())
+    };
+    let entry = entry.trim_matches('"');
+    if let Some(ip) = ip(entry) {
+        return Some(SocketAddr::new(ip, 0));
+    }
+    let (host, port) = entry.rsplit_once(':')?;
+    Some(SocketAddr::new(ip(host)?, port.parse().ok()?))
 }
 
 fn network(text: &str) -> Result<IpNet, ConfigError> {
@@ -138,6 +155,26 @@ mod tests {
         assert_eq!(client("[::ffff:10.0.0.1]:9", &["198.51.100.7:443"]), "198.51.100.7:443");
         assert_eq!(client("[::1]:9", &["[2001:db8::1]"]), "[2001:db8::1]:0");
         assert_eq!(client("10.0.0.1:9", &["1.1.1.1, unknown"]), "10.0.0.1:9");
+    }
+
+    #[test]
+    fn all_usual_forms_of_a_forwarded_address_are_read() {
+        let web = ServerConfig::without_tls().with_trusted_proxies(["10.0.0.1"]).check_web().expect("valid");
+        for (line, expected) in [
+            ("192.0.2.7,", "192.0.2.7:0"),
+            ("192.0.2.7 ,\t, ::ffff:10.0.0.1", "192.0.2.7:0"),
+            ("::ffff:192.0.2.7", "192.0.2.7:0"),
+            ("::ffff:192.0.2.7:5150", "192.0.2.7:5150"),
+            ("2001:db8::7", "[2001:db8::7]:0"),
+            ("\"[2001:db8::7]:5150\"", "[2001:db8::7]:5150"),
+            ("2001:db8:1:2:3:4:5:7:51500", "[2001:db8:1:2:3:4:5:7]:51500"),
+            ("fe80::7%eth0", "[fe80::7]:0"),
+            ("[fe80::7%eth0]:5150", "[fe80::7]:5150"),
+            ("192.0.2.7:http", "10.0.0.1:9"),
+        ] {
+            let client = web.client_addr(([10, 0, 0, 1], 9).into(), [line.as_bytes()].into_iter());
+            assert_eq!(client.to_string(), expected, "{line}");
+        }
     }
 
     #[test]
