@@ -1,4 +1,4 @@
-//! The settings of TLS 1.3, and the verification of certificates, for all carriers.
+//! The settings of TLS, and the verification of certificates, for all carriers.
 
 use std::sync::Arc;
 
@@ -59,17 +59,39 @@ pub(crate) fn client_tls(
     config: &ClientConfig,
     protocol: &[u8],
 ) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
+    client_tls_with(config, protocol, Versions::Tls13)
+}
+
+/// The versions of TLS that a client offers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Versions {
+    Tls13,
+    #[cfg(feature = "websocket")]
+    Tls12And13,
+}
+
+/// Like [`client_tls`], with a choice of versions.
+pub(crate) fn client_tls_with(
+    config: &ClientConfig,
+    protocol: &[u8],
+    versions: Versions,
+) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let settings = config.settings();
     if settings.is_without_tls {
         return Err(ConfigError::certificate(
             "this target needs TLS, but the client is `without_tls`: use `ClientConfig::builder()` and `with_ca_cert`",
         ));
     }
-    let provider = provider(&settings.connection.cipher_suites);
+    let suites = &settings.connection.cipher_suites;
+    let (provider, versions) = match versions {
+        Versions::Tls13 => (provider(suites), &[&rustls::version::TLS13][..]),
+        #[cfg(feature = "websocket")]
+        Versions::Tls12And13 => (provider_with_tls12(suites), rustls::ALL_VERSIONS),
+    };
     let verifier = verifier::ServerVerifier::new(settings);
     let log = verifier.log.clone();
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(versions)
         .map_err(refused)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
@@ -101,6 +123,31 @@ fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
         CipherSuite::ChaCha20Poly1305 => aws_lc_rs::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
     };
     Arc::new(CryptoProvider { cipher_suites: suites.iter().map(suite).collect(), ..aws_lc_rs::default_provider() })
+}
+
+#[cfg(feature = "websocket")]
+fn provider_with_tls12(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
+    use aws_lc_rs::cipher_suite as all;
+    let with_same_cipher = |suite: &CipherSuite| match suite {
+        CipherSuite::Aes128Gcm => {
+            [all::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, all::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]
+        }
+        CipherSuite::Aes256Gcm => {
+            [all::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, all::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384]
+        }
+        CipherSuite::ChaCha20Poly1305 => {
+            [all::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, all::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256]
+        }
+    };
+    let mut provider = Arc::unwrap_or_clone(provider(suites));
+    provider.cipher_suites.extend(suites.iter().flat_map(with_same_cipher));
+    Arc::new(provider)
+}
+
+/// Describes, for a server's log, the alert with which a client has ended its handshake.
+pub(crate) fn describe_client_alert(alert: u8) -> String {
+    let alert = rustls::AlertDescription::from(alert);
+    format!("the client sent the alert {alert:?}; check that it trusts this server's certificate and expects its name")
 }
 
 fn refused(error: rustls::Error) -> ConfigError {

@@ -42,6 +42,8 @@ pub(crate) struct ClientSettings {
     pub(crate) wait_for_ready: bool,
     #[cfg(feature = "tcp")]
     pub(crate) has_tcp_fallback: bool,
+    #[cfg(feature = "websocket")]
+    pub(crate) web: super::web_client::WebClientSettings,
     /// Whether the client trusts no certificate, and only connects to targets without TLS.
     pub(crate) is_without_tls: bool,
     /// The number of lanes (QUIC streams that carry small calls), or `None` to choose it based on the round-trip time.
@@ -85,6 +87,8 @@ impl ClientConfig {
             wait_for_ready: false,
             #[cfg(feature = "tcp")]
             has_tcp_fallback: true,
+            #[cfg(feature = "websocket")]
+            web: Default::default(),
             is_without_tls: false,
             probe_interval: None,
             lanes: None,
@@ -206,6 +210,8 @@ pub struct ClientConfigBuilder {
     wait_for_ready: bool,
     #[cfg(feature = "tcp")]
     has_tcp_fallback: bool,
+    #[cfg(feature = "websocket")]
+    pub(super) web: super::web_client::WebClientDraft,
     is_without_tls: bool,
     /// `None` unless the program has set it.
     probe_interval: Option<Option<Duration>>,
@@ -423,6 +429,8 @@ impl ClientConfigBuilder {
             wait_for_ready: self.wait_for_ready,
             #[cfg(feature = "tcp")]
             has_tcp_fallback: self.has_tcp_fallback,
+            #[cfg(feature = "websocket")]
+            web: self.web.check()?,
             is_without_tls: self.is_without_tls,
             probe_interval: self.probe_interval.unwrap_or(Some(PING_INTERVAL)),
             waits_for_silent_server: self.probe_interval.is_none(),

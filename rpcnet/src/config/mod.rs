@@ -18,11 +18,15 @@ mod macros;
 mod pem;
 mod pem_layout;
 mod places;
+#[cfg(feature = "websocket")]
+mod proxy;
 mod server;
 #[cfg(all(test, feature = "development"))]
 pub(crate) mod testing;
 #[cfg(feature = "websocket")]
 mod web;
+#[cfg(feature = "websocket")]
+mod web_client;
 
 use std::time::Duration;
 
@@ -42,6 +46,8 @@ pub(crate) use connection::ConnectionSettings;
 pub(crate) use limits::CALL_TIMEOUT;
 #[cfg(feature = "tcp")]
 pub(crate) use listeners::ListenAddr;
+#[cfg(feature = "websocket")]
+pub(crate) use proxy::Proxy;
 
 /// The timeout of calls whose channel and method set none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -176,6 +176,14 @@ impl Accounts {
         }
     }
 
+    /// Logs that a client has not completed its handshake. This is no warning, because a client that tries several
+    /// addresses or carriers abandons all but one.
+    pub(crate) fn log_abandoned_handshake(&self, peer: SocketAddr, cause: &str) {
+        if let Some(suppressed) = self.log_limit.next_line_at(tracing::Level::INFO, "handshake abandoned: ") {
+            tracing::info!(%peer, suppressed, "handshake abandoned: {cause}");
+        }
+    }
+
     /// Returns the number of a peer's connections.
     pub(crate) fn connections_of(&self, key: PeerKey) -> usize {
         self.peers.lock().get(&key).map_or(0, |account| account.used.get(Resource::Connections))

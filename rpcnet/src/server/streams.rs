@@ -3,9 +3,9 @@
 use std::{io, net::SocketAddr, sync::Arc};
 
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncBufReadExt, AsyncRead, AsyncWrite},
     net::TcpStream,
-    time::{sleep, timeout},
+    time::{Instant, error::Elapsed, sleep, timeout_at},
 };
 
 use super::{Server, ServerShared, io_thread};
@@ -133,14 +133,17 @@ impl Admitted {
     /// Serves the connection once `socket` is ready, unless that takes too long or the server stops.
     #[cfg(feature = "websocket")]
     pub(super) async fn serve_when(self, socket: impl Future<Output = Option<Socket>>) {
-        if let Some(socket) = in_time(&self.shared, socket).await {
-            self.serve(socket).await;
+        let deadline = Instant::now() + self.shared.config.settings().handshake_timeout;
+        match in_time(&self.shared, deadline, socket).await {
+            Ok(Some(socket)) => self.serve(socket).await,
+            Ok(None) => {}
+            Err(_) => self.shared.host.accounts.log_abandoned_handshake(self.peer.addr, TIMED_OUT),
         }
     }
 }
 
 /// Accepts connections until the server stops, or another process has taken over the socket. A server that drains
-/// closes them at once.
+/// only answers health checks.
 pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
     let accept = async {
         loop {
@@ -176,13 +179,14 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
     let accounts = &shared.host.accounts;
     match accepted {
         Accepted::Tcp { stream, uses_tls } => {
-            if accounts.admits_connection(peer.key, peer.addr)
+            // A health check needs the handshake to learn that the server drains. Clients are refused after it.
+            let answers_checks = cfg!(feature = "websocket") && shared.life().is_draining();
+            if (answers_checks || accounts.admits_connection(peer.key, peer.addr))
                 && let Some(slot) = accounts.admit_handshake(peer.key, peer.addr)
             {
                 let server = Arc::clone(shared);
                 shared.io_threads.spawn(async move {
-                    let established =
-                        in_time(&server, slot.in_turns(Box::pin(handshake(&server, stream, uses_tls, peer)))).await;
+                    let established = slot.in_turns(Box::pin(establish(&server, stream, uses_tls, peer))).await;
                     drop(slot);
                     if let Some((client, socket)) = established {
                         client.serve(socket).await;
@@ -202,28 +206,58 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
     }
 }
 
-async fn handshake(
+/// Makes the handshakes of a TCP connection within their timeout.
+async fn establish(
     shared: &Arc<ServerShared>,
     stream: std::net::TcpStream,
     uses_tls: bool,
+    peer: Peer,
+) -> Option<(Admitted, Socket)> {
+    let deadline = Instant::now() + shared.config.settings().handshake_timeout;
+    let mut socket = tcp::prepare(TcpStream::from_std(stream).ok()?);
+    // A connection without a single byte is a balancer's check of the port, and is not logged.
+    let first_byte = async { socket.fill_buf().await.ok()?.first().copied() };
+    in_time(shared, deadline, first_byte).await.ok().flatten()?;
+    let addr = peer.addr;
+    in_time(shared, deadline, handshake(shared, socket, uses_tls, peer)).await.unwrap_or_else(|_| {
+        shared.host.accounts.log_abandoned_handshake(addr, TIMED_OUT);
+        None
+    })
+}
+
+async fn handshake(
+    shared: &Arc<ServerShared>,
+    socket: Socket,
+    uses_tls: bool,
     mut peer: Peer,
 ) -> Option<(Admitted, Socket)> {
-    let stream = TcpStream::from_std(stream).ok()?;
     let (socket, is_qmux) = match uses_tls {
-        true => tcp::tls::accept(stream, &shared.config, &shared.host.accounts, &mut peer).await?,
-        false => (tcp::prepare(stream), false),
+        true => tcp::tls::accept(socket, &shared.config, &shared.host.accounts, &mut peer).await?,
+        false => (socket, false),
     };
     #[cfg(feature = "websocket")]
     if !is_qmux {
         return super::websocket::handshake(shared, socket, peer, uses_tls).await;
     }
-    is_qmux.then(|| Admitted::new(shared, peer).ok()).flatten().map(|client| (client, socket))
+    #[cfg(not(feature = "websocket"))]
+    if !is_qmux {
+        let reason = "the client names no protocol (ALPN); `wss://` needs the server's feature `websocket`";
+        shared.host.accounts.log(peer.addr, "TLS handshake failed: ", reason);
+        return None;
+    }
+    Some((Admitted::new(shared, peer).ok()?, socket))
 }
 
-/// Runs a handshake until its timeout, or until the server stops.
-async fn in_time<T>(shared: &ServerShared, handshake: impl Future<Output = Option<T>>) -> Option<T> {
+/// Runs a step of a handshake until `deadline`. Returns `None` if the step fails or the server stops.
+async fn in_time<T>(
+    shared: &ServerShared,
+    deadline: Instant,
+    step: impl Future<Output = Option<T>>,
+) -> Result<Option<T>, Elapsed> {
     tokio::select! {
-        ended = timeout(shared.config.settings().handshake_timeout, handshake) => ended.ok().flatten(),
-        () = shared.life().stopped() => None,
+        ended = timeout_at(deadline, step) => ended,
+        () = shared.life().stopped() => Ok(None),
     }
 }
+
+const TIMED_OUT: &str = "TLS or HTTP exceeded the handshake timeout";

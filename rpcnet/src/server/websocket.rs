@@ -1,4 +1,5 @@
-//! Answers the HTTP requests of WebSocket clients, on the server's own listeners and inside other HTTP servers.
+//! Answers the HTTP requests of WebSocket clients and health checks, on the server's own listeners and inside other
+//! HTTP servers.
 
 use std::{
     convert::Infallible,
@@ -10,8 +11,8 @@ use std::{
 };
 
 use hyper::{
-    Request, Response, StatusCode,
-    header::{CONNECTION, CONTENT_TYPE, HeaderValue, ORIGIN},
+    Method, Request, Response, StatusCode,
+    header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderValue, ORIGIN},
     http::Extensions,
     server::conn::http1,
     service::service_fn,
@@ -25,7 +26,10 @@ use crate::{
     Carrier, ErrorKind,
     carrier::{
         qmux::{PROTOCOL, Peer},
-        tcp::{Socket, buffered, websocket},
+        tcp::{
+            Socket, buffered,
+            websocket::{self, InvalidUpgrade},
+        },
     },
     limits::Refusal,
     peer_text::printable,
@@ -34,6 +38,9 @@ use crate::{
 
 /// A tower service that accepts rpcnet's WebSocket clients inside an HTTP server, such as axum or hyper. Requires the
 /// feature `websocket`.
+///
+/// A request without an upgrade is a health check, and gets the status 200 or 503 for the server's
+/// [readiness](Server::readiness).
 ///
 /// The HTTP server must support upgrades of HTTP/1.1, and should set `TCP_NODELAY`. Clients have no identity, so
 /// methods with `allow` refuse them. [`with_allowed_origins`](crate::ServerConfigBuilder::with_allowed_origins) and
@@ -111,7 +118,16 @@ pub(super) async fn handshake(
         ready(Ok::<_, Infallible>(response))
     });
     let connection = http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).serve_connection(TokioIo::new(socket), service);
-    connection.with_upgrades().await.ok()?;
+    if let Err(error) = connection.with_upgrades().await {
+        // Other errors mean that the peer has left, as health checks do once they have read the status.
+        if error.is_parse() {
+            let reason = format_args!("{error}; check the client's port and scheme, and that proxies use HTTP/1.1");
+            shared.host.accounts.log(peer.addr, UPGRADE_FAILED, reason);
+        } else if error.is_incomplete_message() {
+            shared.host.accounts.log_abandoned_handshake(peer.addr, "the client closed the connection during HTTP");
+        }
+        return None;
+    }
     let (client, upgrade) = accepted.into_inner()?;
     Some((client, websocket::serve(TokioIo::new(upgrade.await.ok()?))))
 }
@@ -124,18 +140,24 @@ fn answer<B>(
     uses_tls: bool,
     accept: impl FnOnce(Admitted, OnUpgrade),
 ) -> Response<String> {
-    let (Some(response), Some(upgrade)) = (websocket::accept(&request), request.extensions_mut().remove()) else {
-        let text =
-            format!("this is an rpcnet server: connect with WebSocket over HTTP/1.1 and the subprotocol {PROTOCOL}");
-        return refusal(StatusCode::BAD_REQUEST, text);
-    };
-    let (web, accounts, headers) = (&shared.config.settings().listeners.web, &shared.host.accounts, request.headers());
+    if !websocket::is_handshake(&request) && [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method()) {
+        return health(shared);
+    }
+    let upgrade: Option<OnUpgrade> = request.extensions_mut().remove();
+    let web = &shared.config.settings().listeners.web;
+    let accounts = &shared.host.accounts;
+    let headers = request.headers();
     let addr = web.client_addr(peer.addr, headers.get_all("x-forwarded-for").iter().map(HeaderValue::as_bytes));
+    let (response, upgrade) = match (websocket::accept(&request), upgrade) {
+        (Ok(response), Some(upgrade)) => (response, upgrade),
+        (Ok(_), None) => return reject(shared, addr, InvalidUpgrade::Unsupported),
+        (Err(reason), _) => return reject(shared, addr, reason),
+    };
     if let Some(origin) = headers.get_all(ORIGIN).iter().find(|origin| !web.allows_origin(origin.as_bytes())) {
         let origin = printable(&String::from_utf8_lossy(origin.as_bytes()));
         accounts.refusals.count(Refusal::PermissionDenied);
         accounts.log(addr, "client refused: `with_allowed_origins` does not contain ", origin);
-        return refusal(StatusCode::FORBIDDEN, "connection refused: this origin is not allowed".to_owned());
+        return plain_text(StatusCode::FORBIDDEN, "connection refused: this origin is not allowed".to_owned());
     }
     let peer = Peer { certificates: peer.certificates.clone(), ..Peer::new(Carrier::WebSocket, addr) };
     match if uses_tls { Admitted::new(shared, peer) } else { Admitted::without_tls(shared, peer, None) } {
@@ -143,17 +165,40 @@ fn answer<B>(
             accept(client, upgrade);
             response
         }
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => refusal(StatusCode::FORBIDDEN, error.to_string()),
-        Err(error) => refusal(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            plain_text(StatusCode::FORBIDDEN, error.to_string())
+        }
+        Err(error) => plain_text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     }
 }
 
-fn refusal(status: StatusCode, text: String) -> Response<String> {
+/// Answers a health check. The reasons are left out, because anyone can ask.
+fn health(shared: &ServerShared) -> Response<String> {
+    let mut response = match shared.readiness() {
+        Ok(()) => plain_text(StatusCode::OK, "ready".to_owned()),
+        Err(_) => plain_text(StatusCode::SERVICE_UNAVAILABLE, "not ready".to_owned()),
+    };
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+/// Logs an invalid handshake, and returns its response.
+fn reject(shared: &ServerShared, addr: SocketAddr, reason: InvalidUpgrade) -> Response<String> {
+    shared.host.accounts.log(addr, UPGRADE_FAILED, reason);
+    let text = format!("this is an rpcnet server, for WebSocket with the subprotocol {PROTOCOL}: {reason}");
+    let mut response = plain_text(StatusCode::BAD_REQUEST, text);
+    reason.apply_to(&mut response);
+    response
+}
+
+fn plain_text(status: StatusCode, text: String) -> Response<String> {
     let mut response = Response::new(text + "\n");
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
     response
 }
+
+const UPGRADE_FAILED: &str = "WebSocket upgrade failed: ";
 
 /// The maximum size of a request's head, which may contain the cookies of a browser.
 const HEAD_BYTES_MAX: usize = 32 * 1024;

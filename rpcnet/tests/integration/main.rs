@@ -72,3 +72,5 @@ mod streams;
 mod targets;
 #[cfg(feature = "reflection")]
 mod usage;
+#[cfg(feature = "websocket")]
+mod web;

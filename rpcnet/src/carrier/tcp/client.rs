@@ -5,12 +5,13 @@ use std::{io, net::SocketAddr};
 use socket2::Type;
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::{buffered, tls};
+use super::{buffered, prepare, tls};
 use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
         Connected,
         qmux::{self, PROTOCOL, Peer, Role},
+        tls::Versions,
     },
     sys::{sockets, unix},
     target::Route,
@@ -25,16 +26,12 @@ pub(in crate::carrier) async fn connect(
 ) -> Result<Connected, RpcError> {
     let peer = &mut Peer::new(route.carrier(), addr);
     let socket = match route {
-        Route::Any | Route::Tcp => tls::connect(open(addr, config).await?, PROTOCOL, server_name, config, peer).await?,
-        #[cfg(feature = "websocket")]
-        Route::WebSocket { is_secure, host, path } => {
-            let stream = open(addr, config).await?;
-            let socket = match is_secure {
-                true => tls::connect(stream, super::websocket::HTTP, server_name, config, peer).await?,
-                false => super::prepare(stream),
-            };
-            super::websocket::connect(socket, host, &path.0).await?
+        Route::Any | Route::Tcp => {
+            let socket = prepare(open(addr, config).await?);
+            tls::connect(socket, PROTOCOL, Versions::Tls13, server_name, config, peer).await?
         }
+        #[cfg(feature = "websocket")]
+        Route::WebSocket { .. } => super::websocket::connect(route, addr, server_name, config, peer).await?,
         #[cfg(not(feature = "websocket"))]
         Route::WebSocket { .. } => return Err(not_opened(Carrier::WebSocket, io::ErrorKind::Unsupported.into())),
         Route::Unix(path) => buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?),
@@ -45,7 +42,7 @@ pub(in crate::carrier) async fn connect(
     Ok(connected)
 }
 
-async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStream, RpcError> {
+pub(super) async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStream, RpcError> {
     let opened = async {
         let socket = sockets::open(config.settings().bind_addr.unwrap_or(to), Type::STREAM)?;
         let mut to = to;

@@ -3,33 +3,39 @@
 use std::io;
 
 use rustls::{AlertDescription, CommonState};
-use tokio::{net::TcpStream, time::timeout};
+use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{LINGER_TIME, Socket, linger, prepare, socket_error};
+use super::{LINGER_TIME, Socket, linger, socket_error};
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, ServerConfig,
     carrier::{
         qmux::{PROTOCOL, Peer},
-        tls,
+        tls::{self, Versions},
     },
     limits::{Accounts, Refusal},
+    peer_text::printable,
 };
 
 /// Makes a client's handshake for `protocol`, and stores the server's certificates in `peer`.
 pub(super) async fn connect(
-    stream: TcpStream,
+    socket: Socket,
     protocol: &str,
+    versions: Versions,
     server_name: &str,
     config: &ClientConfig,
     peer: &mut Peer,
 ) -> Result<Socket, RpcError> {
     let name = tls::server_name(server_name)?.to_owned();
-    let (settings, log) = tls::client_tls(config, protocol.as_bytes())?;
-    let rejected = |reason| RpcError::new(ErrorKind::Tls, Executed::No, reason);
-    let connected = TlsConnector::from(settings).connect(name, prepare(stream)).await;
-    let mut stream =
-        connected.map_err(|error| log.reason(server_name).map_or_else(|| socket_error(error), rejected))?;
+    let (settings, log) = tls::client_tls_with(config, protocol.as_bytes(), versions)?;
+    let explain = |error| match log.reason(server_name) {
+        Some(reason) => RpcError::new(ErrorKind::Tls, Executed::No, reason),
+        None if protocol != PROTOCOL && versions == Versions::Tls13 && may_lack_tls13(&error) => {
+            socket_error(error).followed_by("; a proxy that only has TLS 1.2 needs `with_websocket_tls12`")
+        }
+        None => socket_error(error),
+    };
+    let mut stream = TlsConnector::from(settings).connect(name, socket).await.map_err(explain)?;
     let session = stream.get_mut().1;
     // HTTP servers need not support ALPN.
     if protocol == PROTOCOL && session.alpn_protocol().is_none() {
@@ -40,9 +46,9 @@ pub(super) async fn connect(
 }
 
 /// Makes a server's handshake, and stores the client's certificates in `peer`. Returns the socket, and whether it
-/// contains QMux instead of HTTP. Counts and logs a rejected certificate.
+/// contains QMux instead of HTTP. Logs a failure, and counts a rejected certificate.
 pub(crate) async fn accept(
-    stream: TcpStream,
+    socket: Socket,
     config: &ServerConfig,
     accounts: &Accounts,
     peer: &mut Peer,
@@ -53,7 +59,7 @@ pub(crate) async fn accept(
         super::websocket::HTTP.as_bytes(),
     ];
     let (settings, rejection) = tls::server_tls(config, &protocols).ok()?;
-    match TlsAcceptor::from(settings).accept(prepare(stream)).into_fallible().await {
+    match TlsAcceptor::from(settings).accept(socket).into_fallible().await {
         Ok(mut stream) => {
             let session = stream.get_mut().1;
             let is_qmux = session.alpn_protocol() == Some(PROTOCOL.as_bytes());
@@ -69,10 +75,32 @@ pub(crate) async fn accept(
                 accounts.refusals.count(Refusal::Certificate);
                 accounts.log(peer.addr, "client refused: ", reason);
                 let _ = timeout(LINGER_TIME, linger(&mut stream)).await;
+            } else {
+                log_failure(accounts, peer, &error);
             }
             None
         }
     }
+}
+
+fn log_failure(accounts: &Accounts, peer: &Peer, error: &io::Error) {
+    let reason = match cause(error) {
+        None => return accounts.log_abandoned_handshake(peer.addr, "the client closed the connection during TLS"),
+        Some(rustls::Error::AlertReceived(alert)) => tls::describe_client_alert((*alert).into()),
+        Some(rustls::Error::InvalidMessage(_)) => "the client does not use TLS; check its port and scheme".to_owned(),
+        Some(rustls::Error::NoApplicationProtocol) => "the client offers no protocol (ALPN) of this server".to_owned(),
+        Some(other) => format!("{other}; check that the client supports TLS 1.3 and a common cipher suite"),
+    };
+    accounts.log(peer.addr, "TLS handshake failed: ", printable(&reason));
+}
+
+/// Returns whether a server without TLS 1.3 causes this error.
+fn may_lack_tls13(error: &io::Error) -> bool {
+    use AlertDescription::{HandshakeFailure, ProtocolVersion};
+    matches!(
+        cause(error),
+        Some(rustls::Error::PeerIncompatible(_) | rustls::Error::AlertReceived(HandshakeFailure | ProtocolVersion))
+    )
 }
 
 fn established<D>(session: &mut rustls::ConnectionCommon<D>, peer: &mut Peer) {

@@ -186,6 +186,10 @@ async fn resolve(target: &Target, config: &ClientConfig) -> Result<Vec<SocketAdd
     if config.settings().connection.simulated_network {
         return target.resolve_simulated().await;
     }
+    #[cfg(feature = "websocket")]
+    if let Some(proxy) = config.proxy_for(target.route()) {
+        return proxy.target.resolve().await.map_err(|error| error.at(proxy).at(target));
+    }
     let _ = config;
     target.resolve().await
 }

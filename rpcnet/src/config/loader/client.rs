@@ -49,6 +49,14 @@ section! { "client", ClientConfig, ClientConfigBuilder, [
     }),
     with_feature!("system-roots", "system_roots", |builder, value| Ok(builder.with_system_roots(value.parse()?))),
     ("server_name", |builder, value| Ok(builder.with_server_name(value.string()?))),
+    with_feature!("websocket", "websocket_headers", |builder, value| {
+        let headers = value.headers()?.into_iter();
+        Ok(headers.fold(builder, |builder, (name, value)| builder.with_websocket_header(name, value)))
+    }),
+    with_feature!("websocket", "websocket_proxy", |builder, value| {
+        Ok(builder.with_websocket_proxy(Some(value.string()?).filter(|url| *url != "none")))
+    }),
+    with_feature!("websocket", "websocket_tls12", |builder, value| Ok(builder.with_websocket_tls12(value.parse()?))),
     ("timeout", |builder, value| Ok(builder.with_timeout(value.duration()?))),
     ("connect_timeout", |builder, value| Ok(builder.with_connect_timeout(value.duration()?))),
     ("reconnect_backoff", |builder, value| {

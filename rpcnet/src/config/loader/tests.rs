@@ -144,6 +144,17 @@ fn the_example_in_the_book_has_every_key() {
     let _builders = (server::load(&input).expect("valid values"), client::load(&input).expect("valid values"));
 }
 
+#[cfg(feature = "websocket")]
+#[test]
+fn websocket_headers_may_have_spaces_and_padding() {
+    let file = "[client]\nwithout_tls = true\nwebsocket_headers = { Accept = 'a, b' }";
+    let headers = |builder: ClientConfigBuilder| builder.build().expect("valid").settings().web.headers.clone();
+    assert_eq!(headers(client(file, &[]))["accept"], "a, b");
+    let variable = [("RPCNET_CLIENT_WEBSOCKET_HEADERS", "authorization=Basic YQ==, x-zone=eu")];
+    assert_eq!(headers(client(file, &variable))["authorization"], "Basic YQ==");
+    assert_eq!(headers(client(file, &variable).with_websocket_header("x-own", "1")).len(), 1);
+}
+
 #[test]
 fn a_missing_file_is_an_error() {
     let error = ServerConfig::from_file("nowhere.toml").expect_err("no such file").to_string();

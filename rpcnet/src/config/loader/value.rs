@@ -86,6 +86,17 @@ impl Value {
         Ok(self.strings().into_iter().map(pair).collect::<Result<_, _>>()?)
     }
 
+    /// Returns the names and values of HTTP headers. Unlike in a [table](Self::table), a value in text may contain both
+    /// spaces and `=`. An empty table is an error.
+    pub fn headers(&self) -> Parsed<Vec<(&str, &str)>> {
+        let pairs: Option<Vec<_>> = self.strings().into_iter().map(|pair| pair.split_once('=')).collect();
+        match pairs {
+            None => Err("expected pairs such as `x-api-key=VALUE`".to_owned()),
+            Some(pairs) if pairs.is_empty() => Err(EMPTY.to_owned()),
+            Some(pairs) => Ok(pairs.into_iter().map(|(name, value)| (name.trim(), value)).collect()),
+        }
+    }
+
     /// Returns the elements of a list as values.
     pub fn elements(&self) -> Vec<Self> {
         let element = |text: &str| Self::text(text.to_owned()).relative_to(self.directory.as_deref());
