@@ -2,7 +2,10 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use s2n_quic::provider::event::{ConnectionInfo, ConnectionMeta as Meta, Subscriber, events};
+use s2n_quic::{
+    connection::Error,
+    provider::event::{ConnectionInfo, ConnectionMeta as Meta, Subscriber, events},
+};
 use s2n_quic_core::transport;
 
 use super::{
@@ -11,8 +14,12 @@ use super::{
     workarounds::{Paths, system_ports},
 };
 use crate::{
-    carrier::{Path, tls::Rejection},
-    limits::{CountedConnection, Refusal},
+    carrier::{
+        Path,
+        tls::{Rejection, describe_client_alert},
+    },
+    limits::{Accounts, CountedConnection, Refusal},
+    peer_text::printable,
 };
 
 /// Receives the events of an endpoint.
@@ -38,7 +45,17 @@ pub(super) struct Record {
     pub(super) paths: Paths,
     /// The [`Admission`] slot of a handshake with a token, until the handshake completes.
     pub(super) slot: Option<Arc<()>>,
+    handshake: Handshake,
     _counted: Option<CountedConnection>,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Handshake {
+    #[default]
+    InProgress,
+    /// TLS has failed at this end, which is logged already.
+    Failed,
+    Complete,
 }
 
 impl Record {
@@ -76,14 +93,26 @@ impl Subscriber for Recorder {
     }
 
     fn on_tls_handshake_failed(&mut self, record: &mut Record, _: &Meta, failed: &events::TlsHandshakeFailed<'_>) {
+        record.handshake = Handshake::Failed;
+        let (Some((Admission { accounts, .. }, rejection)), Some(addr)) = (&self.server, record.addr) else { return };
         let error: Option<&transport::Error> = failed.error.downcast_ref();
-        if self.records_certificates
-            && let (Some((Admission { accounts, .. }, rejection)), Some(addr)) = (&self.server, record.addr)
-            && let Some(reason) = error.and_then(|error| rejection.take(tls_alert(error.code.as_u64())?))
-        {
+        let alert = error.and_then(|error| tls_alert(error.code.as_u64()));
+        if let Some(reason) = alert.filter(|_| self.records_certificates).and_then(|alert| rejection.take(alert)) {
             accounts.refusals.count(Refusal::Certificate);
             accounts.log(addr, "client refused: ", reason);
+            return;
         }
+        let cause = match alert {
+            Some(alert) => format!("TLS alert {:?}", rustls::AlertDescription::from(alert)),
+            None => printable(&failed.error.to_string()),
+        };
+        let advice = "check that it is an rpcnet client with a common cipher suite";
+        accounts.log(addr, HANDSHAKE_FAILED, format_args!("{cause}; {advice}"));
+    }
+
+    fn on_handshake_status_updated(&mut self, record: &mut Record, _: &Meta, _: &events::HandshakeStatusUpdated) {
+        // The first status is "complete".
+        record.handshake = Handshake::Complete;
     }
 
     fn on_transport_parameters_received(
@@ -128,10 +157,31 @@ impl Subscriber for Recorder {
     }
 
     fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {
-        if let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr)
-            && matches!(closed.error, s2n_quic::connection::Error::IdleTimerExpired { .. })
-        {
-            accounts.log_lost(peer);
+        let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr) else { return };
+        match (record.handshake, closed.error) {
+            (Handshake::Complete, Error::IdleTimerExpired { .. }) => accounts.log_lost(peer),
+            (Handshake::InProgress, error) => log_handshake(accounts, peer, error),
+            _ => {}
         }
     }
 }
+
+/// Logs why a connection has ended during its handshake.
+fn log_handshake(accounts: &Accounts, peer: SocketAddr, error: Error) {
+    match error {
+        Error::IdleTimerExpired { .. } | Error::MaxHandshakeDurationExceeded { .. } => {
+            accounts.log_abandoned_handshake(peer, "QUIC timed out; check that firewalls allow UDP in both directions");
+        }
+        Error::Transport { code, initiator, .. } if code != transport::Error::APPLICATION_ERROR.code => {
+            let cause = match tls_alert(code.as_u64()) {
+                Some(alert) if initiator.is_remote() => describe_client_alert(alert),
+                _ => printable(&error.to_string()),
+            };
+            accounts.log(peer, HANDSHAKE_FAILED, cause);
+        }
+        // One of the ends has closed the connection without a fault.
+        _ => {}
+    }
+}
+
+const HANDSHAKE_FAILED: &str = "QUIC handshake failed: ";
