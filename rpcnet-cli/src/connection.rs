@@ -58,6 +58,20 @@ pub(crate) struct ConnectionOptions {
     #[arg(long, value_name = "NAME", requires = "trust", env = "RPCNET_CLIENT_SERVER_NAME")]
     server_name: Option<String>,
 
+    /// HTTP headers for a proxy in front of a `ws://` or `wss://` server, separated by commas; put secrets into the
+    /// variable, because other users can see command lines
+    #[arg(long, value_name = "NAME=VALUE", env = "RPCNET_CLIENT_WEBSOCKET_HEADERS", hide_env_values = true)]
+    websocket_headers: Option<String>,
+
+    /// HTTP proxy for `ws://` and `wss://`, or `none` [default: from `HTTPS_PROXY` and similar variables]
+    #[arg(long, value_name = "URL", env = "RPCNET_CLIENT_WEBSOCKET_PROXY", hide_env_values = true)]
+    websocket_proxy: Option<String>,
+
+    /// Also accept TLS 1.2 for `wss://`
+    #[arg(long, env = "RPCNET_CLIENT_WEBSOCKET_TLS12")]
+    #[arg(value_parser = |text: &str| Value::from_variable(text).parse::<bool>())]
+    websocket_tls12: bool,
+
     /// Timeout for the command, such as `500ms` or `1m 30s`
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     timeout: Duration,
@@ -146,6 +160,18 @@ impl ConnectionOptions {
         if let Some(name) = self.server_name.as_deref().map(Value::from_variable) {
             builder = builder.with_server_name(name.string().map_err(invalid("--server-name"))?);
         }
+        if let Some(headers) = self.websocket_headers.as_deref().map(Value::from_variable) {
+            let headers =
+                headers.headers().map_err(invalid("--websocket-headers or RPCNET_CLIENT_WEBSOCKET_HEADERS"))?;
+            for (name, value) in headers {
+                builder = builder.with_websocket_header(name, value);
+            }
+        }
+        if let Some(proxy) = self.websocket_proxy.as_deref().map(Value::from_variable) {
+            let url = proxy.string().map_err(invalid("--websocket-proxy"))?;
+            builder = builder.with_websocket_proxy(Some(url).filter(|url| *url != "none"));
+        }
+        builder = builder.with_websocket_tls12(self.websocket_tls12);
         builder.with_connect_timeout(self.timeout).with_timeout(self.timeout).build()
     }
 }

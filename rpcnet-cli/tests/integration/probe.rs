@@ -51,6 +51,17 @@ async fn reaches_a_server_with_each_scheme() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn websocket_options_reach_the_handshake() -> TestResult {
+    let server = start(ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0")).await?;
+    let addr = server.plaintext_websocket_addr().ok_or("no listener")?.to_string();
+    let url = format!("ws://{addr}");
+    check(&[&url, "--websocket-proxy", "none", "--websocket-tls12"], 0, "alive")?;
+    check(&[&url, "--websocket-headers", "origin=https://app.example"], 1, "403 Forbidden")?;
+    // The server opens no tunnels.
+    check(&[&url, "--websocket-proxy", &addr], 1, "the tunnel failed with HTTP status 400")
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_full_server_is_alive() -> TestResult {
     let server = start(ServerConfig::development().with_max_connections(1)).await?;
     let _client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
