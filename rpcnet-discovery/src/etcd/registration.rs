@@ -51,7 +51,10 @@ pub struct EtcdRegistration {
 
 impl EtcdRegistration {
     /// Creates a registration at the key that consists of `prefix` and the worker's name. Clients see the worker's
-    /// name, address and tags.
+    /// name, target and tags.
+    ///
+    /// The query of a URL is not stored, because it may contain a secret. Clients ignore targets without TLS, which are
+    /// `ws://` and `unix:`.
     pub fn new(etcd: &Etcd, prefix: &str, worker: WorkerInfo) -> Self {
         let key = format!("{prefix}{}", worker.id);
         Self { client: etcd.client.clone(), key, worker, ttl: TTL }

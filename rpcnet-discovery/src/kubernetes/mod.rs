@@ -53,8 +53,11 @@ pub struct KubernetesWorkers {
 }
 
 impl KubernetesWorkers {
-    /// Creates a source for the pods of a service. `port_name` is the name of a UDP port of the service, or empty if
-    /// the port has no name.
+    /// Creates a source for the pods of a service. `port_name` is the name of a port of the service, or empty if the
+    /// port has no name.
+    ///
+    /// Clients connect to a UDP port with QUIC, and to a TCP port with `tcp://`, which requires the feature `tcp` of
+    /// the crate `rpcnet`.
     pub fn new(service: impl Into<String>, port_name: impl Into<String>) -> Self {
         let (service, port_name) = (service.into(), port_name.into());
         Self { service, port_name, namespace: None, api_server: None, tags: Tags::default() }

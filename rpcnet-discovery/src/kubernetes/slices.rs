@@ -67,16 +67,22 @@ impl FromIterator<EndpointSlice> for Slices {
 
 impl Service<'_> {
     /// Returns the worker at an endpoint, or `None` if the endpoint does not serve.
-    fn worker(&self, endpoint: &Endpoint, port: u16) -> Option<WorkerInfo> {
+    fn worker(&self, endpoint: &Endpoint, port: Port) -> Option<WorkerInfo> {
         let conditions = endpoint.conditions.clone().unwrap_or_default();
         // `ready` is usually false for terminating pods, and true for all pods with `publishNotReadyAddresses`.
         if !conditions.serving.or(conditions.ready).unwrap_or(true) {
             return None;
         }
         // Use only the first address, because Kubernetes defines no meaning for the others.
-        let addr = SocketAddr::new(endpoint.addresses.first()?.parse::<IpAddr>().ok()?, port);
+        let addr = SocketAddr::new(endpoint.addresses.first()?.parse::<IpAddr>().ok()?, port.number());
         let pod = endpoint.target_ref.as_ref().and_then(|target| NodeId::new(target.name.as_deref()?).ok());
-        let mut worker = WorkerInfo::new(pod.unwrap_or_else(|| NodeId::from_addr(addr)), addr);
+        let id = pod.unwrap_or_else(|| NodeId::from_addr(addr));
+        let mut worker = match port {
+            Port::Udp(_) => WorkerInfo::new(id, addr),
+            Port::Tcp(_) => WorkerInfo::from_target(id, format!("tcp://{addr}")),
+        };
+        // Without the feature `tcp` of rpcnet, the target is invalid and has no address.
+        worker.addr = addr;
         worker.server_name = Some(Arc::clone(&self.server_name));
         worker.draining = conditions.terminating.unwrap_or(false);
         let with_zone = endpoint.zone.as_ref().and_then(|zone| self.tags.with("zone", zone).ok());
@@ -89,11 +95,32 @@ fn name(slice: &EndpointSlice) -> String {
     slice.metadata.name.clone().unwrap_or_default()
 }
 
-/// Returns the UDP port with this name. `name` is empty if the service has a single port without a name.
-fn port(slice: &EndpointSlice, name: &str) -> Option<u16> {
-    let mut ports = slice.ports.iter().flatten().filter(|port| port.protocol.as_deref() == Some("UDP"));
-    let port = ports.find(|port| port.name.as_deref().unwrap_or_default() == name)?;
-    port.port?.try_into().ok()
+/// A port of a service, with its protocol.
+#[derive(Clone, Copy, Debug)]
+enum Port {
+    Udp(u16),
+    Tcp(u16),
+}
+
+impl Port {
+    fn number(self) -> u16 {
+        match self {
+            Self::Udp(number) | Self::Tcp(number) => number,
+        }
+    }
+}
+
+/// Returns the UDP or TCP port with this name. `name` is empty if the service has a single port without a name.
+///
+/// Kubernetes ensures that the names of a slice's ports are unique.
+fn port(slice: &EndpointSlice, name: &str) -> Option<Port> {
+    let port = slice.ports.iter().flatten().find(|port| port.name.as_deref().unwrap_or_default() == name)?;
+    let number = port.port?.try_into().ok()?;
+    match port.protocol.as_deref() {
+        Some("UDP") => Some(Port::Udp(number)),
+        Some("TCP") | None => Some(Port::Tcp(number)),
+        Some(_) => None,
+    }
 }
 
 /// The maximum number of slices. Kubernetes creates a slice for each 100 pods, unless configured otherwise.
@@ -151,6 +178,22 @@ mod tests {
             "10.0.0.4:7443 10.0.0.4:7443 - draining",
         ];
         assert_eq!(check([slice("1", "calls", endpoints)]), expected);
+    }
+
+    #[test]
+    fn protocol_of_the_port_chooses_the_carrier() {
+        let service = Service { port_name: "calls", server_name: "workers.svc".into(), tags: &Tags::default() };
+        for (protocol, expected) in [
+            (Some("UDP"), Some("[fd00::1]:7443 (workers.svc)")),
+            (Some("TCP"), Some("tcp://[fd00::1]:7443 (workers.svc)")),
+            (None, Some("tcp://[fd00::1]:7443 (workers.svc)")),
+            (Some("SCTP"), None),
+        ] {
+            let mut slice = slice("1", "calls", json!([{"addresses": ["fd00::1"]}]));
+            slice.ports.as_mut().expect("two ports")[1].protocol = protocol.map(str::to_owned);
+            let workers = Slices::from_iter([slice]).workers(&service);
+            assert_eq!(workers.first().map(|worker| worker.target().to_string()).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl<'a> Watch<'a> {
         let mistake = if self.slices.is_empty() {
             Some("the service does not exist: check its name and its namespace")
         } else {
-            self.slices.lack_port(self.service.port_name).then_some("the service has no UDP port with this name")
+            self.slices.lack_port(self.service.port_name).then_some("the service has no TCP or UDP port with this name")
         };
         if let Some(mistake) = mistake.filter(|_| mistake != self.mistake) {
             let (service, port) = (&*self.service.server_name, self.service.port_name);

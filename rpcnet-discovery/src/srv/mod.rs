@@ -56,6 +56,7 @@ pub struct SrvWorkers {
     name: Arc<str>,
     server_name: Arc<str>,
     name_servers: Vec<SocketAddr>,
+    is_tcp_only: bool,
     tags: Tags,
 }
 
@@ -71,13 +72,21 @@ impl SrvWorkers {
         let server_name = server_name(name).map_err(|reason| {
             ConfigError::setting("SrvWorkers::new", format!("invalid name of SRV records: {name:?}: {reason}"))
         })?;
-        Ok(Self { name: name.into(), server_name, name_servers: Vec::new(), tags: Tags::default() })
+        Ok(Self { name: name.into(), server_name, name_servers: Vec::new(), is_tcp_only: false, tags: Tags::default() })
     }
 
     /// Sets the name servers, such as `127.0.0.1:8600` for Consul (default: the system's name servers).
     #[must_use]
     pub fn with_name_servers(mut self, addrs: impl IntoIterator<Item = SocketAddr>) -> Self {
         self.name_servers = addrs.into_iter().collect();
+        self
+    }
+
+    /// Sets whether clients connect with `tcp://` instead of trying QUIC first (default: `false`, also for a name with
+    /// `_tcp`). Requires the feature `tcp` of the crate `rpcnet`.
+    #[must_use]
+    pub fn with_tcp_only(mut self, is_tcp_only: bool) -> Self {
+        self.is_tcp_only = is_tcp_only;
         self
     }
 
@@ -101,7 +110,8 @@ impl SrvWorkers {
                 Ok(mut answer) => {
                     fill_in_addrs(&mut answer.records, &records);
                     records = answer.records;
-                    reporter.set(workers(&records, &self.server_name, &self.tags), "no target has an address");
+                    let found = workers(&records, &self.server_name, &self.tags, self.is_tcp_only);
+                    reporter.set(found, "no target has an address");
                     reporter.wait_for_refresh(answer.ttl.clamp(LOOKUP_INTERVAL_MIN, LOOKUP_INTERVAL_MAX)).await;
                 }
                 Err(error) => {

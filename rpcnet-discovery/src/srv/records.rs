@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet_cluster::{Tags, WorkerInfo};
+use rpcnet_cluster::{NodeId, Tags, WorkerInfo};
 
 use crate::reporter::WORKERS_MAX;
 
@@ -44,13 +44,17 @@ pub(super) fn fill_in_addrs(records: &mut [Record], previous: &[Record]) {
 }
 
 /// Returns a worker for each address, sorted by the priority numbers of the records.
-pub(super) fn workers(records: &[Record], server_name: &Arc<str>, tags: &Tags) -> Vec<WorkerInfo> {
+pub(super) fn workers(records: &[Record], server_name: &Arc<str>, tags: &Tags, is_tcp_only: bool) -> Vec<WorkerInfo> {
     let mut found: Vec<_> =
         records.iter().flat_map(|record| record.addrs.iter().flatten().map(move |&addr| (record, addr))).collect();
     found.sort_by_key(|(record, _)| record.priority);
     let lowest = found.first().map(|(record, _)| record.priority);
     let worker = |(record, addr): (&Record, IpAddr)| {
-        let mut worker = WorkerInfo::at(SocketAddr::new(addr, record.port));
+        let addr = SocketAddr::new(addr, record.port);
+        let mut worker = match is_tcp_only {
+            true => WorkerInfo::from_target(NodeId::from_addr(addr), format!("tcp://{addr}")),
+            false => WorkerInfo::at(addr),
+        };
         worker.server_name = Some(Arc::clone(server_name));
         // If the other tags leave no room for `capacity`, the worker gets as many calls as one with the weight 1.
         worker.tags = tags.with("capacity", &record.weight.max(1).to_string()).unwrap_or_else(|_| tags.clone());
@@ -73,13 +77,19 @@ mod tests {
 
     /// Returns the last byte of each worker's address, its capacity, and whether it is draining.
     fn check(records: &[Record]) -> Vec<(u8, String, bool)> {
-        let workers = workers(records, &"workers.example".into(), &Tags::default());
+        let workers = workers(records, &"workers.example".into(), &Tags::default(), false);
         assert!(workers.iter().all(|worker| worker.server_name.as_deref() == Some("workers.example")));
         let summary = |worker: &WorkerInfo| {
             let IpAddr::V4(addr) = worker.addr.ip() else { panic!("{worker:?}") };
             (addr.octets()[3], worker.tags.get("capacity").unwrap_or_default().to_owned(), worker.draining)
         };
         workers.iter().map(summary).collect()
+    }
+
+    #[test]
+    fn workers_can_be_connected_with_tcp() {
+        let workers = workers(&[record(1, 1, &[[10, 0, 0, 1]])], &"workers.example".into(), &Tags::default(), true);
+        assert_eq!(workers[0].target().to_string(), "tcp://10.0.0.1:7443 (workers.example)");
     }
 
     #[test]

@@ -37,7 +37,7 @@ async fn follows_the_pods_of_a_service() {
     let error = no_worker_error(source("wrokers", "calls")).await;
     assert!(error.contains("the service does not exist"), "{error}");
     let error = no_worker_error(source("workers", "cals")).await;
-    assert!(error.contains("no UDP port with this name"), "{error}");
+    assert!(error.contains("no TCP or UDP port with this name"), "{error}");
 
     // A restarted API server no longer has the changes that the source has missed.
     source_proxy.take();
