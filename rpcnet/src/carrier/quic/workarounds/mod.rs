@@ -1,8 +1,9 @@
 //! The workarounds for s2n-quic 1.91.
 //!
 //! The tables list all of them, including those in other modules. Paths start at `carrier/quic/`, unless they begin
-//! with `carrier/` or `session/`. Tests in `tests/behaviour.rs` show the quirk itself. Tests in `tests/pinned.rs`
-//! compare a hash of the code that causes it.
+//! with `carrier/` or `session/`. Tests in `tests/behaviour.rs` show the quirk itself. If no quick,
+//! deterministic test can show it, the table names the code that causes it: `core/io.rs` is `src/io.rs` in the crate
+//! `s2n-quic-core`. `tests/version.rs` fails when the locked version differs from the reviewed one.
 //!
 //! # Upgrading s2n-quic
 //!
@@ -10,70 +11,70 @@
 //!    `s2n-quic` in `benches/peers`. Run `cargo fetch`.
 //! 2. Run `cargo test -p rpcnet --all-features --lib workarounds::tests`.
 //! 3. If a `behaviour` test fails, the quirk has changed. Adapt the workaround, or remove it with its test and its row.
-//! 4. If a `pinned` test fails, compare the old and the new version of the item that it names. Cargo keeps both in
-//!    `~/.cargo/registry/src`. If the quirk remains, copy the new hash from the message. Otherwise, follow step 3.
-//! 5. Read the release notes, because a fix outside the pinned items fails no test. Before removing a workaround for
-//!    data that a peer sends, consider that peers with older versions still have the quirk.
+//! 4. Compare the old and the new version of the code that the other rows name. Cargo keeps both in
+//!    `~/.cargo/registry/src`. If a quirk has changed, follow step 3. Then update `tests/version.rs`.
+//! 5. Read the release notes, because a fix can be elsewhere. Before removing a workaround for data that a peer sends,
+//!    consider that peers with older versions still have the quirk.
 //! 6. Run all tests and `benches/attacks`. Update the version in comments and documents: `git grep -E '[01]\.91'`.
 //!
 //! # Streams
 //!
-//! | Behaviour of s2n-quic | Workaround | Test |
+//! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
-//! | A half leaks unless it is polled after its end | `workarounds/stream.rs` | `pinned::stream_halves_leak_until_their_end_is_reported` |
+//! | A half leaks unless it is polled after its end | `workarounds/stream.rs` | `poll_request`, `detach` in `transport/stream/send_stream.rs`; `poll_request`, `detach` in `transport/stream/receive_stream.rs`; `State` in `transport/stream/api.rs` |
 //! | A dropped send half finishes the stream | `SendStream::drop` in `workarounds/stream.rs` | `behaviour::dropped_send_half_finishes_the_stream` |
 //! | No method waits for a stream's failure | `poll_failure` in `workarounds/stream.rs` | `behaviour::read_into_an_empty_buffer_waits_for_a_failure` |
 //! | Chunks of any size are accepted | `poll_send` in `workarounds/stream.rs` | `behaviour::chunk_may_exceed_the_send_buffer` |
 //! | A buffer is freed only when all of it is acknowledged | `workarounds/sent_buffers.rs` | `behaviour::partly_acknowledged_buffer_is_not_freed` |
 //! | The final size of a reset can exceed the window | `lower_limits` in `workarounds/reassembly.rs`, `ReceiveStream::drop` in `workarounds/stream.rs`, and the delayed resets in `carrier/stream.rs` (`end_request`) and `session/serving/streaming.rs` | `behaviour::final_size_of_a_reset_exceeds_the_window` |
-//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `../windows.rs` | `pinned::new_streams_are_permitted_in_batches` |
-//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `pinned::a_tenth_of_the_window_is_withheld` |
+//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `../windows.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
+//! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `new` in `transport/stream/incoming_connection_flow_controller.rs` |
 //!
 //! # Costs that a peer controls
 //!
-//! | Behaviour of s2n-quic | Workaround | Test |
+//! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
-//! | One byte behind a gap allocates a whole block | `Received::unread` in `workarounds/reassembly.rs` | `pinned::data_behind_a_gap_allocates_whole_blocks` |
-//! | Fragments are kept in a list that is searched linearly | `add_stream_frame` and `add_rare_frame` in `workarounds/reassembly.rs` | `pinned::fragments_are_searched_linearly` |
-//! | Retired connection ids are kept for three round trips | `add_rare_frame` in `workarounds/reassembly.rs` | `pinned::retired_connection_ids_are_kept` |
-//! | A stream's table of unacknowledged packets grows with each packet of the connection | `on_sent` in `workarounds/reassembly.rs` | `pinned::table_of_unacknowledged_packets_grows` |
-//! | Most acknowledgements of skipped packet numbers are accepted | `on_acknowledged` in `workarounds/reassembly.rs` | `pinned::skipped_packet_numbers_may_be_acknowledged` |
-//! | Any number of packets without a connection is queued | `udp/sender.rs` | `pinned::packets_without_a_connection_are_queued_without_limit` |
+//! | One byte behind a gap allocates a whole block | `Received::unread` in `workarounds/reassembly.rs` | `allocate_slot`, `allocation_size` in `core/buffer/reassembler.rs` |
+//! | Fragments are kept in a list that is searched linearly | `add_stream_frame` and `add_rare_frame` in `workarounds/reassembly.rs` | `Reassembler`, `write_reader_impl` in `core/buffer/reassembler.rs` |
+//! | Retired connection ids are kept for three round trips | `add_rare_frame` in `workarounds/reassembly.rs` | `RTT_MULTIPLIER`, `on_retire_connection_id`, `connection_id_interest` in `transport/connection/local_id_registry.rs` |
+//! | A stream's table of unacknowledged packets grows with each packet of the connection | `on_sent` in `workarounds/reassembly.rs` | `Set` in `transport/sync/data_sender/transmissions.rs`; `insert_or_update`, `resize` in `core/packet/number/map.rs` |
+//! | Most acknowledgements of skipped packet numbers are accepted | `on_acknowledged` in `workarounds/reassembly.rs` | `on_packet_ack` in `transport/space/tx_packet_numbers.rs`; `opt_ack` in `transport/space/application.rs` |
+//! | Any number of packets without a connection is queued | `udp/sender.rs` | `queue` in `transport/endpoint/stateless_reset.rs`; `queue` in `transport/endpoint/retry.rs`; `queue` in `transport/endpoint/connection_close.rs` |
 //!
 //! # Addresses and paths
 //!
-//! | Behaviour of s2n-quic | Workaround | Test |
+//! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
-//! | A connection accepts at most five addresses of a client | `on_address_change` in `workarounds/paths.rs` | `pinned::client_may_use_five_addresses` |
-//! | The endpoint spins while one path is blocked and another is free | `on_attempt` in `workarounds/paths.rs`, `session/serving/watch.rs` | `pinned::endpoint_spins_on_a_blocked_path` |
-//! | The remote address changes before it is validated | `Record::addr` in `events.rs` | `pinned::remote_address_changes_before_validation` |
+//! | A connection accepts at most five addresses of a client | `on_address_change` in `workarounds/paths.rs` | `MAX_ALLOWED_PATHS`, `handle_connection_migration` in `transport/path/manager.rs` |
+//! | The endpoint spins while one path is blocked and another is free | `on_attempt` in `workarounds/paths.rs`, `session/serving/watch.rs` | `transmission_constraint` in `transport/path/manager.rs`; `interests`, `on_transmit` in `transport/connection/connection_impl.rs` |
+//! | The remote address changes before it is validated | `Record::addr` in `events.rs` | `on_processed_packet` in `transport/path/manager.rs`; `remote_address` in `transport/connection/connection_impl.rs` |
 //! | A client's port may not change across 1024 | `workarounds/system_ports.rs` | `behaviour::port_may_not_change_across_1024` |
-//! | That rule cannot be replaced | `workarounds/system_ports.rs` | `pinned::rule_for_address_changes_is_private` |
+//! | That rule cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |
 //! | Pacing depends on the smoothed round-trip time | `congestion.rs`, `LOCAL_RTT_MAX` in `carrier/path.rs` | `behaviour::smoothed_round_trip_time_decides_on_pacing` |
 //!
 //! # Handshakes
 //!
-//! | Behaviour of s2n-quic | Workaround | Test |
+//! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
 //! | TLS alerts are replaced with a general one | `workarounds/close_formatter.rs` | `behaviour::tls_alerts_are_replaced` |
 //! | The verifier's error becomes "invalid certificate" | `carrier/tls/verification_error.rs` | `behaviour::reason_for_a_rejected_certificate_is_lost` |
-//! | A server learns only the alert for a rejected certificate, but in the same poll | `Rejection` in `carrier/tls/client_auth.rs` | `pinned::failed_handshake_is_reported_in_the_same_poll` |
+//! | A server learns only the alert for a rejected certificate, but in the same poll | `Rejection` in `carrier/tls/client_auth.rs` | `receive`, `poll` in `rustls/session.rs`; `on_tls_handshake_failed` in `transport/space/session_context.rs` |
 //! | An invalid server name panics | `check_server_name` in `carrier/tls.rs` | `behaviour::invalid_server_name_panics` |
-//! | Sessions cannot be resumed with rustls | the disabled tickets in `carrier/tls.rs` | `pinned::sessions_are_not_resumed` |
-//! | A client gets no error if its first packet is rejected | the advice for handshake timeouts in `errors.rs` | `pinned::rejected_first_packet_gets_no_response` |
-//! | The number of handshakes is reported only for clients without a token | `Slots` in `admission.rs` | `pinned::handshakes_are_counted_only_without_a_token` |
+//! | Sessions cannot be resumed with rustls | the disabled tickets in `carrier/tls.rs` | `Session`, `poll_impl` in `rustls/session.rs` |
+//! | A client gets no error if its first packet is rejected | the advice for handshake timeouts in `errors.rs` | `handle_initial_packet` in `transport/endpoint/mod.rs`; `handle_initial_packet` in `transport/endpoint/initial.rs` |
+//! | The number of handshakes is reported only for clients without a token | `Slots` in `admission.rs` | `retry_token_dcid`, `connection_allowed` in `transport/endpoint/mod.rs` |
 //! | A dropped attempt to connect continues | `Attempt` in `client.rs` | `behaviour::dropped_attempt_to_connect_continues` |
 //!
 //! # Endpoints
 //!
-//! | Behaviour of s2n-quic | Workaround | Test |
+//! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
-//! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `pinned::server_cannot_stop_accepting` |
-//! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/quic/mod.rs` | `pinned::end_of_closing_is_not_reported` |
-//! | The event loop reads the clock often, and runs until nothing is left to do | `event_loop.rs`, `clock.rs` | `pinned::event_loop_reads_the_clock_often` |
-//! | The provider for tokio uses three tasks and two ring buffers | `udp.rs` | `pinned::tokio_provider_uses_three_tasks` |
-//! | The provider for turmoil spins when its ring buffer is full | `simulated.rs` | `pinned::turmoil_provider_spins` |
+//! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
+//! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/quic/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
+//! | The event loop reads the clock often, and runs until nothing is left to do | `event_loop.rs`, `clock.rs` | `start` in `core/io/event_loop.rs` |
+//! | The provider for tokio uses three tasks and two ring buffers | `udp.rs` | `start` in `platform/io/tokio.rs` |
+//! | The provider for turmoil spins when its ring buffer is full | `simulated.rs` | `run_io` in `platform/io/turmoil.rs` |
 
 mod close_formatter;
 mod paths;

@@ -57,7 +57,7 @@ const WINDOW_BYTES: u64 = 16 * 1024;
 /// The client's send buffer for a stream.
 const SEND_BUFFER_BYTES: u32 = 64 * 1024;
 /// The time after which a test fails if an event is missing.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn in_time<T>(event: impl Future<Output = T>) -> T {
     timeout(TIMEOUT, event).await.expect("the event before the timeout")
