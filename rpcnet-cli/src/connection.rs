@@ -191,3 +191,26 @@ pub(crate) fn explain<E: Debug + 'static>(error: CallError<E>, advice: &str) -> 
         error => error.into(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        options: ConnectionOptions,
+    }
+
+    #[test]
+    fn requires_trusted_certificates_for_other_machines() -> Result<(), Box<dyn Error>> {
+        let target = "192.0.2.1:7443";
+        let options = Command::try_parse_from(["rpcnet"])?.options;
+        let refusal = options.config()?.check_target(target.parse()?).expect_err("another machine");
+        let message = options.explain(target, refusal.into()).to_string();
+        assert!(message.contains("--ca FILE"), "{message}");
+        Ok(())
+    }
+}

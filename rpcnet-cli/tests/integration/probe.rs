@@ -123,11 +123,6 @@ async fn authenticates_server_and_client() -> TestResult {
     Ok(())
 }
 
-#[test]
-fn requires_trusted_certificates_for_other_machines() -> TestResult {
-    check(&["192.0.2.1:7443"], 1, "--ca")
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn sends_the_token_that_the_server_requires() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?)

@@ -182,7 +182,8 @@ impl ClientConfig {
     }
 
     /// Returns an error if this configuration must not connect to `addr`. Call it for every resolved address.
-    pub(crate) fn check_target(&self, addr: SocketAddr) -> Result<(), ConfigError> {
+    #[doc(hidden)]
+    pub fn check_target(&self, addr: SocketAddr) -> Result<(), ConfigError> {
         if self.0.certificates.load().trust.is_for_loopback() && !is_loopback(addr.ip()) {
             return Err(ConfigError::certificate(format!(
                 "`ClientConfig::development()` trusts any certificate and only connects to this machine, not to {addr}: \
@@ -491,6 +492,10 @@ mod tests {
         config.check_target("[::1]:1".parse().expect("an address")).expect("loopback");
         let error = config.check_target(([10, 0, 0, 1], 1).into()).expect_err("another machine");
         assert!(error.to_string().contains("not to 10.0.0.1:1"), "{error}");
+        let error = crate::RpcError::from(error);
+        assert_eq!((error.kind(), error.executed()), (crate::ErrorKind::Configuration, crate::Executed::No));
+        // The command recognizes the error by this advice.
+        assert!(error.to_string().contains("with_ca_cert"), "{error}");
     }
 
     #[test]

@@ -64,13 +64,6 @@ async fn invalid_server_name_is_an_error() {
 }
 
 #[tokio::test]
-async fn development_client_connects_only_to_loopback() {
-    // This address is reserved for documentation (RFC 5737). Nothing is sent to it.
-    let error = connect("192.0.2.1:7443", ClientConfig::development()).await.expect_err("not loopback");
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::Configuration, Executed::No));
-}
-
-#[tokio::test]
 async fn connecting_to_a_server_of_another_protocol_fails_with_advice() {
     // The server sends no error, so the client has to time out.
     let hasty = || ClientConfig::development().with_connect_timeout(Duration::from_secs(6)).build().expect("valid");

@@ -62,13 +62,11 @@ async fn dual_stack_client_connects_to_ipv4_servers() {
     assert_eq!(client.echo("here".into()).await.expect("a response"), "here");
 }
 
-/// The client is bound to a loopback address, from which Linux refuses to send packets to another machine.
+/// Linux refuses to send packets to port 0.
 #[cfg(linux)]
 #[tokio::test]
 async fn local_send_error_fails_the_connection_at_once() {
-    let identity = Identity::self_signed(["localhost"]).expect("an identity");
-    let config = ClientConfig::trusting(&identity).with_connect_timeout(Duration::from_secs(3600));
-    let error = fail_soon("192.0.2.1:9", config.with_bind_addr("127.0.0.1:0")).await;
+    let error = fail_soon(SocketAddr::from(([127, 0, 0, 1], 0)), patient().with_bind_addr("127.0.0.1:0")).await;
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
     let message = error.to_string();
     assert!(message.contains("cannot send to the server") && message.contains("os error"), "{message}");

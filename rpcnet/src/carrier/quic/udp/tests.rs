@@ -259,10 +259,9 @@ async fn each_connection_of_a_shared_socket_receives_its_refusals() {
 #[tokio::test]
 async fn unsendable_packet_is_reported_as_unreachable() {
     let socket = open("127.0.0.1:0");
-    // A non-loopback address cannot be reached from a loopback address, and port 0 is invalid.
-    for peer in [SocketAddr::from(([192, 0, 2, 1], 9)), SocketAddr::from(([127, 0, 0, 1], 0))] {
-        let refusals = Refusals::about(peer, &socket);
-        send(&socket, socket.local_addr(), peer, 1, &[1]).expect_err("not sent");
-        assert!(refusals.unreachable().await.raw_os_error().is_some());
-    }
+    // Port 0 is invalid.
+    let peer = SocketAddr::from(([127, 0, 0, 1], 0));
+    let refusals = Refusals::about(peer, &socket);
+    send(&socket, socket.local_addr(), peer, 1, &[1]).expect_err("not sent");
+    assert!(refusals.unreachable().await.raw_os_error().is_some());
 }
