@@ -19,7 +19,7 @@ use rpcnet::__channel::{limit_unacknowledged, limit_unsent};
 use rpcnet::Channel;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
     task::{AbortHandle, JoinSet},
     time::{Instant, sleep},
 };
@@ -79,18 +79,22 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
             tracing::debug!("the HTTP gateway has closed a connection: all others are busy");
             continue;
         }
-        // Ends the connection if the client's machine is gone. Otherwise, Linux tries to reach it for 15 minutes.
-        limit_unacknowledged(&stream, state.settings.idle_timeout);
-        // Lets writes continue as soon as the client has read a little. Otherwise, a client that reads slowly would
-        // look as if it did not read at all, because Linux reports free space only in steps of about 1 MB.
-        limit_unsent(&stream, UNSENT_BYTES_MAX);
-        // Each event would otherwise wait until the client has acknowledged the previous one.
-        let _ = stream.set_nodelay(true);
+        set_socket_options(&stream, state.settings.idle_timeout);
         let busy = Busy::default();
         oldest_first.push((connections.spawn(serve(stream, Arc::clone(&state), busy.clone())), busy));
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
+}
+
+fn set_socket_options(stream: &TcpStream, idle_timeout: Duration) {
+    // Ends the connection if the client's machine is gone. Otherwise, Linux tries to reach it for 15 minutes.
+    limit_unacknowledged(stream, idle_timeout);
+    // Lets writes continue as soon as the client has read a little. Otherwise, a client that reads slowly would
+    // look as if it did not read at all, because Linux reports free space only in steps of about 1 MB.
+    limit_unsent(stream, UNSENT_BYTES_MAX);
+    // Each event would otherwise wait until the client has acknowledged the previous one.
+    let _ = stream.set_nodelay(true);
 }
 
 /// Returns whether a single connection has failed before it was accepted, for example because its client has closed it.
@@ -191,3 +195,19 @@ const HEADERS_MAX: usize = 256;
 /// The maximum size in bytes of the data that waits in the kernel to be sent to a client.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// With Nagle's algorithm, an event waits for the delayed acknowledgement of the head, which takes 40 ms.
+    #[tokio::test]
+    async fn events_do_not_wait_for_acknowledgements() -> io::Result<()> {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let _client = TcpStream::connect(listener.local_addr()?).await?;
+        let (stream, _) = listener.accept().await?;
+        set_socket_options(&stream, Duration::from_secs(30));
+        assert!(stream.nodelay()?);
+        Ok(())
+    }
+}

@@ -24,7 +24,7 @@ use tracing_subscriber::{
     layer::{Context, SubscriberExt},
 };
 
-/// Collects the messages of warnings from all threads.
+/// Collects the messages of warnings from all threads, and the reasons why shutdowns have given up clients.
 #[derive(Clone, Default)]
 struct Warnings(Arc<Mutex<Vec<String>>>);
 
@@ -38,7 +38,7 @@ impl Visit for Warnings {
 
 impl<S: Subscriber> Layer<S> for Warnings {
     fn on_event(&self, event: &tracing::Event<'_>, _: Context<'_, S>) {
-        if *event.metadata().level() == Level::WARN {
+        if *event.metadata().level() == Level::WARN || event.metadata().target().ends_with("serving::drain") {
             event.record(&mut self.clone());
         }
     }
@@ -109,4 +109,20 @@ async fn clients_with_other_protocol_versions_are_logged() {
     let _client = RawClient::connect_with_versions(server.local_addr(), &identity, 9, 12).await;
     let expected = "client refused: it supports the protocol versions 9 to 12, but this server only 1";
     common::until("a warning", || warnings.contain(expected)).await;
+}
+
+/// The server would give up a client that is only silent after 2 s, with another reason.
+#[cfg(linux)]
+#[tokio::test]
+async fn killed_client_with_calls_does_not_delay_shutdown() {
+    let warnings = Warnings::of_all_tests();
+    let (server, mut observer, _) = serve(development()).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
+    let _call = tokio::spawn(client.wait());
+    observer.expect(Event::Started).await;
+    // This closes the client's port, as the end of its process does.
+    drop(proxy);
+    assert_eq!(server.shutdown(common::TEST_TIMEOUT).await, rpcnet::ShutdownOutcome::Complete);
+    assert!(warnings.contain("client lost during the shutdown: its port is unreachable"));
 }

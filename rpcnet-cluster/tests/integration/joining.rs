@@ -3,7 +3,10 @@
 use std::{pin::pin, time::Duration};
 
 use rpcnet_cluster::{ClusterMembership, JoinError, Seed};
-use tokio::{net::UdpSocket, time::timeout};
+use tokio::{
+    net::UdpSocket,
+    time::{self, error::Elapsed, timeout},
+};
 
 use crate::common::{config, id, start, until, within};
 
@@ -19,6 +22,26 @@ async fn silent_seed() -> (UdpSocket, Seed) {
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
     let seed = Seed::from_gossip_addr(socket.local_addr().expect("it is bound"));
     (socket, seed)
+}
+
+/// Like [`timeout`], but slows all timers of the runtime down twentyfold, so that a busy machine uses up little of the
+/// limit.
+async fn slow_timeout<T>(limit: Duration, future: impl Future<Output = T>) -> Result<T, Elapsed> {
+    const STEP: Duration = Duration::from_millis(1);
+    time::pause();
+    let clock = async {
+        loop {
+            // A blocking task keeps the paused clock from jumping to the next timer.
+            tokio::task::spawn_blocking(|| std::thread::sleep(20 * STEP)).await.expect("no panic");
+            time::advance(STEP).await;
+        }
+    };
+    let result = tokio::select! {
+        result = timeout(limit, future) => result,
+        never = clock => never,
+    };
+    time::resume();
+    result
 }
 
 #[tokio::test]
@@ -47,7 +70,7 @@ async fn silent_seed_does_not_delay_a_member_that_joins_again() {
     let (silent, _) = silent_seed().await;
     let silent = silent.local_addr().expect("it is bound").into();
     // Asking an RPC server for its gossip address times out after 3 s.
-    let joined = timeout(Duration::from_secs(2), nodes[1].join([silent, others[1].to_seed()])).await;
+    let joined = slow_timeout(Duration::from_secs(2), nodes[1].join([silent, others[1].to_seed()])).await;
     joined.expect("the other seed answers at once").expect("it runs");
 }
 
@@ -66,7 +89,10 @@ async fn node_keeps_waiting_for_its_seeds_after_another_node_joins_it() {
 #[tokio::test]
 async fn node_that_is_its_own_only_seed_joins_at_once() {
     let node = start(config("node")).await;
-    timeout(Duration::from_secs(2), node.join([node.to_seed()])).await.expect("no node to wait for").expect("it runs");
+    slow_timeout(Duration::from_secs(2), node.join([node.to_seed()]))
+        .await
+        .expect("no node to wait for")
+        .expect("it runs");
 }
 
 #[tokio::test]

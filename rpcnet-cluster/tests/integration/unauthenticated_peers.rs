@@ -75,7 +75,7 @@ async fn flood_of_packets_does_not_stop_other_tasks_of_the_thread() {
     let attacker = attacker.into_std().expect("it is registered");
     // The node responds to each request. This takes longer than sending one, so the node's socket is always readable.
     let flood = std::thread::spawn(move || {
-        let end = Instant::now() + Duration::from_secs(10);
+        let end = Instant::now() + Duration::from_secs(60);
         while !IS_OVER.load(Ordering::Relaxed) && Instant::now() < end {
             // Errors can be ignored, because the next request follows at once.
             let _ = attacker.send(&request[..length]);

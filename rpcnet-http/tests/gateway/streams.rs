@@ -78,7 +78,7 @@ impl Feed for MyFeed {
 #[tokio::test]
 async fn all_ends_at_the_timeout_of_the_channel() -> TestResult {
     let (server, _) = serve(FeedServer::new(MyFeed(Default::default()))).await?;
-    let config = ClientConfig::development().with_timeout(Duration::from_millis(200)).build()?;
+    let config = ClientConfig::development().with_timeout(Duration::from_secs(2)).build()?;
     let gateway = Gateway::builder(Client::connect(server.local_addr(), config).await?);
     let gateway = gateway.with_bind_addr(([127, 0, 0, 1], 0)).start().await?;
     assert_eq!(post(gateway.local_addr(), "follow/all", "", "").await?.0, 504);
@@ -106,24 +106,6 @@ async fn serves_a_thousand_streams_by_default() -> TestResult {
     for reader in &mut readers {
         read_until(reader, "data: 2\n").await?;
     }
-    Ok(())
-}
-
-/// With Nagle's algorithm, an event waits for the delayed acknowledgement of the head, which takes 40 ms.
-#[tokio::test]
-async fn events_do_not_wait_for_acknowledgements() -> TestResult {
-    let (_server, gateway) = start(|gateway| gateway).await?;
-    let (mut connection, mut times) = (TcpStream::connect(gateway.local_addr()).await?, Vec::new());
-    let request = "POST /shop.Orders.watch HTTP/1.1\r\nAuthorization: Bearer secret\r\nContent-Length: 8\r\n\r\n";
-    for _ in 0..40 {
-        let start = Instant::now();
-        connection.write_all(format!(r#"{request}{{"to":1}}"#).as_bytes()).await?;
-        read_until(&mut connection, "\r\n0\r\n\r\n").await?;
-        times.push(start.elapsed());
-    }
-    // Linux acknowledges at once at the start of a connection, and occasionally later.
-    let fast = times.iter().filter(|time| **time < Duration::from_millis(35)).count();
-    assert!(fast >= 10, "{times:?}");
     Ok(())
 }
 

@@ -126,6 +126,6 @@ mod tests {
             assert_eq!(hooks.readiness(), Err(NotReady { reasons: vec![second] }));
             done.send(()).expect("the test waits");
         });
-        ended.recv_timeout(Duration::from_secs(10)).expect("deadlock");
+        ended.recv_timeout(Duration::from_secs(60)).expect("deadlock");
     }
 }

@@ -149,7 +149,7 @@ fn calls_are_sent_if_the_version_comparison_takes_too_long() -> Result<(), Box<d
     let note = move |_: &mut Call| sent.send(()).map_err(|_| RpcError::application("sent twice"));
     callers.block_on(async {
         let channel = connect(&server).await?.with_attempt_interceptor(note);
-        let client = separate::old::ShopClient::new(channel).with_timeout(Duration::from_secs(4));
+        let client = separate::old::ShopClient::new(channel).with_timeout(Duration::from_secs(10));
         client.order(separate::old::Order::default()).await?;
         Ok(())
     })

@@ -42,7 +42,7 @@ async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
             assert_eq!(client.call("echo", "x").await.unwrap_or_else(|e| panic!("after {change} changes: {e}")), "x");
         }
         // The client needs this time to read the server's request to reconnect.
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(250)).await;
         proxy.rebind();
     }
 }
@@ -100,7 +100,7 @@ async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() 
     }
     let honest = raw_client(&server).await;
     // The last packets of the handshakes must arrive from the first address.
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
     is_attacking.store(true, Ordering::Relaxed);
     proxy.rebind();
     // The clients never acknowledge the server's responses, so these soon fill the congestion windows of the second

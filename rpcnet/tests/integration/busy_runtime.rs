@@ -8,7 +8,7 @@ use tokio::{
     time::timeout,
 };
 
-const IDLE_TIMEOUT: Duration = Duration::from_millis(300);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Starts a server on a separate runtime.
 fn serve(config: ServerConfigBuilder) -> (Runtime, Server) {

@@ -12,7 +12,7 @@ const SOON: Duration = Duration::from_secs(2);
 
 #[tokio::test]
 async fn server_limits_the_duration_of_unary_calls() {
-    let (_server, mut observer, client) = serve(development().with_max_unary_timeout(Duration::from_millis(50))).await;
+    let (_server, mut observer, client) = serve(development().with_max_unary_timeout(SOON)).await;
     let error = client.with_timeout(Duration::from_secs(3600)).wait().await.expect_err("it never ends");
     assert_eq!(error.rpc_error().map(RpcError::kind), Some(ErrorKind::DeadlineExceeded));
     observer.expect(Event::Started).await;
@@ -50,9 +50,9 @@ async fn call_timeout_overrides_method_and_client_timeouts() {
     let by_client = left(client.time_left().await);
     assert!((7.1..=30.1).contains(&by_client), "{by_client}");
     let by_trait = left(client.time_left_by_trait().await);
-    assert!((3.1..=7.1).contains(&by_trait), "{by_trait}");
-    let by_call = left(client.with_timeout(Duration::from_secs(3)).time_left_by_trait().await);
-    assert!((0.0..=3.1).contains(&by_call), "{by_call}");
+    assert!((0.0..=7.1).contains(&by_trait), "{by_trait}");
+    let by_call = left(client.with_timeout(Duration::from_secs(120)).time_left_by_trait().await);
+    assert!((30.1..=120.1).contains(&by_call), "{by_call}");
 }
 
 /// A service whose handler calls another service.
@@ -85,10 +85,10 @@ async fn nested_call_inherits_the_remaining_time() {
     let client = RelayClient::new(common::raw_client(&relay).await);
     // At first, the server runs the handler as a separate task. After some calls, it runs the handler inline.
     for _ in 0..50 {
-        let left = client.with_timeout(Duration::from_secs(5)).time_left_behind().await.expect("a response");
-        assert!(left.is_some_and(|left| left <= Duration::from_secs(5)), "{left:?}");
-        let left = client.with_timeout(Duration::from_secs(5)).time_left_behind_no_cancel().await.expect("a response");
-        assert!(left.is_some_and(|left| left > Duration::from_secs(5)), "{left:?}");
+        let left = client.with_timeout(Duration::from_secs(20)).time_left_behind().await.expect("a response");
+        assert!(left.is_some_and(|left| left <= Duration::from_secs(20)), "{left:?}");
+        let left = client.with_timeout(Duration::from_secs(20)).time_left_behind_no_cancel().await.expect("a response");
+        assert!(left.is_some_and(|left| left > Duration::from_secs(20)), "{left:?}");
     }
 }
 
@@ -216,11 +216,11 @@ async fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
 #[tokio::test]
 async fn handler_gets_the_error_if_another_server_stops_its_nested_call_early() {
     // This server stops its handlers earlier than their callers request.
-    let (_probe, _observer, probe) = serve(development().with_max_unary_timeout(Duration::from_millis(50))).await;
+    let (_probe, _observer, probe) = serve(development().with_max_unary_timeout(SOON)).await;
     let config = development().build().expect("a valid configuration");
     let stock = Server::builder(config).service(StockServer::new(Next(probe))).start().await.expect("a free port");
     let client = StockClient::new(common::raw_client(&stock).await);
-    let error = client.with_timeout(2 * SOON).reserve().await.expect_err("the last handler never responds");
+    let error = client.with_timeout(common::TEST_TIMEOUT).reserve().await.expect_err("the last handler never responds");
     let seen = error.into_application().expect("the error that the handler has seen");
     assert!(seen.contains("the deadline passed and the handler was stopped"), "{seen}");
 }

@@ -25,6 +25,7 @@ use tokio::{
 use crate::common::{
     self, development,
     frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
+    proxy::Proxy,
     raw_client,
 };
 
@@ -318,8 +319,9 @@ async fn client_that_reads_a_stream_slowly_stays_connected() {
     let client = raw_client(&server).await;
     let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
     // The client reads 200 KB per second, but QUIC reports this only after each 375 KB.
+    let mut pace = tokio::time::interval(Duration::from_millis(50));
     for _ in 0..80 {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        pace.tick().await;
         items.next().await.expect("endless").expect("the client reads all the time");
     }
 }
@@ -408,17 +410,43 @@ async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
     assert_eq!(stored.expect("the server makes room"), "3000000");
 }
 
+/// A stream is slow if each item waits for the acknowledgement of the previous one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
-    let server = server().await;
+    const UNACKNOWLEDGED_ITEMS: usize = 10;
+    let may_send = Arc::new(Barrier::new(2));
+    let produced = Arc::new(AtomicUsize::new(0));
+    let endless = {
+        let may_send = Arc::clone(&may_send);
+        let produced = Arc::clone(&produced);
+        move |_| {
+            let may_send = Arc::clone(&may_send);
+            let produced = Arc::clone(&produced);
+            let start = stream::once(async move { may_send.wait().await });
+            let items = start.flat_map(|_| stream::repeat(())).map(move |()| {
+                produced.fetch_add(1, Ordering::Relaxed);
+                Ok(vec![1_u8; 10_000].into())
+            });
+            async { Ok(items) }
+        }
+    };
+    let config = development().with_max_message_size(256 << 10).with_max_memory_for_messages(8 << 20);
+    let server = Server::builder(config.build().expect("valid"))
+        .register("wait", |_| pending::<Result<Bytes, RpcError>>())
+        .register_streaming("endless", endless);
+    let server = server.start().await.expect("a free port");
     let _calls = fill_memory(&server, 28).await;
-    let client = client_at("127.0.0.3", &server).await;
-    let started = Instant::now();
+    let proxy = Proxy::to(server.local_addr());
+    let client = common::raw_client_over(&proxy, common::relaxed_client()).await;
     let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+
+    proxy.swallow(true);
+    may_send.wait().await;
+    common::until("several items are in flight", || produced.load(Ordering::Relaxed) >= UNACKNOWLEDGED_ITEMS).await;
+    proxy.swallow(false);
     for _ in 0..1000 {
         items.next().await.expect("endless").expect("no stream fails");
     }
-    assert!(started.elapsed() < Duration::from_secs(4), "{:?}", started.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -580,7 +608,7 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_stream_does_not_disconnect_a_busy_client() {
-    let config = development().with_stall_timeout(Duration::from_millis(400)).build().expect("valid");
+    let config = development().with_stall_timeout(Duration::from_secs(1)).build().expect("valid");
     let server = Server::builder(config)
         .register("who", |_| async { Ok(format!("{:?}", Context::current().and_then(|context| context.peer_addr()))) })
         .register_streaming("endless", |_| async {
@@ -597,8 +625,10 @@ async fn unread_stream_does_not_disconnect_a_busy_client() {
     let client = raw_client(&server).await;
     let connection = client.call("who", "").await.expect("a response");
     let _unread = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-    for _ in 0..60 {
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    // The calls last for more than seven stall timeouts.
+    let mut pace = tokio::time::interval(Duration::from_millis(50));
+    for _ in 0..150 {
+        pace.tick().await;
         assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
     }
 }

@@ -31,7 +31,7 @@ async fn first_packets(target: &UdpSocket, clients: usize) -> Vec<Vec<u8>> {
 
 async fn received(socket: &UdpSocket) -> Vec<u8> {
     let mut packet = vec![0; 65_536];
-    let length = timeout(Duration::from_secs(10), socket.recv(&mut packet)).await.expect("in time").expect("a packet");
+    let length = timeout(Duration::from_secs(60), socket.recv(&mut packet)).await.expect("in time").expect("a packet");
     packet.truncate(length);
     packet
 }

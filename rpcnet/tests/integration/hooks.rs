@@ -1,13 +1,13 @@
 //! Hooks for shutdowns, readiness and load.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rpcnet::{ErrorKind, ShutdownOutcome};
 use tokio::{sync::mpsc, time::timeout};
 
 use crate::common::{self, Event, development, rpc, serve};
 
-const PATIENT: Duration = Duration::from_secs(10);
+const PATIENT: Duration = common::TEST_TIMEOUT;
 
 #[tokio::test]
 async fn hooks_run_before_draining_and_after_stopping() {
@@ -59,9 +59,7 @@ async fn failing_hooks_do_not_block_the_shutdown() {
     server.on_drain(std::future::pending);
     server.on_drain(|| async { panic!("the handler was told to panic") });
     server.on_stopped(std::future::pending);
-    let start = Instant::now();
-    server.shutdown(Duration::from_secs(1)).await;
-    assert!(start.elapsed() < PATIENT, "{:?}", start.elapsed());
+    timeout(PATIENT, server.shutdown(Duration::from_secs(1))).await.expect("the shutdown ends");
 }
 
 #[tokio::test]

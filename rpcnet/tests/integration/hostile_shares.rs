@@ -247,11 +247,11 @@ async fn unary_calls_on_separate_streams_count_towards_the_limit() {
         // A stream of its own is meant for large requests, but small ones are permitted.
         streams.push(client.open(LARGE_CALL, &[request("wait", call, &[]), message(&[])].concat()).await);
     }
-    let mut refused = 0;
-    for stream in &mut streams {
-        refused += u32::from(timeout(Duration::from_millis(300), stream.read()).await.is_ok());
+    let mut responses: futures::stream::FuturesUnordered<_> = streams.iter_mut().map(|stream| stream.read()).collect();
+    for _ in 0..CALLS - 2 {
+        timeout(common::TEST_TIMEOUT, futures::StreamExt::next(&mut responses)).await.expect("a refusal");
     }
-    assert_eq!((refused, server.calls_in_flight()), (CALLS - 2, 2));
+    until("the other two calls run", || server.calls_in_flight() == 2).await;
 }
 
 #[tokio::test]

@@ -134,7 +134,7 @@ async fn streamed_messages_respect_the_memory_limit() {
 
 #[tokio::test]
 async fn disconnects_client_that_stalls_within_a_streamed_message() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_millis(200)).await;
+    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
     let mut streams = attacked.calls(&mut client, CALL_STREAM, "count", 1).await;
     streams[0].send(&fragment(1000)).await;
@@ -144,7 +144,7 @@ async fn disconnects_client_that_stalls_within_a_streamed_message() {
 
 #[tokio::test]
 async fn disconnects_client_that_stalls_within_a_request_on_a_lane() {
-    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_millis(200)).await;
+    let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
     let _lane = client.open(LANE, &request("hold", 0, &[5; 60_000])[..50_000]).await;
     attacked.holds("the start of the request", |bytes| bytes > 40_000).await;

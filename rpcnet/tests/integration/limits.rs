@@ -1,9 +1,15 @@
 //! Limits: calls beyond them are refused at once, without running the handler.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
-use rpcnet::{CallError, ClientConfig, ErrorKind, Executed, Server, prelude::*};
+use rpcnet::{ClientConfig, ErrorKind, Executed, Server, prelude::*};
 use tokio::task::JoinSet;
 
 use crate::common::{self, Event, connect, development, rpc, serve};
@@ -120,21 +126,24 @@ async fn many_callers_share_few_call_ids() {
 
 #[tokio::test]
 async fn waiting_calls_are_not_starved() {
+    const CALLS: usize = 300;
     let (_server, _observer, client) = serve(development().with_max_unary_calls_per_connection(3)).await;
-    let client = client.with_timeout(Duration::from_secs(5));
+    let completed: Arc<[AtomicUsize; 20]> = Arc::default();
     let mut callers = JoinSet::new();
-    for _ in 0..20 {
+    for caller in 0..completed.len() {
         let client = client.clone();
+        let completed = Arc::clone(&completed);
         callers.spawn(async move {
-            for _ in 0..300 {
-                client.echo("again".into()).await?;
+            for _ in 0..CALLS {
+                client.echo("again".into()).await.expect("a response");
+                completed[caller].fetch_add(1, Ordering::Relaxed);
             }
-            Ok::<_, CallError<common::ProbeError>>(())
         });
     }
-    while let Some(caller) = callers.join_next().await {
-        caller.expect("no panic").expect("no call waits for long");
-    }
+    callers.join_next().await.expect("a caller").expect("no panic");
+    // A starved caller would have its first turn only now.
+    assert!(completed.iter().all(|calls| calls.load(Ordering::Relaxed) >= CALLS / 10), "{completed:?}");
+    callers.join_all().await;
 }
 
 #[tokio::test]

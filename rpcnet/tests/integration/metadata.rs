@@ -84,7 +84,7 @@ impl Relay for MyRelay {
             let left = Context::current().and_then(|context| context.time_left());
             return left.map(|left| left.as_millis()).ok_or_else(|| "no deadline".to_owned());
         }
-        let next = self.next().with_timeout(Duration::from_secs(10));
+        let next = self.next().with_timeout(Duration::from_secs(40));
         let call = next.time_left(hops - 1, detached);
         let answer = if detached { Context::unscoped(call).await } else { call.await };
         answer.map_err(|error| error.to_string())
@@ -199,9 +199,9 @@ async fn metadata_size_is_limited() {
 #[tokio::test]
 async fn nested_call_uses_the_shorter_timeout_unless_detached() {
     let (_server, client) = relay().await;
-    let client = client.with_timeout(Duration::from_secs(5));
-    assert!(client.time_left(1, false).await.expect("answered") <= 5_000);
-    assert!(client.time_left(1, true).await.expect("answered") > 5_000);
+    let client = client.with_timeout(Duration::from_secs(20));
+    assert!(client.time_left(1, false).await.expect("answered") <= 20_000);
+    assert!(client.time_left(1, true).await.expect("answered") > 20_000);
     let client = client.with_timeout(Duration::from_secs(60));
-    assert!(client.time_left(1, false).await.expect("answered") <= 10_000);
+    assert!(client.time_left(1, false).await.expect("answered") <= 40_000);
 }

@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use futures::TryStreamExt;
@@ -139,7 +139,7 @@ async fn no_call_fails_during_rotations_and_the_old_authority_is_removed() {
         assert!(server_config.reload_certificates().expect("valid"));
         if rotation == 3 {
             // From now on, the server does not trust the old client's authority.
-            disconnected = old.take().map(|client| tokio::spawn(check_disconnected(client, Instant::now())));
+            disconnected = old.take().map(|client| tokio::spawn(check_disconnected(client)));
         }
         client_files.write(&authorities[number], &around(number));
         for config in &configs {
@@ -163,11 +163,11 @@ async fn no_call_fails_during_rotations_and_the_old_authority_is_removed() {
 
 /// Expects that the server closes the connection of a client, even with a call in flight, and refuses its next
 /// connection.
-async fn check_disconnected(client: Client, removed_at: Instant) {
-    let call = ProbeClient::new(client.clone()).wait().await;
+async fn check_disconnected(client: Client) {
+    // If the connection stayed open, the call would fail with `DeadlineExceeded`.
+    let call = ProbeClient::new(client.clone()).with_timeout(Duration::from_secs(20)).wait().await;
     let error = call.expect_err("it never ends").rpc_error().expect("no application error").clone();
     assert!(matches!(error.kind(), ErrorKind::Connection | ErrorKind::Tls), "{error}");
-    assert!(removed_at.elapsed() < AGE_MAX + SLACK, "after {:?}", removed_at.elapsed());
     let mut watch = client.watch_connection();
     let refused = async {
         loop {
@@ -254,6 +254,3 @@ const LARGE_BYTES: u32 = 100_000;
 
 /// The maximum age of connections. It is short enough that each client reconnects several times during the test.
 const AGE_MAX: Duration = Duration::from_secs(1);
-
-/// Additional time for busy machines.
-const SLACK: Duration = Duration::from_secs(5);

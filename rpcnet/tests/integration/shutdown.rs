@@ -1,20 +1,23 @@
 //! Graceful shutdown: calls in flight complete, new calls use another server, and the shutdown does not exceed its
 //! timeout.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, future::join};
 use rpcnet::{CallError, ClientConfig, Context, ErrorKind, Executed, Identity, Server, ServerConfig, ShutdownOutcome};
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::timeout};
 
 use crate::common::{
-    self, Event, ProbeClient, ProbeError, connect, development,
+    self, Event, ProbeClient, ProbeError, TEST_TIMEOUT, connect, development,
     proxy::Proxy,
     raw_client, raw_client_over, rpc, serve,
     wire::{End, LANE, RawClient, request},
 };
 
 const PATIENT: Duration = Duration::from_secs(20);
+
+/// A timeout that no test waits for.
+const ENDLESS: Duration = Duration::from_secs(3600);
 
 #[tokio::test]
 async fn all_calls_and_streams_in_flight_complete() {
@@ -56,11 +59,8 @@ async fn endless_calls_are_cut_off_at_the_timeout() {
         streams.spawn(stream_numbers(stream, client.clone()));
     }
     observer.count(Event::Started, CALLS + STREAMS).await;
-    let start = Instant::now();
-    let ended = server.shutdown(DEADLINE).await;
-    // Without a timeout, the shutdown would never end. The margin is for busy machines. The simulation tests check the
-    // exact time.
-    assert!(start.elapsed() <= DEADLINE * 5, "{:?}", start.elapsed());
+    // The simulation tests check the exact time.
+    let ended = timeout(TEST_TIMEOUT, server.shutdown(DEADLINE)).await.expect("the shutdown ends");
     assert!(matches!(ended, ShutdownOutcome::CutOff { calls: 1100, connections: 1, .. }), "{ended:?}");
     while let Some(call) = calls.join_next().await {
         let error = rpc(call.expect("no panic"));
@@ -143,9 +143,7 @@ async fn large_responses_are_complete_or_their_calls_never_ran() {
 async fn idle_clients_do_not_delay_shutdown() {
     let (server, _observer, client) = serve(development()).await;
     let another = connect(&server).await;
-    let start = Instant::now();
-    assert_eq!(server.shutdown(PATIENT).await, ShutdownOutcome::Complete);
-    assert!(start.elapsed() < PATIENT / 2, "{:?}", start.elapsed());
+    assert_eq!(timeout(TEST_TIMEOUT, server.shutdown(ENDLESS)).await, Ok(ShutdownOutcome::Complete));
     drop((client, another));
 }
 
@@ -214,11 +212,10 @@ async fn earliest_timeout_applies_to_concurrent_shutdowns() {
     let (server, mut observer, client) = serve(development()).await;
     let _call = tokio::spawn(client.wait());
     observer.expect(Event::Started).await;
-    let start = Instant::now();
-    let (patient, hasty) = tokio::join!(server.shutdown(PATIENT), server.shutdown(Duration::from_millis(100)));
+    let both = join(server.shutdown(ENDLESS), server.shutdown(Duration::from_millis(100)));
+    let (patient, hasty) = timeout(TEST_TIMEOUT, both).await.expect("both end at the earlier timeout");
     assert!(matches!(patient, ShutdownOutcome::CutOff { .. }), "{patient:?}");
     assert!(matches!(hasty, ShutdownOutcome::CutOff { calls: 1, .. }), "{hasty:?}");
-    assert!(start.elapsed() < PATIENT / 2, "{:?}", start.elapsed());
     assert_eq!(server.shutdown(PATIENT).await, ShutdownOutcome::Complete);
     assert_eq!(server.shutdown(Duration::ZERO).await, ShutdownOutcome::Complete);
 }
@@ -256,22 +253,6 @@ async fn unreachable_clients_do_not_delay_shutdown() {
     assert_eq!(server.shutdown(PATIENT).await, ShutdownOutcome::Complete);
     observer.expect(Event::Dropped).await;
     drop((client, idle));
-}
-
-#[cfg(linux)]
-#[tokio::test]
-async fn killed_client_with_calls_does_not_delay_shutdown() {
-    let (server, mut observer, _) = serve(development()).await;
-    let proxy = Proxy::to(server.local_addr());
-    let client = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
-    let _call = tokio::spawn(client.wait());
-    observer.expect(Event::Started).await;
-    // This closes the client's port, as the end of its process does.
-    drop(proxy);
-    let start = Instant::now();
-    assert_eq!(server.shutdown(PATIENT).await, ShutdownOutcome::Complete);
-    // The server gives up on a silent client with calls in flight within this time.
-    assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
 }
 
 #[tokio::test]

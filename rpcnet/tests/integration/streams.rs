@@ -490,7 +490,7 @@ async fn unread_requests_do_not_affect_other_streams() {
 
 #[tokio::test]
 async fn lost_connection_cancels_a_handler_that_does_not_read() {
-    let idle = Duration::from_secs(1);
+    let idle = Duration::from_secs(2);
     let (server, mut observer, _) = serve(|config| config.with_idle_timeout(idle), |config| config).await;
     let proxy = common::proxy::Proxy::to(server.local_addr());
     let client = FlowClient::new(common::raw_client_over(&proxy, ClientConfig::development()).await);
@@ -557,8 +557,8 @@ async fn nested_stream_inherits_the_remaining_time() {
     let config = common::development().build().expect("valid");
     let relay = Server::builder(config).service(RelayServer::new(MyRelay(behind))).start().await.expect("a free port");
     let client = RelayClient::new(common::raw_client(&relay).await);
-    let left = client.with_timeout(Duration::from_secs(5)).time_left_behind().await.expect("a response");
-    assert!(left.is_some_and(|left| left <= Duration::from_secs(5)), "{left:?}");
+    let left = client.with_timeout(Duration::from_secs(20)).time_left_behind().await.expect("a response");
+    assert!(left.is_some_and(|left| left <= Duration::from_secs(20)), "{left:?}");
 }
 
 #[tokio::test]
@@ -637,7 +637,7 @@ async fn unary_calls_complete_while_streams_are_unread() {
     let (requests, _asked) = counted(10_000);
     let ignored = tokio::spawn(client.ignore(requests));
     stalled(&client, || observer.produced()).await;
-    assert_eq!(client.with_timeout(Duration::from_secs(10)).ping(7).await.expect("a response"), 7);
+    assert_eq!(client.with_timeout(common::TEST_TIMEOUT).ping(7).await.expect("a response"), 7);
     for answer in &mut unread {
         answer.next().await.expect("an item").expect("a valid item");
     }

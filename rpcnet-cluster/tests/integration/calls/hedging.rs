@@ -17,7 +17,7 @@ use crate::common::{until, within};
 
 /// The deadline of the calls. The hedged attempt is sent after half of it, and the other half is enough for the rest of
 /// a test.
-const DEADLINE: Duration = Duration::from_secs(6);
+const DEADLINE: Duration = Duration::from_secs(12);
 
 fn has_call_in_flight(cluster: &ClusterClient, name: &str) -> bool {
     cluster.all_workers().iter().any(|worker| worker.id().as_str() == name && worker.in_flight() > 0)

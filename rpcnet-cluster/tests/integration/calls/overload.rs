@@ -161,7 +161,7 @@ async fn wait_for_ready_waits_for_an_unreachable_worker() {
     let addr = reserved_addr();
     let config = ClientConfig::development().with_wait_for_ready(true).build().expect("valid");
     let (builder, seen) = client_of_infos(vec![describe(&worker, addr)], config);
-    let cluster = builder.with_connect_timeout(Duration::from_millis(50)).start();
+    let cluster = builder.with_connect_timeout(Duration::from_secs(2)).start();
     let client = WorkClient::new(cluster.channel(""));
     let call = tokio::spawn(client.name());
     seen.until("the first failed connection attempt", |seen| seen.unreachable > 0).await;

@@ -10,7 +10,7 @@ use crate::common::carriers::BlackHole;
 for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_ends }
 
 /// The idle timeout of both sides.
-const IDLE: Duration = Duration::from_secs(1);
+const IDLE: Duration = Duration::from_secs(2);
 
 /// Starts a call and then drops all packets.
 async fn cut(shape: Shape, no_cancel: bool) -> (Table<Client>, BlackHole, Ended) {

@@ -9,7 +9,7 @@ use super::table::{Ended, Shape, Table, call};
 everywhere_for_each_shape! { caller_times_out, handler_is_dropped, no_cancel_handler_ends }
 
 /// The timeout of the calls. It is long enough for a call to start on a busy machine.
-const SOON: Duration = Duration::from_millis(700);
+const SOON: Duration = Duration::from_secs(2);
 
 async fn overdue<C: Channel>(table: &Table<C>, shape: Shape, no_cancel: bool) -> Ended {
     call(table.client.with_timeout(SOON), shape, no_cancel).await

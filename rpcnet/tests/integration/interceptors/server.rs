@@ -70,7 +70,8 @@ async fn observes_the_end_of_each_call() {
     assert!(ends.try_recv().is_err(), "the stream has not ended");
     drop(subscription);
     assert_eq!(ends.recv().await, Some(("Kinds.subscribe", Some(ErrorKind::Cancelled))));
-    client.with_timeout(Duration::from_millis(20)).wait().await.expect_err("too late");
+    // The call must reach the server before its deadline.
+    client.with_timeout(Duration::from_secs(2)).wait().await.expect_err("too late");
     let (method, error) = ends.recv().await.expect("an end");
     // The client also cancels the call at its deadline.
     assert!(matches!(error, Some(ErrorKind::DeadlineExceeded | ErrorKind::Cancelled)), "{method}: {error:?}");

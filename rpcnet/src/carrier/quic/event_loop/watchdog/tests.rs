@@ -84,7 +84,7 @@ fn drives_event_loop_while_its_thread_is_blocked() {
 
 #[test]
 fn stops_driving_event_loop_after_the_time_limit() {
-    let (watched, runs, work) = watched(Duration::from_millis(50));
+    let (watched, runs, work) = watched(Duration::from_secs(1));
     let runtime = Builder::new_current_thread().build().expect("a runtime");
     runtime.block_on(async {
         tokio::spawn(watched);
