@@ -172,24 +172,3 @@ impl fmt::Debug for MetricsObserver {
         f.debug_struct("MetricsObserver").field("connected", &self.connected.lock().len()).finish_non_exhaustive()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn released_metrics_keep_their_names_types_and_labels() {
-        let released = include_str!("../../testing/compatibility/metrics.txt").lines();
-        let released: Vec<_> = released.filter(|line| !line.starts_with('#')).collect();
-        assert!(!released.is_empty());
-        for line in released {
-            let [name, exported, kind, ref labels @ ..] = line.split(' ').collect::<Vec<_>>()[..] else {
-                panic!("malformed line: {line}");
-            };
-            let metric = rpcnet::metrics::METRICS.iter().chain(METRICS).find(|metric| metric.name() == name);
-            let metric = metric.unwrap_or_else(|| panic!("the released metric `{name}` is missing"));
-            assert_eq!((&*metric.prometheus_name(), metric.kind()), (exported, kind));
-            assert!(labels.iter().all(|label| metric.labels().contains(label)), "`{name}` lacks one of {labels:?}");
-        }
-    }
-}

@@ -5,13 +5,14 @@
 //!
 //! | file | origin |
 //! |---|---|
-//! | `schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
+//! | `a9b6a053/schema.lock` | `rpcnet schema lock` for the server of `testing/languages` |
+//! | `642d6944/schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
 //! | `snapshot.json` | `ClusterSnapshot::to_json` of a running cluster, with a different number in each counter |
 //! | `cluster.key` | `ClusterKey::generate` and `to_hex` |
 //! | `identity.key` | `openssl rand -hex 32`, as the documentation advises |
 //! | `ca.pem`, `server*.pem` | the folder `certs`, which has the same certificates in both commits |
 //! | `client*.pem` | a self-signed certificate, valid from 2020 to 2100 |
-//! | `*.toml` | every key that the commit accepts |
+//! | `*.toml` | every key that the commit accepts, and no earlier one |
 //!
 //! All keys are public, and are only for these tests.
 
@@ -19,6 +20,7 @@
 
 mod keys;
 mod lock;
+mod metrics;
 mod settings;
 mod shop;
 mod snapshots;

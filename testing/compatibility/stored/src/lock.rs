@@ -17,6 +17,14 @@ fn the_lock_contains_the_whole_service() -> TestResult {
     Ok(())
 }
 
+#[test]
+fn a_lock_of_a9b6a053_opens_whole() -> TestResult {
+    let text = read("a9b6a053/schema.lock")?;
+    let locked: Vec<ServiceDescription> = serde_json::from_str(&text)?;
+    assert_eq!(serde_json::to_value(locked)?, serde_json::from_str::<serde_json::Value>(&text)?);
+    Ok(())
+}
+
 /// Returns the errors of the macro for the trait `Shop`, in which `old` is replaced by `new`.
 fn errors_after(old: &str, new: &str) -> TestResult<Vec<String>> {
     let (_, service) = include_str!("shop.rs").split_once("#[rpcnet::service]").ok_or("no service")?;

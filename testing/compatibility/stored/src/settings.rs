@@ -103,6 +103,37 @@ fn every_key_of_a_client_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_a9b6a053_has_added_to_servers_is_loaded() -> TestResult {
+    let directory = path("a9b6a053");
+    let with_tls = ServerConfig::development()
+        .with_tcp_fallback(true)
+        .with_client_trust_domain("prod", directory.join("../5fea051/ca.pem"))
+        .with_calls_to_clients(true);
+    let without_tls = ServerConfig::without_tls()
+        .with_unix_socket(directory.join("rpc.sock"))
+        .with_plaintext_websocket("127.0.0.1:8080")
+        .with_trusted_proxies(["127.0.0.2", "10.0.0.0/8"])
+        .with_allowed_origins(["https://app.example"]);
+    for (name, expected) in [("rpcnet.toml", with_tls), ("without-tls.toml", without_tls)] {
+        assert_same(&ServerConfig::from_file(directory.join(name))?, &expected);
+    }
+    Ok(())
+}
+
+#[test]
+fn every_key_that_a9b6a053_has_added_to_clients_is_loaded() -> TestResult {
+    let directory = path("a9b6a053");
+    let with_tls = ClientConfig::builder()
+        .with_tcp_fallback(false)
+        .with_trust_domain("prod", directory.join("../5fea051/ca.pem"))
+        .with_system_roots(true);
+    for (name, expected) in [("rpcnet.toml", with_tls), ("without-tls.toml", ClientConfig::without_tls())] {
+        assert_same(&ClientConfig::from_file(directory.join(name))?, &expected);
+    }
+    Ok(())
+}
+
+#[test]
 fn every_key_of_a_node_is_loaded() -> TestResult {
     let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
     keyring.install(read("5fea051/cluster.key")?.parse()?)?;
