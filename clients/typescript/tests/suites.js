@@ -3,6 +3,7 @@
 import * as behaviour from "./behaviour.js";
 import * as conformance from "./conformance.js";
 import * as faults from "./faults.js";
+import * as msgpack from "./msgpack.js";
 import * as patterns from "./patterns.js";
 import { closeAll, equal } from "./support.js";
 import * as values from "./values.js";
@@ -15,7 +16,7 @@ const TIMEOUT = 30_000;
 export async function runSuites(settings) {
   equal(Object.keys(conformance).sort(), [...settings.basicCases].sort());
   const lines = [];
-  for (const [suite, tests] of Object.entries({ conformance, patterns, values, behaviour, faults })) {
+  for (const [suite, tests] of Object.entries({ msgpack, conformance, patterns, values, behaviour, faults })) {
     for (const [test, run] of Object.entries(tests)) {
       const name = `${suite}: ${test}`;
       if (settings.filters.length > 0 && !settings.filters.some((filter) => name.includes(filter))) continue;
