@@ -58,11 +58,16 @@ export class ByteQueue {
   }
 }
 
+const frameTooShort = () => new Violation("a frame is too short");
+
 /** Reads the peer's bytes. Integers above 2^53 are rounded. */
 export class Reader {
   position = 0;
 
-  constructor(readonly bytes: Uint8Array) {}
+  constructor(
+    readonly bytes: Uint8Array,
+    readonly tooShort: () => Violation = frameTooShort,
+  ) {}
 
   get left(): number {
     return this.bytes.length - this.position;
@@ -85,15 +90,24 @@ export class Reader {
     return value;
   }
 
+  /** Reads a variable-length integer without rounding. */
+  bigVarint(): bigint {
+    const first = this.uint(1);
+    const rest = this.take((1 << (first >> 6)) - 1);
+    return rest.reduce((value, byte) => (value << 8n) | BigInt(byte), BigInt(first & 0x3f));
+  }
+
   /** Skips `prefix` if it comes next, and returns whether it did. */
   skip(prefix: Uint8Array): boolean {
+    if (this.bytes[this.position] !== prefix[0]) return false;
     const matches = prefix.every((byte, index) => this.bytes[this.position + index] === byte);
     if (matches) this.position += prefix.length;
     return matches;
   }
 
   #advance(size: number): number {
-    if (size > this.left) throw new Violation("a frame is too short");
-    return (this.position += size) - size;
+    if (size > this.left) throw this.tooShort();
+    this.position += size;
+    return this.position - size;
   }
 }

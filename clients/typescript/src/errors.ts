@@ -20,6 +20,7 @@ const STATUSES = {
   0x25: ["overloaded", "the server discarded the response, because too many bytes were waiting for this client"],
 } as const;
 type KnownStatus = keyof typeof STATUSES;
+const SERVER_STOPPED = 0x24;
 
 /** The classes of application errors, in the order of their numbers on the wire. */
 export const CLASSES = ["invalid", "notFound", "conflict", "denied", "unavailable", "internal"] as const;
@@ -68,8 +69,13 @@ export class Violation extends RpcError {
 /** Returns the error for a response whose status is neither success nor an application error. */
 export function statusError(status: number, detail: string): RpcError {
   const [kind, text] = STATUSES[status as KnownStatus] ?? ["protocol", `the response has the unknown status ${status}`];
-  const executed = status >> 4 === 1 ? "no" : status >> 4 === 2 ? "yes" : "maybe";
-  return new RpcError(kind, executed, detail ? `${text} (${detail})` : text);
+  return new RpcError(kind, executedOf(status), detail ? `${text} (${detail})` : text);
+}
+
+function executedOf(status: number): Executed {
+  if (status === SERVER_STOPPED) return "maybe"; // The call is treated like one whose connection was lost.
+  if (status >= 0x10 && status < 0x20) return "no";
+  return status >= 0x20 && status < 0x30 ? "yes" : "maybe";
 }
 
 export const tooLarge = (limit: number, executed: Executed) =>

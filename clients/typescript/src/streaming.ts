@@ -1,12 +1,17 @@
 // Outgoing calls on streams of their own: streaming calls, and unary calls with a large request.
 
-import { messageOf, RpcError, tooLarge, withExecuted } from "./errors.js";
+import type { Connector } from "./connector.js";
+import { RpcError, withExecuted } from "./errors.js";
+import { Backoff, jitter } from "./lifecycle/backoff.js";
+import { resumesAfter, RESUMPTION_PAUSE_MAX, RESUMPTION_PAUSE_MIN } from "./lifecycle/retries.js";
 import { decode, encode } from "./method.js";
-import type { Call } from "./session/call.js";
-import { type Attempt, type Caller, SILENT } from "./session/caller.js";
-import { END, FRAGMENT, type Frame, MESSAGE, nextFrame, putFrame, putMessage, readFields } from "./session/frames.js";
-import { PART_BYTES_MAX, readMessage, readResponse, RESPONSE, STARTED, Status } from "./session/frames.js";
-import { iteratorOf } from "./session/handler.js";
+import { repeat } from "./repeat.js";
+import { Requests } from "./requests.js";
+import { type Attempt, Call } from "./session/call.js";
+import type { Exchange } from "./session/caller.js";
+import { END, type Fields, FRAGMENT, type Frame, MESSAGE, nextFrame, PART_BYTES_MAX } from "./session/frames.js";
+import { putFrame, readFields, readMessage, readResponse, RESPONSE, type Response } from "./session/frames.js";
+import { STARTED, Status } from "./session/frames.js";
 
 /** The items that a method returns. The iteration ends regularly only if the stream is complete. */
 export interface ResponseStream<T> extends AsyncIterableIterator<T> {
@@ -18,30 +23,33 @@ export interface ResponseStream<T> extends AsyncIterableIterator<T> {
   return(): Promise<IteratorResult<T>>;
 }
 
+/** The server's first answer to an attempt: the response, or the start of a stream. */
+type Reply = { response: Response } | { exchange: Exchange; fields: Fields };
+
 const DONE = { done: true, value: undefined } as const;
+const RETURNED = new RpcError("cancelled", "no", "the caller closed the stream");
 const MOVED = new RpcError("draining", "no", "the stream moves to a new connection");
 
 /** A call that starts at once, and reads items only when the caller asks for them. @internal */
 export class StreamingCall<T> implements ResponseStream<T> {
   readonly started: Promise<unknown>; // Resolves to the value of a method that returns no stream.
   resumptions = 0;
-  #args: unknown;
-  #attempt?: Attempt;
-  #hasStarted = false;
-  #isOver = false;
+  readonly #connector: Connector;
+  readonly #backoff = new Backoff(RESUMPTION_PAUSE_MIN, RESUMPTION_PAUSE_MAX);
+  #call: Call; // Each resumption is a new call.
+  #calledAt = performance.now();
+  #isReturned = false;
+  #args: unknown; // The arguments for the next resumption.
+  #requests?: Requests;
+  #exchange?: Exchange; // Set while items can be read.
   #turn: Promise<unknown>; // The start, or the last call of `next`. The next one waits, and shares its error.
-  #requests?: AsyncIterator<unknown> | Iterator<unknown>;
-  #nextRequest?: Promise<IteratorResult<unknown>> | IteratorResult<unknown>; // It passes to the next attempt.
-  #hasTakenRequest = false;
 
-  constructor(
-    readonly call: Call,
-    readonly connect: () => Promise<Caller>,
-    args: unknown,
-    requests: unknown,
-  ) {
-    this.#turn = this.started = this.#open(args, requests).catch(this.#fail);
+  constructor(call: Call, connector: Connector, args: unknown, requests: unknown) {
+    this.#call = call;
+    this.#connector = connector;
+    this.started = this.#start(args, requests).catch(this.#fail);
     this.started.catch(() => {}); // The caller may only iterate.
+    this.#turn = this.started;
   }
 
   [Symbol.asyncIterator](): this {
@@ -50,126 +58,184 @@ export class StreamingCall<T> implements ResponseStream<T> {
 
   next(): Promise<IteratorResult<T>> {
     const next = this.#turn.then(() => this.#next().catch(this.#fail));
-    (this.#turn = next).catch(() => {});
+    next.catch(() => {});
+    this.#turn = next;
     return next;
   }
 
   async return(): Promise<IteratorResult<T>> {
-    this.#isOver = true;
-    this.call.abort(new RpcError("cancelled", "no", "the caller closed the stream"));
+    this.#isReturned = true;
+    this.#call.abort(RETURNED);
     return DONE;
   }
 
-  /** Makes attempts until the stream of responses starts, or the call ends. */
-  async #open(args: unknown, requests?: unknown): Promise<unknown> {
-    const [{ call }, { definition }] = [this, this.call.method];
-    if (definition.requests) this.#requests = iteratorOf(requests);
+  async #start(args: unknown, requests: unknown): Promise<unknown> {
+    const { definition } = this.#call.method;
+    if (definition.requests) this.#requests = new Requests(definition.requests, requests);
     const message = encode(definition.args, args, "no");
-    const isUnary = !definition.requests && !definition.streamsResponses;
     if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
-    for (;;) {
-      call.limitWait(true);
-      const caller = await this.connect();
-      try {
-        const attempt = (this.#attempt = await caller.open(call, message, isUnary));
-        call.interrupt = (error) => this.#end(withExecuted(error, "maybe"));
-        if (call.error) call.interrupt(call.error);
-        const canRepeat = () => caller.connection.isSilent && !this.#hasTakenRequest;
-        if (definition.idempotent) call.move = () => canRepeat() && attempt.close(SILENT);
-        if (!isUnary) void this.#sendRequests(attempt);
-        const frame = await nextFrame(attempt.stream, RESPONSE, definition.streamsResponses ? STARTED : RESPONSE);
-        if (frame.type === RESPONSE) return await this.#finish(attempt, frame);
-        if (this.#hasStarted) this.resumptions++;
-        this.#hasStarted = true;
-        call.executed = "yes";
-        call.receive(readFields(frame.payload));
-        call.limitWait(false);
-        call.move = definition.resume && (() => caller.isDraining && attempt.close(MOVED));
-        return;
-      } catch (error) {
-        this.#recover(error, !this.#hasTakenRequest);
-      }
+    return this.#open(message);
+  }
+
+  /** Makes attempts until the stream of responses starts, or the call ends. */
+  #open(message: Uint8Array): Promise<unknown> {
+    return repeat(this.#call, this.#connector, {
+      send: (attempt) => this.#send(attempt, message),
+      accept: (reply) =>
+        "response" in reply ? this.#finish(reply.response) : this.#begin(reply.exchange, reply.fields),
+      isRepeatable: () => !this.#requests?.isTouched,
+    });
+  }
+
+  async #send(attempt: Attempt, message: Uint8Array): Promise<Reply> {
+    const { call, caller } = attempt;
+    const { requests, streamsResponses } = call.method.definition;
+    const isUnary = !requests && !streamsResponses;
+    const exchange = await caller.open(attempt, message, isUnary);
+    if (!isUnary) void this.#upload(call, exchange);
+    try {
+      const frame = await nextFrame(exchange.stream, RESPONSE, streamsResponses ? STARTED : RESPONSE);
+      if (frame.type === STARTED) return { exchange, fields: readFields(frame.payload) };
+      return { response: await readLast(exchange, frame) };
+    } catch (error) {
+      if (requests && !streamsResponses) call.limitWait(); // For the wait for the next connection.
+      throw closeAfter(error, exchange);
     }
   }
 
-  /** Ends the attempt that has failed. Throws unless another one may follow. */
-  #recover(error: unknown, isRepeatable: boolean): void {
-    const attempt = this.#attempt;
-    this.#attempt = this.call.move = undefined;
-    const connection = attempt?.caller.connection;
-    connection?.check(error);
-    const isUnsent = attempt && attempt.stream.sent < attempt.end;
-    if (isUnsent && error === connection?.mux.error) error = withExecuted(error as RpcError, "no");
-    if (error === MOVED) error = this.call.error ?? error;
-    attempt?.close();
-    if (!isRepeatable || !this.call.mayRetry(error)) throw error;
+  /** Sends the rest of the caller's direction. The client's timeout counts from the last progress. */
+  async #upload(call: Call, exchange: Exchange): Promise<void> {
+    const { stream } = exchange;
+    if (!call.method.definition.streamsResponses) call.unlimitWait();
+    await this.#requests?.send(call, exchange);
+    putFrame(stream, END, 0);
+    while (!stream.isClosed && this.#exchange !== exchange) {
+      call.limitWait();
+      if (stream.outgoing.length === 0) return;
+      await stream.changed();
+    }
   }
 
-  /** Reads the response, and ends the call unless it throws. */
-  async #finish({ stream, caller }: Attempt, { payload }: Frame): Promise<unknown> {
-    const [response, { definition }] = [readResponse(payload), this.call.method];
-    const limit = response.status > Status.application ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize;
-    response.message = await readMessage(stream, limit);
-    if (stream.outgoing.length === 0) stream.finish();
-    const message = this.call.check(caller.observe(response));
-    this.#isOver = true;
+  /** Handles the start of the stream of responses. */
+  #begin(exchange: Exchange, fields: Fields): void {
+    const call = this.#call;
+    this.#exchange = exchange;
+    call.noteExecuted("yes");
+    call.interrupt = (error) => this.#end(withExecuted(error, "maybe"));
+    if (call.error) call.interrupt(call.error);
+    call.receive(fields);
+    call.unlimitWait();
+    if (!call.method.definition.resume) return;
+    call.onAlternative = () => {
+      if (exchange.caller.isDraining) exchange.close(MOVED);
+    };
+    // The connection may have been replaced while the stream was starting.
+    if (this.#connector.caller) call.onAlternative(this.#connector.caller);
+  }
+
+  /** Returns the value of a response and ends the call, or throws the error of the response. */
+  #finish(response: Response): unknown {
+    const { definition } = this.#call.method;
+    const message = this.#call.check(response);
     this.#end();
     return definition.streamsResponses ? undefined : decode(definition.response, message);
   }
 
   async #next(): Promise<IteratorResult<T>> {
-    const { response, resume } = this.call.method.definition;
-    while (this.#attempt && !this.#isOver) {
+    while (this.#exchange) {
+      const exchange = this.#exchange;
       try {
-        const { stream, caller } = this.#attempt;
-        const frame = await nextFrame(stream, FRAGMENT, MESSAGE, RESPONSE);
-        if (frame.type === RESPONSE) return await this.#finish(this.#attempt, frame).then(() => DONE);
-        const value = decode(response, await readMessage(stream, caller.connection.settings.maxMessageSize, frame));
-        this.#args = resume?.(this.#args, value);
-        this.call.failures = 0;
-        caller.hasServed = true;
-        return { done: false, value: value as T };
+        return await this.#read(exchange);
       } catch (error) {
-        this.#recover(error, resume !== undefined);
-        await this.#open(this.#args);
+        await this.#resume(closeAfter(error, exchange));
       }
     }
-    if (this.call.error) throw this.call.error;
+    if (this.#call.error) throw this.#call.error;
     return DONE;
   }
 
-  async #sendRequests({ stream, caller }: Attempt): Promise<void> {
-    const [{ call }, { requests, streamsResponses }] = [this, this.call.method.definition];
-    if (!streamsResponses) call.limitWait(false);
-    try {
-      while (requests && this.#requests && (await stream.writable())) {
-        const { done, value } = await (this.#nextRequest ??= this.#requests.next());
-        if (done || stream.end) break;
-        [this.#nextRequest, this.#hasTakenRequest] = [undefined, true];
-        const message = encode(requests, value, "no");
-        if (message.length > caller.peer.messageBytesMax) throw tooLarge(caller.peer.messageBytesMax, "no");
-        putMessage(stream, message);
-      }
-      putFrame(stream, END, 0);
-      if (!streamsResponses && !stream.isClosed) call.limitWait(true);
-    } catch (error) {
-      // The server must not take a part of the requests for all of them.
-      const isOwn = error instanceof RpcError && (error.kind === "serialization" || error.kind === "messageTooLarge");
-      call.abort(isOwn ? error : new RpcError("cancelled", "no", `the requests failed: ${messageOf(error)}`, error));
+  async #read(exchange: Exchange): Promise<IteratorResult<T>> {
+    const { stream, caller } = exchange;
+    const { response, resume } = this.#call.method.definition;
+    const frame = await nextFrame(stream, FRAGMENT, MESSAGE, RESPONSE);
+    if (frame.type === RESPONSE) {
+      this.#finish(await readLast(exchange, frame));
+      return DONE;
     }
+    const value = decode(response, await readMessage(stream, caller.connection.settings.maxMessageSize, frame));
+    this.#args = resume?.(this.#args, value);
+    this.#backoff.reset();
+    return { done: false, value: value as T };
+  }
+
+  /** Makes new calls until one starts or completes the stream. Throws an error that ends the stream. */
+  async #resume(error: unknown): Promise<void> {
+    this.#exchange = undefined;
+    while (this.#resumesAfter(error)) {
+      if (this.#backoff.isOutlastedBy(performance.now() - this.#calledAt)) this.#backoff.reset();
+      const previous = this.#call;
+      previous.end();
+      this.#call = new Call(previous.calls, previous.method, previous.options, previous);
+      if (this.#isReturned) this.#call.abort(RETURNED);
+      try {
+        await this.#pause(this.#backoff.next() * jitter());
+        this.#calledAt = performance.now();
+        await this.#open(encode(previous.method.definition.args, this.#args, "no"));
+        if (this.#exchange) this.resumptions++;
+        return;
+      } catch (failure) {
+        error = failure;
+      }
+    }
+    throw error === MOVED ? (this.#call.error ?? error) : error;
+  }
+
+  #resumesAfter(error: unknown): boolean {
+    const call = this.#call;
+    if (!call.method.definition.resume || this.#connector.isClosed || !(error instanceof RpcError)) return false;
+    if (!call.error) return resumesAfter(error);
+    const hasNotStartedInTime = call.error.kind === "deadlineExceeded" && call.expiry < call.deadline;
+    return hasNotStartedInTime;
+  }
+
+  async #pause(duration: number): Promise<void> {
+    if (duration === 0) return;
+    this.#call.unlimitWait();
+    await this.#call.calls.pause(this.#call, duration);
+    this.#call.limitWait();
   }
 
   readonly #fail = (error: unknown): never => {
     this.#end();
-    throw this.call.explain(error);
+    throw this.#call.explain(error);
   };
 
-  /** Releases the stream and the source of the requests. A failure of the source no longer affects the call. */
+  /** Ends the call, and releases its stream and the source of its requests. */
   #end(error?: RpcError): void {
-    const requests = this.#requests;
-    this.#requests = undefined;
-    this.call.end();
-    this.#attempt?.close(error);
-    (async () => requests?.return?.())().catch(() => {});
+    this.#call.end();
+    this.#exchange?.close(error);
+    this.#exchange = undefined;
+    this.#requests?.release();
   }
+}
+
+/** Reads the message that follows the head of a response, and closes the stream. */
+async function readLast(exchange: Exchange, { payload }: Frame): Promise<Response> {
+  const { stream, caller } = exchange;
+  const response = readResponse(payload);
+  const limit = response.status > Status.application ? PART_BYTES_MAX : caller.connection.settings.maxMessageSize;
+  response.message = await readMessage(stream, limit);
+  if (stream.outgoing.length === 0) stream.finish();
+  caller.observe(response);
+  exchange.close();
+  return response;
+}
+
+/** Closes the stream of an attempt that has failed. Returns the error, which says whether the request was sent. */
+function closeAfter(error: unknown, exchange: Exchange): unknown {
+  const { connection } = exchange.caller;
+  connection.check(error);
+  const isUnsent = error === connection.mux.error && exchange.stream.sent < exchange.end;
+  exchange.close();
+  return isUnsent ? withExecuted(error as RpcError, "no") : error;
 }

@@ -256,6 +256,24 @@ export async function closing_completes_the_calls_of_both_directions({ languages
   await closed;
 }
 
+export async function closing_completes_calls_that_have_just_begun({ languages }) {
+  const connection = await open(languages.ws);
+  const calls = new BehaviourClient(connection);
+  const large = pattern(1 << 20);
+  const results = [calls.echo({ data }), calls.echo({ data: large }), collect(calls.items({ count: 2, fails: false }))];
+  const closed = connection.close(60_000);
+  equal(await Promise.all(results), [data, large, [0, 1]]);
+  await closed;
+}
+
+export async function a_short_silence_timeout_fails_no_call({ languages }) {
+  const connection = await open(languages.fragile_ws, { silenceTimeout: 100 });
+  const calls = new BehaviourClient(connection);
+  await (await client(languages.ws)).freeze();
+  await fails(calls.echo({ data }, { timeout: 2000 }), "deadlineExceeded", "maybe");
+  equal(await calls.echo({ data }), data);
+}
+
 export async function closing_cuts_the_calls_that_outlast_its_timeout({ languages }) {
   const connection = await open(languages.ws);
   const items = new BehaviourClient(connection).numbers({ to: 5n, batch: 0n, from: 0n });

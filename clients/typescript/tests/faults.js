@@ -101,25 +101,31 @@ export async function a_resumable_stream_leaves_a_draining_connection(settings) 
   ensure(received.length > 0, "the last connection's item is missing");
 }
 
-export async function a_resumable_stream_fails_after_three_attempts_without_an_item(settings) {
+export async function a_resumable_stream_outlasts_many_losses_without_an_item(settings) {
   const items = numbers(await connect(settings, "no_progress"));
-  await fails(collect(items), "connection", "yes");
-  equal(items.resumptions, 2);
+  equal([await collect(items), items.resumptions], [[0n], 5]);
 }
 
-export async function calls_fail_at_once_while_the_server_is_unreachable(settings) {
-  const connection = await connect(settings, "restart", { connectTimeout: 500, reconnectBackoff: [20, 400] });
-  await fails(echo(connection), "connection", "maybe");
-  await fails(echo(connection), "connection", "no");
-  equal(connection.state, "unreachable");
-  await fails(echo(connection), "connection", "no");
-  await reaches(connection, "connected");
-  equal(await echo(connection), data);
+export async function a_resumable_stream_ends_only_with_a_permanent_error(settings) {
+  let calls = 0;
+  const metadata = () => ({ token: `${++calls}` });
+  const items = numbers(await connect(settings, "bad_resumptions", { timeout: 3000, metadata }));
+  await fails(collect(items), "permissionDenied", "yes");
+  equal([calls, items.resumptions], [4, 0]);
 }
 
-export async function calls_wait_for_ready_on_request(settings) {
-  const options = { connectTimeout: 500, reconnectBackoff: [20, 400], waitForReady: true };
-  const connection = await connect(settings, "restart", options);
-  await fails(echo(connection), "connection", "maybe");
-  equal((await Promise.all([echo(connection), reaches(connection, "unreachable")]))[0], data);
+export async function an_idempotent_call_also_stays_on_its_silent_connection(settings) {
+  const method = new Method({ ...Behaviour.echo.definition, idempotent: true });
+  equal(await (await connect(settings, "late")).call(method, { data }), data);
+}
+
+export async function a_stopped_server_counts_as_a_lost_connection(settings) {
+  const method = new Method({ ...Behaviour.echo.definition, idempotent: true });
+  await fails(echo(await connect(settings, "stopped")), "connection", "maybe");
+  equal(await (await connect(settings, "stopped")).call(method, { data }), data);
+}
+
+export async function a_close_code_of_the_server_counts_as_a_lost_connection(settings) {
+  const { message } = await fails(echo(await connect(settings, "violation_reported")), "connection", "maybe");
+  ensure(message.includes("violation"), message);
 }

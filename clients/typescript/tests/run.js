@@ -11,9 +11,11 @@ import tls from "node:tls";
 import { buildSync } from "esbuild";
 import { chromium } from "playwright-core";
 
+import * as node from "./node.js";
+import { startRelays } from "./relay.js";
 import { startPeer } from "./scripted-peer.js";
 
-const { BINARIES, DIALER_LOCK } = process.env;
+const { BINARIES, CONFORMANCE } = process.env;
 const filters = process.argv.slice(2);
 const children = [];
 process.on("exit", () => children.forEach((child) => child.kill()));
@@ -44,7 +46,7 @@ const generate = (name, ...args) =>
   run(`${BINARIES}/rpcnet`, "gen", "typescript", "--output", `generated/${name}.ts`, ...args);
 generate("languages", "--input", languages.wss, "--ca", languages.ca);
 generate("conformance", "--input", `wss://${conformance}`, "--service", "Conformance");
-generate("dialer", "--input", DIALER_LOCK);
+generate("dialer", "--input", `${CONFORMANCE}/dialer.lock`);
 generate("unusual", "--input", "unusual.lock");
 const strict = ["--strict", "--noUnusedLocals", "--noUnusedParameters", "--exactOptionalPropertyTypes"];
 const modules = ["languages", "conformance", "dialer", "unusual"].map((name) => `generated/${name}.ts`);
@@ -57,7 +59,9 @@ const list = (role) =>
   execFileSync(`${BINARIES}/conformance`, [role, "--list"], { encoding: "utf8" }).trim().split("\n");
 const [basicCases, allCases] = [list("host"), list("client")];
 if (!basicCases.every((name) => allCases.includes(name))) throw new Error("the roles have different cases");
-const settings = { filters, languages, conformance, basicCases, peer: await startPeer() };
+const lifecycle = JSON.parse(readFileSync(`${CONFORMANCE}/lifecycle.json`, "utf8"));
+const [peer, relays] = await Promise.all([startPeer(), startRelays()]);
+const settings = { filters, languages, conformance, basicCases, lifecycle, peer, relays };
 
 /** Returns the self-signed certificate of a conformance server. */
 async function certificateOf(url) {
@@ -91,7 +95,7 @@ async function test(platform, call) {
 
 const suites = await import("./suites.js");
 const { platform } = await import("./support.js");
-Object.assign(platform, { isNode: true, certificateOf, ca: readFileSync(languages.ca, "utf8") });
+Object.assign(platform, { isNode: true, suites: { node }, certificateOf, ca: readFileSync(languages.ca, "utf8") });
 await test("Node", (name, argument) => suites[name](argument));
 
 // No timer or socket of a closed client may keep Node running.

@@ -16,6 +16,8 @@ const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, sta
 const ECHO = response(0, hex("c4 01 07"));
 const GO_AWAY = frame(0x84, [0, 0, 0, 0]);
 const STARTED = frame(0x93, [0]);
+const PING = Buffer.from(hex("f48c67529ef8c7bd"));
+const PONG = hex("f48c67529ef8c7be");
 
 /** Scripts that violate the protocol after a request. */
 const VIOLATIONS = {
@@ -30,6 +32,7 @@ const VIOLATIONS = {
   bidirectional_stream: (peer) => peer.stream(1, [1]),
   unknown_kind_of_stream: (peer) => peer.stream(3, [9]),
   long_frame: (peer) => peer.stream(LANE, [0x91, 255, 255, 255]),
+  long_frame_outside_lanes: (peer) => peer.stream(CONTROL, [0x7f, 1, 64, 0]),
   critical_frame: (peer) => peer.stream(LANE, frame(0xff)),
   second_hello: (peer) => peer.stream(CONTROL, hello(1)),
   short_response: (peer) => peer.stream(LANE, frame(0x91, [0])),
@@ -98,22 +101,53 @@ const SCRIPTS = {
   finished_caller: calling([5, ...request(0), ...frame(0xa1, [0x80]), ...frame(0xa2)], true),
   /** Makes such a call with a valid and an invalid request. */
   bad_request: calling([5, ...request(0), ...[0x80, 1, 0xc1].flatMap((byte) => frame(0xa1, [byte])), ...frame(0xa2)]),
-  no_progress: (peer) => (peer.stream(STREAMING, STARTED), peer.socket.close()),
+  /** Starts the stream on five connections without an item, and completes it on the sixth. */
+  no_progress(peer) {
+    peer.stream(STREAMING, STARTED);
+    if (peer.number < 5) peer.socket.close();
+    else peer.stream(STREAMING, [...frame(0xa1, [0]), ...response(0), ...frame(0xa1)], true);
+  },
+  /** Loses the stream. The next call is refused as overloaded, the one after it gets no answer, the last is denied. */
+  bad_resumptions(peer) {
+    const id = STREAMING + 4 * peer.requests;
+    if (peer.number === 0) {
+      peer.stream(id, STARTED);
+      peer.socket.close();
+    } else if (peer.requests !== 1) {
+      peer.stream(id, [...response(peer.requests === 0 ? 0x11 : 0x19), ...frame(0xa1)], true);
+    }
+  },
+  /** The first connection is silent until the second one has the request, and only then responds. */
+  late(peer) {
+    if (peer.number === 0) peer.isSilent = true;
+    else peer.first.stream(LANE, ECHO);
+  },
+  stopped: thenEcho((peer) => peer.stream(LANE, response(0x24))),
+  violation_reported: (peer) => peer.send([0x1d, 1, 0]),
   /** Sends the position that was asked for, and goes away. The third connection ends the stream. */
   moving(peer, record) {
     peer.stream(STREAMING, [...STARTED, ...frame(0xa1, [record[record.indexOf("from") + 4]])]);
     if (peer.number < 2) peer.stream(CONTROL, GO_AWAY);
     else peer.stream(STREAMING, [...response(0), ...frame(0xa1)], true);
   },
-  /** Refuses the connections 1 to 6 of a run. */
-  restart: thenEcho((peer) => peer.socket.close()),
 };
 
 class Peer {
+  requests = 0;
+  isSilent = false;
   #offsets = new Map();
 
-  constructor(socket, number) {
-    Object.assign(this, { socket, number });
+  /** `earlier` are the previous connections of the run. */
+  constructor(socket, earlier) {
+    this.socket = socket;
+    this.number = earlier.length;
+    this.first = earlier[0];
+  }
+
+  /** Answers the ping that may end a record. */
+  answerPing(record) {
+    const start = record.lastIndexOf(PING);
+    if (start >= 0 && !this.isSilent) this.send([...PONG, ...record.subarray(start + PING.length)]);
   }
 
   send(bytes) {
@@ -129,20 +163,25 @@ class Peer {
 
 /** Returns the URL of the server, and the names of its scripts. */
 export async function startPeer() {
-  const [server, counts] = [new WebSocketServer({ host: "127.0.0.1", port: 0 }), new Map()];
+  const server = new WebSocketServer({ host: "127.0.0.1", port: 0 });
+  const runs = new Map();
   server.on("connection", (socket, { url }) => {
-    const [peer, script] = [new Peer(socket, counts.get(url) ?? 0), url.split("/")[1]];
-    counts.set(url, peer.number + 1);
+    const script = url.split("/")[1];
+    const earlier = runs.get(url) ?? [];
+    const peer = new Peer(socket, earlier);
+    runs.set(url, [...earlier, peer]);
     socket.on("error", () => socket.terminate());
     if (script === "silent") return;
     if (script === "not_rpcnet") return peer.send([1, 2, 3]);
-    if (script === "down" || (script === "restart" && peer.number >= 1 && peer.number <= 6)) return socket.close();
+    if (script === "down") return socket.close();
     peer.send(PARAMETERS);
     socket.once("message", () => peer.stream(CONTROL, hello(script === "newer" ? 2 : 1, DUPLEX)));
-    socket.on(
-      "message",
-      (record) => (record.includes("data") || record.includes("from")) && SCRIPTS[script](peer, record),
-    );
+    socket.on("message", (record) => {
+      peer.answerPing(record);
+      if (!record.includes("data") && !record.includes("from")) return;
+      SCRIPTS[script](peer, record);
+      peer.requests++;
+    });
   });
   await once(server, "listening");
   const url = `ws://127.0.0.1:${server.address().port}`;

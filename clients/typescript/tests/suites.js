@@ -3,9 +3,12 @@
 import * as behaviour from "./behaviour.js";
 import * as conformance from "./conformance.js";
 import * as faults from "./faults.js";
+import * as lifecycle from "./lifecycle.js";
+import * as links from "./links.js";
 import * as msgpack from "./msgpack.js";
 import * as patterns from "./patterns.js";
-import { closeAll, equal } from "./support.js";
+import * as qmux from "./qmux.js";
+import { closeAll, equal, platform } from "./support.js";
 import * as values from "./values.js";
 
 export { serveConformance, stopServing } from "./conformance-server.js";
@@ -16,7 +19,19 @@ const TIMEOUT = 30_000;
 export async function runSuites(settings) {
   equal(Object.keys(conformance).sort(), [...settings.basicCases].sort());
   const lines = [];
-  for (const [suite, tests] of Object.entries({ msgpack, conformance, patterns, values, behaviour, faults })) {
+  const suites = {
+    lifecycle,
+    qmux,
+    msgpack,
+    conformance,
+    patterns,
+    values,
+    behaviour,
+    faults,
+    links,
+    ...platform.suites,
+  };
+  for (const [suite, tests] of Object.entries(suites)) {
     for (const [test, run] of Object.entries(tests)) {
       const name = `${suite}: ${test}`;
       if (settings.filters.length > 0 && !settings.filters.some((filter) => name.includes(filter))) continue;

@@ -2,58 +2,68 @@
 // the state instead of being queued, so a peer that does not read cannot make them accumulate.
 
 import { ByteQueue, EMPTY, Reader } from "../bytes.js";
-import { RpcError, Violation } from "../errors.js";
+import { RpcError } from "../errors.js";
+import { InFlight } from "./in-flight.js";
 import { Stream, STREAM_WINDOW, Window } from "./stream.js";
+import { BIDIRECTIONAL, ErrorCode, FrameType, PARAMETERS, PING, PONG, putParameters, readParameters } from "./wire.js";
+import { RECORD_BYTES_MAX, StreamFlag, type TransportParameters, TransportViolation, UNIDIRECTIONAL } from "./wire.js";
 
-export const RECORD_BYTES_MAX = 16382;
-export const [BIDIRECTIONAL, UNIDIRECTIONAL] = [0, 1];
-const HEADS_BYTES = 80; // The room for the frames of a stream's turn, apart from its data.
+const HEADS_BYTES = 96; // The room for a ping and for the frames of a stream's turn, apart from its data.
 const CONNECTION_WINDOW = 2 ** 52; // The streams' windows bound the memory, so an unread stream blocks no other.
 
-// The types of frames. The first three exceed the integers of a `number`.
-const PARAMETERS = Uint8Array.of(0xff, 0x51, 0x53, 0x30, 0x0d, 0x0a, 0x0d, 0x0a);
-const [PING, PONG] = [0xbd, 0xbe].map((last) => Uint8Array.of(0xf4, 0x8c, 0x67, 0x52, 0x9e, 0xf8, 0xc7, last));
-const [RESET, STOP, STREAM, MAX_DATA, MAX_STREAM_DATA, MAX_STREAMS] = [0x04, 0x05, 0x08, 0x10, 0x11, 0x12];
-const [BLOCKED_FIRST, STREAM_BLOCKED, BLOCKED_LAST, TRANSPORT_CLOSE, CLOSE] = [0x14, 0x15, 0x17, 0x1c, 0x1d];
-const [IS_LAST, HAS_LENGTH, HAS_OFFSET] = [1, 2, 4]; // The flags in the type of a stream frame.
-
-// The ids of transport parameters. The last two are followed by those for unidirectional streams.
-export const [IDLE_TIMEOUT, DATA, OWN_STREAM_DATA, PEER_STREAM_DATA, STREAMS] = [1, 4, 5, 6, 8];
-
+// The parts of a stream's id (RFC 9000, section 2.1).
+const isOwn = (id: number) => id % 2 === 0;
 const kindOf = (id: number) => Math.floor(id / 2) % 2;
+const numberOf = (id: number) => Math.floor(id / 4);
+const ownId = (number: number, kind: number) => 4 * number + 2 * kind;
+const peersId = (number: number, kind: number) => ownId(number, kind) + 1;
 
 export interface MuxEvents {
   onWork(): void; // There are frames to send.
   onStream(stream: Stream): void;
+  onStreamData(now: number): void; // Stream data was sent or received.
+  onRoundTrip(duration: number): void;
   onClose(code: number, isApplication: boolean): void;
 }
 
+export type MuxSettings = Pick<TransportParameters, "idleTimeout" | "bidirectionalStreams" | "unidirectionalStreams">;
+
 export class Mux {
   error?: RpcError; // Why the connection has ended.
-  peer: number[] = []; // The peer's transport parameters by id. Its frames raise the limits among them.
+  peer?: TransportParameters; // The peer's frames raise the limits among them.
+  readonly #events: MuxEvents;
   readonly #out = new ByteQueue();
   readonly #streams = new Map<number, Stream>();
-  readonly #scheduled = new Set<Stream>();
+  readonly #scheduled = new Set<Stream>(); // The streams that may have frames to send.
+  readonly #blocked = new Set<Stream>(); // The streams whose data waits for the link.
   readonly #opened = [0, 0]; // This end's streams of each kind.
   readonly #accepted: Window[]; // The peer's streams of each kind.
-  readonly #events: MuxEvents;
+  readonly #inFlight = new InFlight();
   #sent = 0;
   #pings = 0;
-  #isPingDue = false;
+  #isPingDue = true; // The first ping measures the round trip.
+  #peersPing = -1n; // The number of the peer's latest ping.
   #pongDue?: Uint8Array;
 
-  constructor(events: MuxEvents, streamsMax: number[]) {
-    [this.#events, this.#accepted] = [events, streamsMax.map((max) => new Window(max))];
-    const list = new ByteQueue();
-    [CONNECTION_WINDOW, STREAM_WINDOW, STREAM_WINDOW, STREAM_WINDOW, ...streamsMax].forEach((value, index) => {
-      list.varints(DATA + index, new ByteQueue().varints(value).length, value);
+  constructor(events: MuxEvents, settings: MuxSettings) {
+    this.#events = events;
+    this.#accepted = [
+      new Window(settings.bidirectionalStreams, ErrorCode.streamLimit),
+      new Window(settings.unidirectionalStreams, ErrorCode.streamLimit),
+    ];
+    putParameters(this.#out, {
+      ...settings,
+      data: CONNECTION_WINDOW,
+      ownStreamData: STREAM_WINDOW,
+      peerStreamData: STREAM_WINDOW,
+      unidirectionalStreamData: STREAM_WINDOW,
     });
-    this.#out.push(PARAMETERS).varints(list.length).push(list.take());
   }
 
   /** Opens a stream. Its data waits until the peer permits the stream. */
   open(kind: number): Stream {
-    const stream = new Stream(4 * this.#opened[kind]++ + 2 * kind, this.#schedule);
+    const stream = new Stream(ownId(this.#opened[kind], kind), this.#schedule);
+    this.#opened[kind]++;
     if (this.error) stream.close(this.error);
     else this.#streams.set(stream.id, stream);
     return stream;
@@ -65,7 +75,9 @@ export class Mux {
   }
 
   readonly #schedule = (stream: Stream): void => {
-    if (this.#streams.has(stream.id) && this.#scheduled.add(stream)) this.#events.onWork();
+    if (!this.#streams.has(stream.id)) return;
+    this.#scheduled.add(stream);
+    this.#events.onWork();
   };
 
   /** Fails all streams, whose data can still be read. Returns the record that tells the peer the close code. */
@@ -76,105 +88,216 @@ export class Mux {
       stream.reset();
       stream.onEnd?.();
     }
-    return this.#out.varints(CLOSE, code, 0).take();
+    if (error instanceof TransportViolation) this.#out.varints(FrameType.transportClose, error.code, 0, 0);
+    else this.#out.varints(FrameType.close, code, 0);
+    return this.#out.take();
   }
 
   /** Returns the next record to send, which is empty if there is nothing. The streams take turns. */
-  nextRecord(): Uint8Array {
+  nextRecord(now: number): Uint8Array {
     const out = this.#out;
     if (this.#pongDue) out.push(PONG).push(this.#pongDue);
-    if (this.#isPingDue) out.push(PING).varints(this.#pings++);
-    [this.#pongDue, this.#isPingDue] = [undefined, false];
-    for (const stream of this.#scheduled) {
-      if (out.length + 2 * HEADS_BYTES > RECORD_BYTES_MAX) break;
-      if (this.#scheduled.delete(stream) && this.peer.length > 0) this.#takeTurn(stream);
+    this.#pongDue = undefined;
+    const dataBytes = this.peer ? this.#takeTurns(this.peer) : 0;
+    if (dataBytes > 0) {
+      this.#inFlight.sent(dataBytes, now);
+      this.#events.onStreamData(now);
     }
-    this.#accepted.forEach((window, kind) => window.isDue && out.varints(MAX_STREAMS + kind, window.advance()));
+    this.#accepted.forEach((window, kind) => {
+      if (window.isDue) out.varints(FrameType.maxStreams + kind, window.advance());
+    });
+    // The ping comes last, so that its answer confirms the whole record.
+    if (this.#isPingDue || this.#inFlight.isPingDue) {
+      out.push(PING).varints(this.#pings);
+      this.#inFlight.pinged(this.#pings, now);
+      this.#pings++;
+      this.#isPingDue = false;
+    }
     return out.take();
   }
 
-  #takeTurn(stream: Stream): void {
-    const [{ id, outgoing, window }, out, peer] = [stream, this.#out, this.peer];
-    const [kind, isOwn] = [kindOf(id), id % 2 === 0];
-    if (isOwn && Math.floor(id / 4) >= peer[STREAMS + kind]) return;
-    if (!stream.hasEnded && stream.isClosed && !stream.isStopSent) out.varints(STOP, id, 0);
-    if (!stream.hasEnded && !stream.isClosed && window.isDue) out.varints(MAX_STREAM_DATA, id, window.advance());
-    stream.isStopSent = stream.isClosed;
-    const limit = Math.max(stream.limit, peer[isOwn ? PEER_STREAM_DATA + kind : OWN_STREAM_DATA]);
-    const credit = Math.min(limit - stream.sent, peer[DATA] - this.#sent);
-    const size = Math.min(outgoing.length, credit, RECORD_BYTES_MAX - HEADS_BYTES - out.length);
-    const isLast = stream.end !== undefined && !stream.isEndSent && size === outgoing.length;
-    if (isLast && stream.end === "reset") out.varints(RESET, id, 0, stream.sent);
-    else if (isLast || size > 0)
-      out
-        .varints(STREAM | HAS_OFFSET | HAS_LENGTH | (isLast ? IS_LAST : 0), id, stream.sent, size)
-        .push(outgoing.take(size));
+  /** Fills the record with the frames of streams. Returns the size of their data. */
+  #takeTurns(peer: TransportParameters): number {
+    const budget = this.#inFlight.budget;
+    let dataBytes = 0;
+    while (this.#out.length + 2 * HEADS_BYTES <= RECORD_BYTES_MAX) {
+      const queue = dataBytes < budget && this.#blocked.size > 0 ? this.#blocked : this.#scheduled;
+      const stream = queue.values().next().value;
+      if (!stream) break;
+      queue.delete(stream);
+      dataBytes += this.#takeTurn(stream, peer, budget - dataBytes);
+    }
+    return dataBytes;
+  }
+
+  /** Writes the due frames of a stream, with up to `budget` bytes of data. Returns their number. */
+  #takeTurn(stream: Stream, peer: TransportParameters, budget: number): number {
+    const { id, outgoing } = stream;
+    const streamsMax = kindOf(id) === BIDIRECTIONAL ? peer.bidirectionalStreams : peer.unidirectionalStreams;
+    if (isOwn(id) && numberOf(id) >= streamsMax) return 0;
+    this.#putReceivingFrames(stream);
+    const limit = Math.max(stream.limit, firstWindowOf(id, peer));
+    const credit = Math.min(limit - stream.sent, peer.data - this.#sent);
+    const room = RECORD_BYTES_MAX - HEADS_BYTES - this.#out.length;
+    const size = Math.min(outgoing.length, credit, room, budget);
+    this.#putSendingFrames(stream, size);
+    if (outgoing.length > 0 && size < credit) {
+      // A stream that has had its turn queues behind the others.
+      if (size > 0) this.#scheduled.add(stream);
+      else this.#blocked.add(stream);
+    }
+    if (stream.isClosed && stream.hasEnded && stream.isEndSent) this.#forget(stream);
+    return size;
+  }
+
+  #putReceivingFrames(stream: Stream): void {
+    if (stream.hasEnded || stream.isStopSent) return;
+    if (stream.isClosed) {
+      this.#out.varints(FrameType.stop, stream.id, 0);
+      stream.isStopSent = true;
+    } else if (stream.window.isDue) {
+      this.#out.varints(FrameType.maxStreamData, stream.id, stream.window.advance());
+    }
+  }
+
+  #putSendingFrames(stream: Stream, size: number): void {
+    const isLast = stream.end !== undefined && !stream.isEndSent && size === stream.outgoing.length;
+    if (!isLast && size === 0) return;
+    if (stream.end === "reset") {
+      this.#out.varints(FrameType.reset, stream.id, 0, stream.sent);
+    } else {
+      const type = FrameType.stream | StreamFlag.hasOffset | StreamFlag.hasLength | (isLast ? StreamFlag.isLast : 0);
+      this.#out.varints(type, stream.id, stream.sent, size).push(stream.outgoing.take(size));
+    }
     stream.sent += size;
     this.#sent += size;
-    stream.isEndSent ||= isLast;
-    if (size > 0 && !stream.isFull) stream.notify();
-    if (outgoing.length > 0 && size < credit) this.#scheduled.add(stream);
-    const isOver = stream.isClosed && stream.hasEnded && stream.isEndSent;
-    if (isOver && this.#streams.delete(id) && !isOwn) this.#accepted[kind].released++;
+    stream.isEndSent = isLast;
+    if (size > 0) stream.notify();
+  }
+
+  #forget({ id }: Stream): void {
+    const wasKnown = this.#streams.delete(id);
+    if (wasKnown && !isOwn(id)) this.#accepted[kindOf(id)].released++;
   }
 
   /** Applies the frames of a record. Throws if they violate the protocol. */
-  receive(record: Uint8Array): void {
-    if (record.length > RECORD_BYTES_MAX) throw new Violation("a record is too long");
-    for (const reader = new Reader(record); reader.left > 0 && !this.error;) {
-      if (this.peer.length === 0) this.#start(reader);
-      else if (reader.skip(PONG)) reader.varint();
-      else if (reader.skip(PING)) {
-        this.#pongDue = reader.take(1 << (record[reader.position] >> 6)); // The sequence number, still encoded.
-        this.#events.onWork();
-      } else this.#apply(reader.varint(), reader);
+  receive(record: Uint8Array, now: number): void {
+    if (record.length > RECORD_BYTES_MAX) throw new TransportViolation(ErrorCode.encoding, "a record is too long");
+    this.#inFlight.received(record.length);
+    const reader = new Reader(record, () => new TransportViolation(ErrorCode.encoding, "a frame is too short"));
+    while (reader.left > 0 && !this.error) {
+      if (!this.peer) this.#start(reader);
+      else if (reader.skip(PING)) this.#onPing(reader);
+      else if (reader.skip(PONG)) this.#onPong(reader.varint(), now);
+      else if (reader.skip(PARAMETERS)) throw new TransportViolation(ErrorCode.protocol, "it repeated its parameters");
+      else this.#apply(reader, this.peer, now);
     }
   }
 
   #start(reader: Reader): void {
-    if (!reader.skip(PARAMETERS)) throw new Violation("its first frame has no transport parameters");
-    this.peer = Array<number>(STREAMS + 2).fill(0);
-    for (const list = new Reader(reader.take(reader.varint())); list.left > 0;) {
-      const [id, value] = [list.varint(), new Reader(list.take(list.varint()))];
-      if (id === IDLE_TIMEOUT || (id >= DATA && id < this.peer.length)) this.peer[id] = value.varint();
-    }
+    this.peer = readParameters(reader);
     this.#streams.forEach(this.#schedule);
   }
 
-  #apply(type: number, reader: Reader): void {
-    if (type === 0) return;
-    const first = reader.varint();
-    const second = [RESET, STOP, MAX_STREAM_DATA, STREAM_BLOCKED].includes(type) ? reader.varint() : 0;
-    if (type >= STREAM && type < MAX_DATA) {
-      const offset = type & HAS_OFFSET ? reader.varint() : 0;
-      const data = reader.take(type & HAS_LENGTH ? reader.varint() : undefined);
-      this.#extend(first, offset, data, type & IS_LAST ? "finish" : undefined);
-    } else if (type === RESET) this.#extend(first, reader.varint(), EMPTY, "reset");
-    else if (type === STOP) {
-      const stream = this.#find(first, true);
-      stream?.reset();
-      stream?.onEnd?.();
-    } else if (type === MAX_STREAM_DATA) {
-      const stream = this.#find(first, true);
-      if (!stream) return;
-      stream.limit = Math.max(stream.limit, second);
-      this.#schedule(stream);
-    } else if (type === MAX_DATA || type === MAX_STREAMS || type === MAX_STREAMS + 1) {
-      const id = type === MAX_DATA ? DATA : STREAMS + type - MAX_STREAMS;
-      this.peer[id] = Math.max(this.peer[id], first);
-      this.#streams.forEach(this.#schedule);
-    } else if (type === TRANSPORT_CLOSE || type === CLOSE) this.#events.onClose(first, type === CLOSE);
-    else if (type < BLOCKED_FIRST || type > BLOCKED_LAST) throw new Violation(`unknown QMux frame ${type}`);
+  #onPing(reader: Reader): void {
+    const start = reader.position;
+    const number = reader.bigVarint();
+    if (number <= this.#peersPing) throw new TransportViolation(ErrorCode.protocol, "its ping numbers do not increase");
+    this.#peersPing = number;
+    this.#pongDue = reader.bytes.subarray(start, reader.position);
+    this.#events.onWork();
   }
 
-  /** Returns the stream of a frame about the direction in which this end `sends`, or about the other one. */
-  #find(id: number, sends: boolean): Stream | undefined {
-    const [number, kind, isOwn] = [Math.floor(id / 4), kindOf(id), id % 2 === 0];
-    const isInvalid = (kind === UNIDIRECTIONAL && sends !== isOwn) || (isOwn && number >= this.#opened[kind]);
-    if (isInvalid) throw new Violation("a frame belongs to a stream that does not exist");
+  #onPong(number: number, now: number): void {
+    if (number >= this.#pings) throw new TransportViolation(ErrorCode.protocol, "it answered a ping that was not sent");
+    const roundTrip = this.#inFlight.answered(number, now);
+    if (roundTrip !== undefined) this.#events.onRoundTrip(roundTrip);
+    if (this.#blocked.size > 0) this.#events.onWork();
+  }
+
+  #apply(reader: Reader, peer: TransportParameters, now: number): void {
+    const type = reader.varint();
+    if (type >= FrameType.stream && type <= FrameType.stream + StreamFlag.all) {
+      this.#events.onStreamData(now);
+      return this.#onData(type, reader);
+    }
+    switch (type) {
+      case FrameType.padding:
+        return;
+      case FrameType.reset:
+        return this.#onReset(reader);
+      case FrameType.stop:
+        return this.#onStop(reader);
+      case FrameType.maxStreamData:
+        return this.#onMaxStreamData(reader);
+      case FrameType.maxData:
+        return this.#raise(peer, "data", reader.varint());
+      case FrameType.maxStreams + BIDIRECTIONAL:
+        return this.#raise(peer, "bidirectionalStreams", reader.varint());
+      case FrameType.maxStreams + UNIDIRECTIONAL:
+        return this.#raise(peer, "unidirectionalStreams", reader.varint());
+      case FrameType.streamDataBlocked:
+        reader.varint();
+        reader.varint();
+        return;
+      case FrameType.dataBlocked:
+      case FrameType.streamsBlocked + BIDIRECTIONAL:
+      case FrameType.streamsBlocked + UNIDIRECTIONAL:
+        reader.varint();
+        return;
+      case FrameType.transportClose:
+      case FrameType.close:
+        return this.#events.onClose(reader.varint(), type === FrameType.close);
+      default:
+        throw new TransportViolation(ErrorCode.encoding, `unknown QMux frame ${type}`);
+    }
+  }
+
+  #onData(type: number, reader: Reader): void {
+    const id = reader.varint();
+    const offset = type & StreamFlag.hasOffset ? reader.varint() : 0;
+    const size = type & StreamFlag.hasLength ? reader.varint() : reader.left;
+    this.#extend(id, offset, reader.take(size), type & StreamFlag.isLast ? "finish" : undefined);
+  }
+
+  #onReset(reader: Reader): void {
+    const id = reader.varint();
+    reader.varint(); // The code.
+    this.#extend(id, reader.varint(), EMPTY, "reset");
+  }
+
+  #onStop(reader: Reader): void {
+    const stream = this.#find(reader.varint(), "sending");
+    reader.varint(); // The code.
+    stream?.reset();
+    stream?.onEnd?.();
+  }
+
+  #onMaxStreamData(reader: Reader): void {
+    const stream = this.#find(reader.varint(), "sending");
+    const limit = reader.varint();
+    if (!stream) return;
+    stream.limit = Math.max(stream.limit, limit);
+    this.#schedule(stream);
+  }
+
+  #raise(peer: TransportParameters, name: keyof TransportParameters, limit: number): void {
+    peer[name] = Math.max(peer[name], limit);
+    this.#streams.forEach(this.#schedule);
+  }
+
+  /** Returns the stream of a frame about one of this end's directions, unless the stream is over. */
+  #find(id: number, direction: "sending" | "receiving"): Stream | undefined {
+    const kind = kindOf(id);
+    const lacksDirection = kind === UNIDIRECTIONAL && (direction === "sending") !== isOwn(id);
+    const isUnopened = isOwn(id) && numberOf(id) >= this.#opened[kind];
+    if (lacksDirection || isUnopened) {
+      throw new TransportViolation(ErrorCode.streamState, "a frame belongs to a stream that does not exist");
+    }
     // A new stream is created together with the peer's streams before it (RFC 9000, section 3.2).
-    for (const accepted = this.#accepted[kind]; !isOwn && accepted.used <= number;) {
-      const stream = new Stream(4 * accepted.used + 2 * kind + 1, this.#schedule);
+    const accepted = this.#accepted[kind];
+    while (!isOwn(id) && accepted.used <= numberOf(id)) {
+      const stream = new Stream(peersId(accepted.used, kind), this.#schedule);
       accepted.take(1);
       this.#streams.set(stream.id, stream);
       this.#events.onStream(stream);
@@ -184,10 +307,14 @@ export class Mux {
 
   /** Adds `data` at `offset` to a stream. For a reset, `offset` is the final size, which may include unsent data. */
   #extend(id: number, offset: number, data: Uint8Array, end: Stream["end"]): void {
-    const stream = this.#find(id, false);
-    if ((!stream || stream.hasEnded) && data.length > 0) throw new Violation("it sent data after the end of a stream");
-    if (!stream || stream.hasEnded) return;
-    if (offset !== stream.window.used && end !== "reset") throw new Violation("it sent stream data out of order");
+    const stream = this.#find(id, "receiving");
+    if (!stream || stream.hasEnded) {
+      if (data.length > 0) throw new TransportViolation(ErrorCode.finalSize, "it sent data after the end of a stream");
+      return;
+    }
+    if (offset !== stream.window.used && end !== "reset") {
+      throw new TransportViolation(ErrorCode.protocol, "it sent stream data out of order");
+    }
     stream.window.take(data.length);
     if (!stream.isClosed) stream.incoming.push(data);
     stream.notify();
@@ -197,4 +324,10 @@ export class Mux {
     this.#schedule(stream);
     stream.onEnd?.();
   }
+}
+
+/** Returns the window that the peer's parameters grant to a stream. */
+function firstWindowOf(id: number, peer: TransportParameters): number {
+  if (!isOwn(id)) return peer.ownStreamData;
+  return kindOf(id) === BIDIRECTIONAL ? peer.peerStreamData : peer.unidirectionalStreamData;
 }

@@ -1,7 +1,8 @@
 // A stream of QMux, and its flow control.
 
 import { ByteQueue } from "../bytes.js";
-import { RpcError, Violation } from "../errors.js";
+import { RpcError } from "../errors.js";
+import { ErrorCode, TransportViolation } from "./wire.js";
 
 export const STREAM_WINDOW = 1024 * 1024;
 const QUEUED_BYTES_MAX = 128 * 1024; // The number of unsent bytes at which a writer waits.
@@ -13,10 +14,15 @@ export class Window {
   #limit = 0; // The part of `released` that the peer knows.
   released = 0;
 
-  constructor(readonly size: number) {}
+  constructor(
+    readonly size: number,
+    readonly errorCode: number,
+  ) {}
 
   take(amount: number): void {
-    if ((this.used += amount) > this.size + this.#limit) throw new Violation("it exceeded a limit of flow control");
+    this.used += amount;
+    if (this.used <= this.size + this.#limit) return;
+    throw new TransportViolation(this.errorCode, "it exceeded a limit of flow control");
   }
 
   /** Whether the peer should be told. Peers expect that at most a tenth is withheld. */
@@ -26,7 +32,8 @@ export class Window {
 
   /** Moves the window, and returns the limit to announce. */
   advance(): number {
-    return this.size + (this.#limit = this.released);
+    this.#limit = this.released;
+    return this.size + this.#limit;
   }
 }
 
@@ -34,7 +41,7 @@ export class Window {
 export class Stream {
   onEnd?: () => void; // Called when the peer ends, resets or stops the stream, and when the connection ends.
   readonly incoming = new ByteQueue();
-  readonly window = new Window(STREAM_WINDOW);
+  readonly window = new Window(STREAM_WINDOW, ErrorCode.flowControl);
   hasEnded = false; // Whether the peer has finished or reset its direction.
   error?: RpcError; // Why no more data arrives, unless the peer has finished.
   isClosed = false;
@@ -50,8 +57,18 @@ export class Stream {
     readonly id: number,
     readonly schedule: (stream: Stream) => void,
   ) {
-    if (id % 4 === 2) this.hasEnded = true;
-    if (id % 4 === 3) [this.end, this.isEndSent] = ["finish", true];
+    if (!this.isUnidirectional) return;
+    const isOwn = id % 2 === 0;
+    if (isOwn) {
+      this.hasEnded = true;
+    } else {
+      this.end = "finish";
+      this.isEndSent = true;
+    }
+  }
+
+  get isUnidirectional(): boolean {
+    return this.id % 4 >= 2;
   }
 
   changed(): Promise<void> {
@@ -102,7 +119,9 @@ export class Stream {
   /** Stops reading, and resets this direction unless it is finished. Readers fail with `error`. */
   close(error = CLOSED): void {
     if (this.isClosed) return;
-    [this.isClosed, this.error, this.onEnd] = [true, error, undefined];
+    this.isClosed = true;
+    this.error = error;
+    this.onEnd = undefined;
     this.incoming.take();
     if (!this.end) this.reset();
     this.schedule(this);

@@ -1,79 +1,149 @@
-// The state of an outgoing call across its attempts: deadline, cancellation, metadata and the rules for retries.
+// The state of an outgoing call across its attempts: deadline, cancellation and metadata.
 
 import { lossyUtf8 } from "../bytes.js";
 import { CLASSES, type Executed, invalid, RpcError, statusError, withExecuted } from "../errors.js";
-import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
+import { decodeMetadata, encodeMetadata, type MetadataInit } from "../metadata.js";
 import { decode, type Method } from "../method.js";
+import type { CallOptions } from "../settings.js";
+import { Alarm } from "../timers.js";
+import type { Caller } from "./caller.js";
 import { encodeFields, type Fields, NO_FIELDS, type Response, Status } from "./frames.js";
 
-export interface CallOptions {
-  /** Cancels the call. */
-  signal?: AbortSignal;
-  /** Limits the whole call, including retries and all of a stream, in milliseconds. */
-  timeout?: number;
-  metadata?: MetadataInit;
-  /** Receives the metadata of the response, if there is any, when a stream starts and when a call ends. */
-  onMetadata?: (metadata: Metadata) => void;
-}
-
-export const DELAY_MAX = 2 ** 31 - 1; // The longest delay of `setTimeout`.
-const RETRIES_MAX = 2; // For a call that may have run.
-const RETRIED_KINDS = ["connection", "draining", "truncated"];
 export type Waiters = Set<(error?: RpcError) => void>;
+type Defaults = { timeout: number; metadata?: MetadataInit | (() => MetadataInit) };
 
-/** The calls of a client. They share one timer, because a timer for each call is slow. */
+/** The parts of a request's head that change between attempts. `timeLeft` is 0 without a deadline. */
+export type Head = { timeLeft: number; fields: Uint8Array };
+
+const TIME_LEFT_MAX = 2 ** 32 - 1;
+
+/** The calls of a client. They share one timer. */
 export class Calls extends Set<Call> {
-  defaults: { timeout: number; metadata?: MetadataInit | (() => MetadataInit) } = { timeout: 0 };
-  #timer?: ReturnType<typeof setTimeout>;
-  #timerAt = Infinity;
+  readonly alarm = new Alarm(() => this.#expire(performance.now()));
+  readonly #paused: Waiters = new Set();
 
-  /** Makes the timer fire at `time` or earlier. */
-  wakeAt(time: number): void {
-    if (time >= this.#timerAt) return;
-    clearTimeout(this.#timer);
-    this.#timerAt = time;
-    this.#timer = setTimeout(() => this.#expire(), Math.min(Math.ceil(time - performance.now()), DELAY_MAX));
-    (this.#timer as { unref?(): void }).unref?.(); // The timer outlasts the calls, and must not keep Node running.
+  constructor(readonly defaults: Defaults) {
+    super();
   }
 
-  #expire(now = performance.now()): void {
-    this.#timerAt = Infinity;
+  /** Delays a call. The pause ends early if the call is aborted, and with `endPauses`. */
+  pause(call: Call, duration: number): Promise<void> {
+    return call.wait(this.#paused, duration);
+  }
+
+  endPauses(): void {
+    this.#paused.forEach((wake) => wake());
+  }
+
+  #expire(now: number): void {
     for (const call of this) {
-      if (call.expiry > now) this.wakeAt(call.expiry);
+      if (call.expiry > now) this.alarm.ringBy(call.expiry);
       else call.abort(new RpcError("deadlineExceeded", "no", "the deadline passed"));
     }
   }
 }
 
-export class Call {
-  readonly #deadline: number; // The time that the server is told, on the clock of `performance.now()`.
-  expiry = Infinity; // The time at which the call fails. It differs from the deadline for streams.
-  error?: RpcError; // Why the call was aborted.
-  interrupt?: (error: RpcError) => void; // Stops the current step, which knows whether the handler may have run.
-  move?: () => void; // Ends the attempt if it is better off on the client's newest connection, which is open.
-  failures = 0; // The attempts in a row that have failed although they may have run.
-  executed: Executed = "no"; // Whether an earlier attempt has run.
+/** A call or an attempt, whose current step ends when the call is aborted. */
+abstract class Interruptible {
+  /** Stops the current step, which knows whether the handler may have run. */
+  interrupt?: (error: RpcError) => void;
 
+  /** Returns why the call was aborted. */
+  abstract get error(): RpcError | undefined;
+
+  /** Waits until its function in `waiters` is called, it is interrupted, or `duration` has passed. */
+  wait(waiters: Waiters, duration?: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.error) return reject(this.error);
+      const wake = (error?: RpcError) => {
+        waiters.delete(wake);
+        clearTimeout(timer);
+        if (error) reject(error);
+        else resolve();
+      };
+      const timer = duration === undefined ? undefined : setTimeout(wake, duration);
+      waiters.add(wake);
+      this.interrupt = wake;
+    });
+  }
+}
+
+/** One try of a call on one connection. It becomes the call's current step. */
+export class Attempt extends Interruptible {
+  #error?: RpcError;
+
+  constructor(
+    readonly call: Call,
+    readonly caller: Caller,
+  ) {
+    super();
+    call.caller = caller;
+    call.interrupt = (error) => this.abort(error);
+  }
+
+  get error(): RpcError | undefined {
+    return this.#error ?? this.call.error;
+  }
+
+  abort(error: RpcError): void {
+    this.#error ??= error;
+    this.interrupt?.(error);
+  }
+}
+
+export class Call extends Interruptible {
+  /** The time that the server is told, on the clock of `performance.now()`. */
+  readonly deadline: number;
+  /** The time at which the call fails. It differs from the deadline for streams. */
+  expiry = Infinity;
+  /** The connection of the latest attempt, or of the one that has won. */
+  caller?: Caller;
+  /** Receives a connection that is ready, while others drain or are silent. */
+  onAlternative?: (caller: Caller) => void;
+  retries = 0;
+  #executed: Executed = "no"; // Whether an earlier attempt has run.
+  #error?: RpcError;
+  readonly #isResumption: boolean;
+
+  /** A call that resumes a stream has the deadline of its `predecessor`. */
   constructor(
     readonly calls: Calls,
     readonly method: Method,
     readonly options: CallOptions,
+    predecessor?: Call,
   ) {
+    super();
     const { requests, streamsResponses, timeout: ofMethod } = method.definition;
     const timeout = options.timeout ?? ofMethod ?? (requests || streamsResponses ? Infinity : calls.defaults.timeout);
-    this.#deadline = performance.now() + timeout;
+    this.deadline = predecessor?.deadline ?? performance.now() + timeout;
+    this.#isResumption = predecessor !== undefined;
+    if (predecessor) this.#executed = "yes";
     calls.add(this);
     if (typeof timeout !== "number" || isNaN(timeout)) this.abort(invalid("the timeout must be a number"));
-    this.limitWait(true);
+    this.limitWait();
     if (options.signal?.aborted) this.handleEvent();
     else if (!this.error) options.signal?.addEventListener("abort", this);
   }
 
-  /** Starts or stops the default timeout of a stream that has no timeout of its own. */
-  limitWait(isLimited: boolean): void {
-    const usesDefault = isLimited && this.#deadline === Infinity && this.options.timeout === undefined;
-    this.expiry = usesDefault ? performance.now() + this.calls.defaults.timeout : this.#deadline;
-    if (this.calls.has(this)) this.calls.wakeAt(this.expiry);
+  get error(): RpcError | undefined {
+    return this.#error;
+  }
+
+  /** Starts the client's timeout anew, for a resumption and for a stream without a timeout of its own. */
+  limitWait(): void {
+    const usesDefault = this.#isResumption || (this.deadline === Infinity && this.options.timeout === undefined);
+    const limit = usesDefault ? performance.now() + this.calls.defaults.timeout : Infinity;
+    this.#expireAt(Math.min(limit, this.deadline));
+  }
+
+  /** Stops the client's timeout, so that only the deadline applies. */
+  unlimitWait(): void {
+    this.#expireAt(this.deadline);
+  }
+
+  #expireAt(time: number): void {
+    this.expiry = time;
+    if (this.calls.has(this)) this.calls.alarm.ringBy(time);
   }
 
   /** Handles the abort of the signal. */
@@ -83,7 +153,7 @@ export class Call {
 
   abort(error: RpcError): void {
     if (!this.end()) return;
-    this.error = error;
+    this.#error = error;
     this.interrupt?.(error);
   }
 
@@ -93,23 +163,15 @@ export class Call {
     return this.calls.delete(this);
   }
 
-  /** Returns the time left and the fields for the head of a request. Throws if the call is over. */
-  head(): [number, Uint8Array] {
-    const [shared, own] = [this.calls.defaults.metadata, this.options.metadata];
+  /** Returns the head for an attempt, with the current metadata. Throws if the call is over. */
+  head(): Head {
+    const shared = this.calls.defaults.metadata;
+    const own = this.options.metadata;
     const metadata = (shared || own) && encodeMetadata(typeof shared === "function" ? shared() : shared, own);
-    const left = Math.ceil(this.#deadline - performance.now());
+    const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");
-    return [left < 2 ** 32 ? left : 0, metadata ? encodeFields(metadata) : NO_FIELDS];
-  }
-
-  /** Waits until its function in `waiters` is called, or the call is aborted. */
-  wait(waiters: Waiters): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const wake = (error?: RpcError) => waiters.delete(wake) && (error ? reject(error) : resolve());
-      if (this.error) reject(this.error);
-      else waiters.add((this.interrupt = wake));
-    });
+    return { timeLeft: left <= TIME_LEFT_MAX ? left : 0, fields: metadata ? encodeFields(metadata) : NO_FIELDS };
   }
 
   /** Handles the fields of a response or of the start of a stream. The protocol ignores invalid metadata. */
@@ -127,18 +189,15 @@ export class Call {
     throw this.method.error(decode(this.method.definition.error, message), CLASSES[(fields.errorClass ?? 0) - 1]);
   }
 
-  /** Records the failure of an attempt, and returns whether to make another one. */
-  mayRetry(error: unknown): boolean {
-    if (this.error || !(error instanceof RpcError) || !RETRIED_KINDS.includes(error.kind)) return false;
-    if (error.executed === "no") return true;
-    if (this.executed !== "yes") this.executed = error.executed;
-    return Boolean(this.method.definition.idempotent) && this.failures++ < RETRIES_MAX;
+  /** Records whether the handler of an attempt has run. */
+  noteExecuted(executed: Executed): void {
+    if (executed !== "no" && this.#executed !== "yes") this.#executed = executed;
   }
 
   /** Returns the error for the caller. It names the method, and takes earlier attempts into account. */
   explain(error: unknown): unknown {
     if (!(error instanceof RpcError) || error.kind === "application") return error;
-    const executed = error.executed === "no" || this.executed === "yes" ? this.executed : error.executed;
+    const executed = error.executed === "no" || this.#executed === "yes" ? this.#executed : error.executed;
     return withExecuted(error, executed, `${this.method.definition.name}: `);
   }
 }

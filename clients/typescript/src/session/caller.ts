@@ -2,9 +2,9 @@
 
 import { EMPTY, type Reader } from "../bytes.js";
 import { RpcError, tooLarge, Violation, withExecuted } from "../errors.js";
-import { BIDIRECTIONAL, STREAMS } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
-import type { Call } from "./call.js";
+import { BIDIRECTIONAL } from "../qmux/wire.js";
+import type { Attempt, Call, Head } from "./call.js";
 import type { Connection } from "./connection.js";
 import { CANCEL, eachFrame, Failed, type Hello, LANE, nextFrame, putFrame, putMessage, readKind } from "./frames.js";
 import { readMessage, readResponse, Refused, REQUEST, RESPONSE, type Response, StreamKind } from "./frames.js";
@@ -14,14 +14,14 @@ import { Permits } from "./permits.js";
 type Pending = { resolve(response: Response): void; reject(error: unknown): void; end: number };
 
 /** An attempt on a stream of its own. The handler cannot start before the offset `end` was sent. */
-export type Attempt = { caller: Caller; stream: Stream; end: number; close(error?: RpcError): void };
+export type Exchange = { caller: Caller; stream: Stream; end: number; close(error?: RpcError): void };
 
 const DRAINING = new RpcError("draining", "no", "the server shut down before it handled the request");
-export const SILENT = new RpcError("connection", "maybe", "connection lost: no answer to pings");
+const CONTROL_AND_LANE_STREAMS = 17;
+const CALL_STREAMS = 32;
 
 export class Caller {
   isDraining = false; // Whether new calls must use another connection.
-  hasServed = false; // Whether the server has handled a call, which shows that the connection was of use.
   active = 0; // The calls that wait for a response.
   readonly #unaryPermits: Permits;
   readonly #streamPermits: Permits;
@@ -32,10 +32,11 @@ export class Caller {
   constructor(
     readonly connection: Connection,
     readonly peer: Hello,
+    streamsMax: number,
   ) {
     // Streaming calls may last forever, so they leave streams for large calls, and those that the peer withholds.
-    const streams = connection.mux.peer[STREAMS];
-    this.#streamPermits = new Permits(Math.max(1, Math.min(streams - 17 - Math.floor(streams / 10), streams - 49)));
+    const reserved = CONTROL_AND_LANE_STREAMS + Math.max(CALL_STREAMS, Math.floor(streamsMax / 10));
+    this.#streamPermits = new Permits(Math.max(1, streamsMax - reserved));
     this.#unaryPermits = new Permits(peer.callsMax);
     this.#lane = connection.mux.open(BIDIRECTIONAL);
     this.#lane.write().uint(StreamKind.lane, 1);
@@ -52,51 +53,55 @@ export class Caller {
   };
 
   /** Makes one attempt of a small unary call. */
-  async unary(call: Call, message: Uint8Array): Promise<Response> {
-    const waiting = this.#unaryPermits.acquire(call);
+  async unary(attempt: Attempt, message: Uint8Array): Promise<Response> {
+    const waiting = this.#unaryPermits.acquire(attempt);
     if (waiting) await waiting;
-    const [head, lane] = [this.#admit(call, message, this.#unaryPermits), this.#lane];
+    const head = this.#admit(attempt, message, this.#unaryPermits);
+    const lane = this.#lane;
     const id = this.#freeIds.pop() ?? this.#pending.length;
-    putRequest(lane, call, id, head, message);
+    putRequest(lane, attempt.call, id, head, message);
     try {
       return await new Promise((resolve, reject) => {
-        const pending = (this.#pending[id] = { resolve, reject, end: lane.sent + lane.outgoing.length });
-        call.interrupt = (error) => {
+        const pending = { resolve, reject, end: lane.sent + lane.outgoing.length };
+        this.#pending[id] = pending;
+        attempt.interrupt = (error) => {
           // The id and the permit stay in use until the response arrives.
           if (this.#pending[id] === pending) putFrame(lane, CANCEL, 4).uint(id, 4);
           reject(withExecuted(error, "maybe"));
         };
-        if (call.method.definition.idempotent) call.move = () => this.connection.isSilent && call.interrupt?.(SILENT);
       });
     } finally {
-      call.move = undefined;
       this.#leave();
     }
   }
 
   /** Starts one attempt of a streaming call, or of a large unary call. */
-  async open(call: Call, message: Uint8Array, isUnary: boolean): Promise<Attempt> {
+  async open(attempt: Attempt, message: Uint8Array, isUnary: boolean): Promise<Exchange> {
     const permits = isUnary ? this.#unaryPermits : this.#streamPermits;
-    await permits.acquire(call);
-    const [head, stream] = [this.#admit(call, message, permits), this.connection.mux.open(BIDIRECTIONAL)];
+    const waiting = permits.acquire(attempt);
+    if (waiting) await waiting;
+    const head = this.#admit(attempt, message, permits);
+    const stream = this.connection.mux.open(BIDIRECTIONAL);
     stream.write().uint(isUnary ? StreamKind.call : StreamKind.streaming, 1);
-    putRequest(stream, call, 0, head, EMPTY);
+    putRequest(stream, attempt.call, 0, head, EMPTY);
     putMessage(stream, message);
     const close = (error?: RpcError) => {
       if (stream.isClosed) return;
       stream.close(error);
       this.#leave(permits);
     };
+    attempt.interrupt = (error) => close(withExecuted(error, "maybe"));
     return { caller: this, stream, end: stream.outgoing.length, close };
   }
 
-  /** Counts a call, and returns the parts of its head. Releases its permit if it cannot be sent. */
-  #admit(call: Call, message: Uint8Array, permits: Permits): [number, Uint8Array] {
+  /** Counts an attempt, and returns its head. Releases its permit if it cannot be sent. */
+  #admit(attempt: Attempt, message: Uint8Array, permits: Permits): Head {
     this.active++;
     try {
+      if (attempt.error) throw attempt.error;
       if (message.length > this.peer.messageBytesMax) throw tooLarge(this.peer.messageBytesMax, "no");
       if (this.isDraining) throw DRAINING;
-      return call.head();
+      return attempt.call.head();
     } catch (error) {
       this.#leave(permits);
       throw error;
@@ -105,22 +110,25 @@ export class Caller {
 
   #leave(permits?: Permits): void {
     permits?.release();
-    if (--this.active === 0 && this.isDraining) this.connection.update();
+    this.active--;
+    if (this.active === 0 && this.isDraining) this.connection.update();
   }
 
   /** Records what a response says about the connection. */
   observe(response: Response): Response {
     if (response.status === Refused.draining || response.status === Failed.stopped) this.drain();
-    else this.hasServed = true;
     return response;
   }
 
   async #readLane(): Promise<void> {
-    const [lane, onResponse] = [this.#lane, (payload: Reader) => this.#complete(readResponse(payload))];
+    const lane = this.#lane;
     lane.onEnd = this.drain;
-    const error = await eachFrame(lane, { [RESPONSE]: onResponse }).then(() => DRAINING, this.connection.check);
+    const onResponse = (payload: Reader) => this.#complete(readResponse(payload));
+    const reading = eachFrame(lane, { [RESPONSE]: onResponse }, { isLane: true });
+    const error = await reading.then(() => DRAINING, this.connection.check);
     lane.close();
-    await new Promise((resolve) => setTimeout(resolve)); // The response streams that have arrived are read first.
+    // The response streams that have arrived are read first.
+    await new Promise<void>((resolve) => this.connection.settings.platform.defer(resolve));
     for (const call of this.#pending.splice(0)) call?.reject(lane.sent < call.end ? withExecuted(error, "no") : error);
   }
 
@@ -147,7 +155,7 @@ export class Caller {
   }
 }
 
-function putRequest(stream: Stream, call: Call, id: number, head: [number, Uint8Array], message: Uint8Array): void {
-  const out = putFrame(stream, REQUEST, 16 + head[1].length + message.length);
-  out.uint(id, 4).uint(head[0], 4).push(call.method.idBytes).push(head[1]).push(message);
+function putRequest(stream: Stream, call: Call, id: number, { timeLeft, fields }: Head, message: Uint8Array): void {
+  const out = putFrame(stream, REQUEST, 16 + fields.length + message.length);
+  out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes).push(fields).push(message);
 }

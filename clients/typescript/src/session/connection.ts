@@ -1,76 +1,96 @@
-// One connection: its WebSocket, the hellos, keep-alive, and how its two halves end.
+// One connection: the hellos, its liveness, and how its two halves end.
 
-import { messageOf, RpcError, Violation } from "../errors.js";
-import { BIDIRECTIONAL, IDLE_TIMEOUT, Mux, type MuxEvents } from "../qmux/mux.js";
+import { EMPTY } from "../bytes.js";
+import { RpcError, Violation } from "../errors.js";
+import { type Health, Liveness } from "../lifecycle/liveness.js";
+import { Mux, type MuxEvents } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
+import { BIDIRECTIONAL } from "../qmux/wire.js";
+import { livenessSettings, type Settings } from "../settings.js";
+import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
 import { eachFrame, GO_AWAY, putHello, readHello, StreamKind } from "./frames.js";
-import type { Route } from "./handler.js";
 import { Server } from "./server.js";
+import { lost, NoRefusal, Socket, type SocketEvents } from "./socket.js";
 
-export const SUBPROTOCOL = "qmux-02.rpcnet-1";
-const CloseCode = { done: 0, violation: 1, version: 2, helloTimeout: 3, drained: 5 };
-const BUFFERED_BYTES_MAX = 256 * 1024; // Further data waits in its stream, where small calls can overtake it.
-const [CALL_STREAMS_MAX, RESPONSE_STREAMS_MAX] = [256, 1024];
-const lost = (why: string) => new RpcError("connection", "maybe", `connection lost: ${why}`);
+const CloseCode = { done: 0, violation: 1, version: 2, helloTimeout: 3, stalled: 4, drained: 5, distrusted: 6 };
+const CLOSE_REASONS = {
+  [CloseCode.violation]: "it reports a violation of the protocol",
+  [CloseCode.helloTimeout]: "the hello did not arrive in time",
+  [CloseCode.stalled]: "this client stalled, or used too much memory",
+  [CloseCode.distrusted]: "it no longer trusts this client's certificate",
+};
+const CALL_STREAMS_MAX = 256;
+const RESPONSE_STREAMS_MAX = 1024;
+const NO_TIME_LIMIT = 0;
 
-/** What differs between browsers and Node. `defer` runs a task after all pending promise callbacks. */
-export type Platform = { open(): WebSocket; defer(task: () => void): void };
-
-type Limit = "connectTimeout" | "silenceTimeout" | "idleTimeout" | "maxMessageSize";
-
-export interface Settings extends Record<Limit, number> {
-  platform: Platform;
-  routes?: Map<bigint, Route>;
-  onHandlerError(error: unknown, method: string): void;
-}
-
-export class Connection implements MuxEvents {
+export class Connection implements MuxEvents, SocketEvents {
   readonly mux: Mux;
   caller?: Caller; // Set when the hellos are exchanged.
   #server?: Server;
-  readonly #socket: WebSocket;
+  #liveness?: Liveness; // Set together with `caller`.
+  #firstRoundTrip?: number;
+  #reportedHealth: Health = "alive";
+  readonly #socket: Socket;
   readonly #control: Stream;
-  readonly #greeted: Promise<void>;
-  #timer: ReturnType<typeof setTimeout>; // For the hello, then for keep-alive.
-  #silence?: number; // The time for which pings have been unanswered, if there are any.
-  #hasHeard = false; // Whether a record has arrived since the last tick.
-  #isFlushDue = false;
+  readonly #helloPatience: Patience;
+  readonly #alarm = new Alarm(() => this.#checkLiveness(performance.now()));
+  #isAdopted = false;
+  readonly #earlyStreams: Stream[] = []; // The server's streams that have arrived before the adoption.
 
-  /** `onChange` is called when the connection is ready, starts to drain, is silent, or has ended. */
+  /** `onChange` is called when the hellos are exchanged, the health changes, or the connection drains or has ended. */
   constructor(
     readonly settings: Settings,
     readonly onChange: () => void,
   ) {
-    const socket = (this.#socket = settings.platform.open());
-    socket.binaryType = "arraybuffer";
-    socket.onopen = this.#flush;
-    socket.onmessage = ({ data }) => this.#receive(data);
-    socket.onclose = socket.onerror = (event) => this.close(this.#explain((event as ErrorEvent).error));
-    const late = () => this.close(lost("the server did not respond in time"), CloseCode.helloTimeout);
-    this.#timer = setTimeout(late, settings.connectTimeout);
-    this.mux = new Mux(this, [settings.routes ? CALL_STREAMS_MAX : 0, RESPONSE_STREAMS_MAX]);
+    this.#socket = new Socket(settings.platform, this);
+    this.#helloPatience = new Patience(settings.connectTimeout, () => {
+      this.close(new NoRefusal("the server did not respond in time"), CloseCode.helloTimeout);
+    });
+    this.mux = new Mux(this, {
+      idleTimeout: Math.ceil(settings.idleTimeout ?? 0),
+      bidirectionalStreams: settings.routes ? CALL_STREAMS_MAX : 0,
+      unidirectionalStreams: RESPONSE_STREAMS_MAX,
+    });
     this.#control = this.mux.open(BIDIRECTIONAL);
-    this.#greeted = this.#greet().catch((error) => this.close(error, CloseCode.violation));
+    this.#greet().catch((error) => this.close(error, CloseCode.violation));
   }
 
-  get isSilent(): boolean {
-    return (this.#silence ?? 0) >= this.settings.silenceTimeout;
+  get health(): Health {
+    return this.#liveness?.health ?? "alive";
+  }
+
+  /** Whether the connection gets no more calls. */
+  get isOver(): boolean {
+    return this.mux.error !== undefined || this.caller?.isDraining === true;
+  }
+
+  /** Starts to serve. The server cannot call a connection before this, so it never has two for one client. */
+  adopt(): void {
+    this.#isAdopted = true;
+    for (const stream of this.#earlyStreams.splice(0)) void this.#accept(stream);
+  }
+
+  /** Drains both directions, because another connection has taken over. */
+  retire(): void {
+    this.#server?.refuseCalls(); // A push that is on its way may have been sent to both connections.
+    this.#server?.goAway(NO_TIME_LIMIT);
+    this.caller?.drain();
   }
 
   /** Completes the calls in flight of both directions, and then closes. */
   shutDown(timeLeft: number): void {
-    if (!this.caller) this.close(lost("the client was closed"));
-    else if (!this.#server) this.caller.drain();
-    else this.#server.goAway(timeLeft); // Handlers can still make calls until the peer has all its responses.
+    if (!this.#isAdopted) this.close(lost("the client was closed"));
+    else if (this.#server)
+      this.#server.goAway(timeLeft); // Handlers can make calls until the peer has all responses.
+    else this.caller?.drain();
   }
 
   close(error: RpcError, code = CloseCode.done): void {
     if (this.mux.error) return;
-    clearTimeout(this.#timer);
-    const record = this.mux.close(error, code);
-    if (this.#socket.readyState === this.#socket.OPEN) this.#socket.send(record as Uint8Array<ArrayBuffer>);
-    this.#socket.close();
+    this.#helloPatience.stop();
+    this.#alarm.stop();
+    this.#socket.close(this.mux.close(error, code));
     this.caller?.drain();
     this.onChange();
   }
@@ -85,97 +105,109 @@ export class Connection implements MuxEvents {
   update(): void {
     if (this.#server?.isDone) this.caller?.drain();
     if (this.caller?.isDraining && this.caller.active === 0) {
-      if (this.#server && !this.#server.isDone) this.#control.finish();
+      if (this.#isAdopted && this.#server && !this.#server.isDone) this.#control.finish();
       else this.close(lost("the connection was closed"));
     }
     this.onChange();
   }
 
   async #greet(): Promise<void> {
-    const [control, { routes, maxMessageSize }] = [this.#control, this.settings];
-    control.write().uint(StreamKind.control, 1);
-    putHello(control, { callsMax: 0, messageBytesMax: maxMessageSize, isDuplex: routes !== undefined });
-    const hello = await readHello(control);
-    if (!hello) this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);
-    if (!hello || this.mux.error) return;
+    const { routes, maxMessageSize } = this.settings;
+    this.#control.write().uint(StreamKind.control, 1);
+    putHello(this.#control, { callsMax: 0, messageBytesMax: maxMessageSize, isDuplex: routes !== undefined });
+    const hello = await readHello(this.#control);
+    if (!hello)
+      return this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);
+    const { error, peer } = this.mux;
+    if (error || !peer) return;
+    this.#helloPatience.stop();
+    this.#liveness = new Liveness(livenessSettings(this.settings, peer.idleTimeout), performance.now());
+    if (this.#firstRoundTrip !== undefined) this.#liveness.measured(this.#firstRoundTrip);
     if (routes && hello.isDuplex) this.#server = new Server(this);
-    const { drain } = (this.caller = new Caller(this, hello));
-    clearTimeout(this.#timer);
-    this.#keepAlive(this.caller);
-    const reading = eachFrame(control, { [GO_AWAY]: drain });
+    this.caller = new Caller(this, hello, peer.bidirectionalStreams);
+    const { drain } = this.caller;
+    const reading = eachFrame(this.#control, { [GO_AWAY]: drain });
     void reading.catch(this.check).then(drain);
     this.onChange();
   }
 
-  /** Pings the peer, at each tick while calls wait. Counts ticks, because time also passes while a page is frozen. */
-  #keepAlive(caller: Caller): void {
-    const { silenceTimeout, idleTimeout } = this.settings;
-    const interval = Math.min(idleTimeout, this.mux.peer[IDLE_TIMEOUT] || Infinity) / 4;
-    const tick = Math.max(10, Math.min(500, silenceTimeout / 4, interval / 2));
-    let pingedAt = performance.now();
-    this.#timer = setInterval(() => {
-      if (this.#silence !== undefined) this.#silence += tick;
-      if ((this.#silence ?? 0) >= idleTimeout) return this.close(lost(`no answer to pings for ${idleTimeout} ms`));
-      if ((caller.active > 0 && !this.#hasHeard) || performance.now() - pingedAt >= interval) {
-        [this.#silence, pingedAt] = [this.#silence ?? 0, performance.now()];
-        this.mux.ping();
-      }
-      this.#hasHeard = false;
-      if (!this.isSilent) return;
-      if (caller.isDraining) this.onChange();
-      else caller.drain();
-    }, tick);
-  }
-
-  async onStream(stream: Stream): Promise<void> {
-    if (!this.caller) await this.#greeted; // The server's streams can arrive together with its hello.
-    const half = stream.id % 4 === 3 ? this.caller : this.#server;
+  async #accept(stream: Stream): Promise<void> {
+    const half = stream.isUnidirectional ? this.caller : this.#server;
     if (half) await half.accept(stream).catch(this.check);
     else this.check(new Violation("it opened a stream without an agreement on calls in both directions"));
     stream.close();
   }
 
-  onClose(code: number, isApplication: boolean): void {
-    const message = `the server closed the connection with the ${isApplication ? "" : "QUIC "}code ${code}`;
-    const kind = isApplication && code === CloseCode.violation ? "protocol" : "connection";
-    if (isApplication && code === CloseCode.drained) this.close(new RpcError("draining", "no", "the server shut down"));
-    else this.close(new RpcError(kind, "maybe", message));
+  get #isInUse(): boolean {
+    return this.caller !== undefined && this.caller.active > 0;
   }
 
-  onWork(): void {
-    if (!this.#isFlushDue) this.settings.platform.defer(this.#flush);
-    this.#isFlushDue = true;
-  }
-
-  readonly #flush = (): void => {
-    const socket = this.#socket;
-    this.#isFlushDue = false;
-    while (!this.mux.error && socket.readyState === socket.OPEN) {
-      this.#isFlushDue = socket.bufferedAmount > BUFFERED_BYTES_MAX;
-      if (this.#isFlushDue) return void setTimeout(this.#flush, 1); // No event reports that the buffer has drained.
-      const record = this.mux.nextRecord();
-      if (record.length === 0) return;
-      socket.send(record as Uint8Array<ArrayBuffer>);
+  /** Sends a probe if one is due, and reports a change of the health. Each received record also calls this. */
+  #checkLiveness(now: number): void {
+    const liveness = this.#liveness;
+    if (!liveness || this.mux.error) return;
+    if (liveness.check(now, this.#isInUse)) this.mux.ping();
+    if (liveness.health === "expired") {
+      return this.close(lost(`no answer to pings, and no data for ${liveness.settings.timeout} ms`));
     }
-  };
+    this.#alarm.ringBy(liveness.nextCheckAt(this.#isInUse));
+    if (liveness.health === this.#reportedHealth) return;
+    this.#reportedHealth = liveness.health;
+    this.onChange();
+  }
 
-  #receive(data: unknown): void {
-    this.#silence = undefined;
-    this.#hasHeard = true;
+  nextRecord(): Uint8Array {
+    if (this.mux.error) return EMPTY;
+    const now = performance.now();
+    const record = this.mux.nextRecord(now);
+    if (record.length > 0 && this.#liveness) {
+      this.#liveness.sent(now);
+      this.#alarm.ringBy(this.#liveness.nextCheckAt(this.#isInUse));
+    }
+    return record;
+  }
+
+  onBytes(): void {
+    this.onRecord(EMPTY);
+  }
+
+  onRecord(record: Uint8Array): void {
+    const now = performance.now();
+    this.#liveness?.heard(now);
     try {
-      if (!(data instanceof ArrayBuffer)) throw new Violation("it sent text");
-      this.mux.receive(new Uint8Array(data));
+      this.mux.receive(record, now);
     } catch (error) {
       this.close(error as RpcError, CloseCode.violation);
     }
+    this.#checkLiveness(now);
   }
 
-  /** Explains the failure of the socket. Only Node reports a `cause`. */
-  #explain(cause?: { code?: unknown }): RpcError {
-    const [detail, code] = [cause ? messageOf(cause) : "the WebSocket was closed", String(cause?.code)];
-    if (code.startsWith("WS_ERR")) return new Violation(detail);
-    if (this.caller) return lost(detail);
-    if (/CERT|SSL|TLS|SIGNATURE/.test(code)) return new RpcError("tls", "no", `${detail}: check the option ca`, cause);
-    return new RpcError("connection", "no", `${detail}: check the URL, certificate and allowed origins`, cause);
+  onFailure(error: RpcError): void {
+    this.close(error, error instanceof Violation ? CloseCode.violation : CloseCode.done);
+  }
+
+  onWork(): void {
+    this.#socket.flushSoon();
+  }
+
+  onStream(stream: Stream): void {
+    if (this.#isAdopted) void this.#accept(stream);
+    else this.#earlyStreams.push(stream);
+  }
+
+  onStreamData(now: number): void {
+    this.#liveness?.used(now);
+  }
+
+  onRoundTrip(duration: number): void {
+    this.#firstRoundTrip ??= duration;
+    this.#liveness?.measured(duration);
+  }
+
+  onClose(code: number, isApplication: boolean): void {
+    if (!isApplication) return this.close(lost(`the server closed it with the QUIC code ${code}`));
+    if (code === CloseCode.drained) return this.close(new RpcError("draining", "no", "the server shut down"));
+    const reason = CLOSE_REASONS[code];
+    this.close(lost(`the server closed it with the code ${code}${reason ? `: ${reason}` : ""}`));
   }
 }

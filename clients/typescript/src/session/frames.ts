@@ -5,15 +5,32 @@ import { RpcError, tooLarge, Violation } from "../errors.js";
 import type { Stream } from "../qmux/stream.js";
 
 export const StreamKind = { control: 1, lane: 2, call: 3, response: 4, streaming: 5 };
-export const [HELLO, PING, PONG, GO_AWAY, CANCEL] = [0x81, 0x02, 0x03, 0x84, 0x12];
-export const [REQUEST, RESPONSE, LANE, STARTED, FRAGMENT, MESSAGE, END] = [0x90, 0x91, 0x92, 0x93, 0xa0, 0xa1, 0xa2];
+
+export const HELLO = 0x81;
+export const PING = 0x02;
+export const PONG = 0x03;
+export const GO_AWAY = 0x84;
+export const CANCEL = 0x12;
+export const REQUEST = 0x90;
+export const RESPONSE = 0x91;
+export const LANE = 0x92;
+export const STARTED = 0x93;
+export const FRAGMENT = 0xa0;
+export const MESSAGE = 0xa1;
+export const END = 0xa2;
+const CRITICAL = 0x80; // Unknown frames and fields from this number on cannot be ignored.
+
 export const Status = { ok: 0x00, application: 0x01 };
 export const Refused = { unknown: 0x10, overloaded: 0x11, draining: 0x12, size: 0x13, malformed: 0x14, field: 0x16 };
 export const Failed = { internal: 0x20, cancelled: 0x21, deadline: 0x22, size: 0x23, stopped: 0x24 };
 export const PART_BYTES_MAX = 64 * 1024; // The largest message on a lane, and the largest fragment.
-const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + 16 * 1024;
-const [MAGIC, VERSION, DUPLEX] = [utf8.encode("rpcn"), 1, 1 << 4];
-const [METADATA, ERROR_CLASS] = [0x01, 0x07];
+const HEAD_BYTES_MAX = 16 * 1024;
+const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + HEAD_BYTES_MAX;
+const MAGIC = utf8.encode("rpcn");
+const VERSION = 1;
+const DUPLEX = 1 << 4;
+const METADATA = 0x01;
+const ERROR_CLASS = 0x07;
 export const NO_FIELDS = Uint8Array.of(0);
 
 export type Frame = { type: number; payload: Reader };
@@ -21,13 +38,15 @@ export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boole
 export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
-function pollFrame(stream: Stream): Frame | undefined {
+function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
   const { incoming } = stream;
   if (incoming.length < 4) return undefined;
+  const type = incoming.peek(0);
   const size = incoming.peek(1) | (incoming.peek(2) << 8) | (incoming.peek(3) << 16);
-  if (size > PAYLOAD_BYTES_MAX) throw new Violation("a frame is too long");
-  if (incoming.length >= 4 + size)
-    return { type: incoming.peek(0), payload: new Reader(stream.read(4 + size).subarray(4)) };
+  const mayContainMessage = isLane || type === FRAGMENT || type === MESSAGE;
+  if (size > (mayContainMessage ? PAYLOAD_BYTES_MAX : HEAD_BYTES_MAX)) throw new Violation("a frame is too long");
+  if (incoming.length < 4 + size) return undefined;
+  return { type, payload: new Reader(stream.read(4 + size).subarray(4)) };
 }
 
 /** Waits for more data. Throws if the stream has ended. */
@@ -38,11 +57,15 @@ function moreData(stream: Stream): Promise<void> {
 }
 
 /** Passes frames to their handlers until the stream ends. With `replies`, it waits while the peer does not read. */
-export async function eachFrame(stream: Stream, handlers: Record<number, (payload: Reader) => void>, replies = false) {
+export async function eachFrame(
+  stream: Stream,
+  handlers: Record<number, (payload: Reader) => void>,
+  { isLane = false, replies = false } = {},
+): Promise<void> {
   for (;;) {
-    const frame = pollFrame(stream);
+    const frame = pollFrame(stream, isLane);
     if (frame && frame.type in handlers) handlers[frame.type](frame.payload);
-    else if (frame && frame.type >= 0x80) throw new Violation(`unexpected frame ${frame.type}`);
+    else if (frame && frame.type >= CRITICAL) throw new Violation(`unexpected frame ${frame.type}`);
     else if (!frame && stream.hasEnded && !stream.error && stream.incoming.length === 0) return;
     else if (!frame) await moreData(stream);
     if (replies && stream.isFull) await stream.writable();
@@ -52,10 +75,10 @@ export async function eachFrame(stream: Stream, handlers: Record<number, (payloa
 /** Returns the next frame that cannot be ignored. It must have one of these types. */
 export async function nextFrame(stream: Stream, ...types: number[]): Promise<Frame> {
   for (;;) {
-    const frame = pollFrame(stream);
+    const frame = pollFrame(stream, false);
     if (!frame) await moreData(stream);
     else if (types.includes(frame.type)) return frame;
-    else if (frame.type >= 0x80) throw new Violation(`unexpected frame ${frame.type}`);
+    else if (frame.type >= CRITICAL) throw new Violation(`unexpected frame ${frame.type}`);
   }
 }
 
@@ -94,7 +117,8 @@ export async function readHello(stream: Stream): Promise<Hello | undefined> {
   const { payload } = await nextFrame(stream, HELLO);
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
   if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
-  const [callsMax, messageBytesMax] = [payload.uint(4), payload.uint(8)];
+  const callsMax = payload.uint(4);
+  const messageBytesMax = payload.uint(8);
   return { callsMax, messageBytesMax, isDuplex: payload.left >= 4 && (payload.uint(4) & DUPLEX) !== 0 };
 }
 
@@ -112,10 +136,11 @@ export function readFields(reader: Reader): Fields {
   if (flags > 3) throw new Violation("a head has unknown flags");
   const fields: Fields = { isUnsupported: flags > 1 };
   for (const list = flags & 1 && new Reader(reader.take(reader.uint(2))); list && list.left > 0;) {
-    const [tag, value] = [list.uint(1), list.take(list.uint(2))];
+    const tag = list.uint(1);
+    const value = list.take(list.uint(2));
     if (tag === METADATA) fields.metadata = value;
     if (tag === ERROR_CLASS) fields.errorClass = value[0];
-    fields.isUnsupported ||= tag >= 0x80;
+    fields.isUnsupported ||= tag >= CRITICAL;
   }
   return fields;
 }

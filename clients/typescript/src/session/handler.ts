@@ -4,7 +4,7 @@ import { EMPTY, type Reader, utf8 } from "../bytes.js";
 import { statusError, Violation } from "../errors.js";
 import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
 import type { Method } from "../method.js";
-import { DELAY_MAX } from "./call.js";
+import { DELAY_MAX } from "../timers.js";
 import { encodeFields, Failed, readFields } from "./frames.js";
 
 /** What a handler knows about its call. */
@@ -48,17 +48,17 @@ export class Invocation implements Context {
   #responseMetadata = EMPTY;
 
   constructor(head: Reader, send: (status: number, fields: Uint8Array, message: Uint8Array) => void) {
-    const [id, timeLeft, low, high, fields] = [
-      head.uint(4),
-      head.uint(4),
-      head.uint(4),
-      head.uint(4),
-      readFields(head),
-    ];
+    this.id = head.uint(4);
+    const timeLeft = head.uint(4);
+    const low = BigInt(head.uint(4));
+    const high = BigInt(head.uint(4));
+    this.methodId = (high << 32n) | low;
+    const fields = readFields(head);
     const metadata = decodeMetadata(fields.metadata ?? EMPTY);
     if (!metadata) throw new Violation("a request has invalid metadata");
-    [this.id, this.methodId, this.metadata] = [id, (BigInt(high) << 32n) | BigInt(low), metadata];
-    [this.isUnsupported, this.#send] = [fields.isUnsupported, send];
+    this.metadata = metadata;
+    this.isUnsupported = fields.isUnsupported;
+    this.#send = send;
     // The handler stops a little early, so that the caller gets the reply before its own deadline.
     const time = timeLeft - Math.min(timeLeft / 32, 100);
     if (time > 0) this.#deadline = performance.now() + time;

@@ -1,5 +1,5 @@
 import type { RpcError } from "../errors.js";
-import type { Call, Waiters } from "./call.js";
+import type { Attempt, Waiters } from "./call.js";
 
 /** Limits the calls in flight. Calls get permits in order of arrival. */
 export class Permits {
@@ -9,9 +9,9 @@ export class Permits {
   constructor(private free: number) {}
 
   /** Takes a permit. Returns a promise only if the call has to wait for it. */
-  acquire(call: Call): Promise<void> | undefined {
+  acquire(attempt: Attempt): Promise<void> | undefined {
     if (this.#error) throw this.#error;
-    if (this.free === 0) return call.wait(this.#waiters);
+    if (this.free === 0) return attempt.wait(this.#waiters);
     this.free--;
   }
 

@@ -3,8 +3,8 @@
 import { EMPTY, type Reader } from "../bytes.js";
 import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
 import { decode, encode, type Method } from "../method.js";
-import { UNIDIRECTIONAL } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
+import { UNIDIRECTIONAL } from "../qmux/wire.js";
 import type { Connection } from "./connection.js";
 import { CANCEL, eachFrame, END, Failed, FRAGMENT, GO_AWAY, LANE, MESSAGE, nextFrame, PING, PONG } from "./frames.js";
 import { NO_FIELDS, PART_BYTES_MAX, putFrame, putHello, putMessage, readHello, readKind } from "./frames.js";
@@ -18,20 +18,27 @@ export class Server {
   #control?: Stream;
   #responseBytesMax?: number; // Set by the peer's hello.
   #goAway?: number; // The milliseconds that the go-away frame announces, once it is due.
-  readonly #running = [0, 0]; // The unary and the streaming calls, until their handlers return or their replies leave.
+  #isRefusing = false;
+  readonly #running = { unary: 0, streaming: 0 }; // The calls, until their handlers return or their replies leave.
 
   constructor(readonly connection: Connection) {}
 
-  /** Asks the peer to make no more calls. It must be called at most once. */
+  /** Asks the peer to make no more calls. Does nothing if it was asked before. */
   goAway(timeLeft: number): void {
+    if (this.#goAway !== undefined) return;
     this.#goAway = timeLeft;
-    if (this.#control && this.#responseBytesMax !== undefined) putFrame(this.#control, GO_AWAY, 4).uint(timeLeft, 4);
+    if (this.#control && this.#responseBytesMax !== undefined) putGoAway(this.#control, timeLeft);
+  }
+
+  /** Refuses the calls that have not started. The peer learns that they never ran. */
+  refuseCalls(): void {
+    this.#isRefusing = true;
   }
 
   /** Serves a bidirectional stream that the peer has opened. */
   async accept(stream: Stream): Promise<void> {
     const kind = await readKind(stream);
-    if (kind === StreamKind.control && !this.#control) return this.#serveControl((this.#control = stream));
+    if (kind === StreamKind.control && !this.#control) return this.#serveControl(stream);
     if (this.#responseBytesMax === undefined) throw new Violation("it opened a stream before the hellos");
     if (kind === StreamKind.lane) return this.#serveLane(stream);
     if (kind !== StreamKind.call && kind !== StreamKind.streaming) throw new Violation("unexpected kind of stream");
@@ -51,12 +58,15 @@ export class Server {
   }
 
   async #serveControl(control: Stream): Promise<void> {
-    const [hello, messageBytesMax] = [await readHello(control), this.connection.settings.maxMessageSize];
+    this.#control = control;
+    const hello = await readHello(control);
+    const messageBytesMax = this.connection.settings.maxMessageSize;
     if (!hello) throw new Violation("its second hello has another version");
     this.#responseBytesMax = hello.messageBytesMax;
     putHello(control, { callsMax: CALLS_MAX, messageBytesMax, isDuplex: true });
-    if (this.#goAway !== undefined) this.goAway(this.#goAway);
-    await eachFrame(control, { [PING]: ({ bytes }) => putFrame(control, PONG, bytes.length).push(bytes) }, true);
+    if (this.#goAway !== undefined) putGoAway(control, this.#goAway);
+    const onPing = ({ bytes }: Reader) => putFrame(control, PONG, bytes.length).push(bytes);
+    await eachFrame(control, { [PING]: onPing }, { replies: true });
     this.isDone = true;
     this.connection.update();
     await closed(control);
@@ -74,8 +84,9 @@ export class Server {
       calls.set(call.id, call);
       void this.#run(call, payload.take());
     };
+    const onCancel = (payload: Reader) => calls.get(payload.uint(4))?.abort();
     try {
-      await eachFrame(lane, { [REQUEST]: onRequest, [CANCEL]: (id) => calls.get(id.uint(4))?.abort() }, true);
+      await eachFrame(lane, { [REQUEST]: onRequest, [CANCEL]: onCancel }, { isLane: true, replies: true });
       await closed(lane); // A peer that has finished its direction still gets its responses.
     } finally {
       calls.forEach((call) => call.abort());
@@ -87,20 +98,23 @@ export class Server {
     stream.write().uint(StreamKind.response, 1);
     putFrame(stream, LANE, 8).uint(lane.id, 8);
     reply(stream);
-    this.#running[0]++;
+    this.#running.unary++;
     while (stream.outgoing.length > 0) await stream.changed();
-    this.#running[0]--;
+    this.#running.unary--;
     if (stream.end === "reset") putResponse(lane, id, Failed.cancelled, NO_FIELDS, EMPTY); // The peer has stopped it.
   }
 
   /** Runs the handler, and replies. `stream` is the stream of a streaming call. */
   async #run(call: Invocation, message: Uint8Array, stream?: Stream): Promise<void> {
-    const [{ routes, maxMessageSize, onHandlerError }, shape] = [this.connection.settings, stream ? 1 : 0];
+    const { routes, maxMessageSize, onHandlerError } = this.connection.settings;
+    const shape = stream ? "streaming" : "unary";
     const route = routes?.get(call.methodId);
+    if (this.#isRefusing) return call.reply(Refused.draining);
     if (call.isUnsupported || !route) return call.reply(route ? Refused.field : Refused.unknown);
     if (message.length > maxMessageSize) return call.reply(Refused.size);
     if (call.hasReplied || this.#running[shape] >= CALLS_MAX) return call.reply(Refused.overloaded);
-    const [{ method }, { name, args, requests, streamsResponses, error: errors }] = [route, route.method.definition];
+    const { method } = route;
+    const { name, args, requests, streamsResponses, error: errors } = method.definition;
     if (!(requests || streamsResponses) !== !stream) return call.reply(Refused.malformed, "wrong kind of call");
     let hasStarted = false;
     const respond = async (decoded: unknown) => {
@@ -147,7 +161,8 @@ export class Server {
   }
 
   async #sendItems(call: Invocation, { definition }: Method, stream: Stream, items: unknown): Promise<void> {
-    const [iterator, fields] = [iteratorOf(items), call.takeFields()];
+    const iterator = iteratorOf(items);
+    const fields = call.takeFields();
     putFrame(stream, STARTED, fields.length).push(fields);
     try {
       while (await stream.writable()) {
@@ -164,6 +179,10 @@ export class Server {
 /** Waits until the peer stops a stream, or the connection ends. */
 async function closed(stream: Stream): Promise<void> {
   while (!stream.end) await stream.changed();
+}
+
+function putGoAway(control: Stream, timeLeft: number): void {
+  putFrame(control, GO_AWAY, 4).uint(timeLeft, 4);
 }
 
 function putResponse(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {

@@ -1,0 +1,110 @@
+// The states of a client, and the pauses between its attempts to connect, as docs/FAILURES.md specifies them. Does no
+// IO. Times are in milliseconds.
+
+import { Backoff } from "./backoff.js";
+
+export type State = "connecting" | "ready" | "silent" | "down" | "closed";
+
+/** What a new call does. `"try"` waits for one attempt to connect. */
+export type Action = "send" | "wait" | "try" | "fail";
+
+/** The pause before an attempt while a call waits for it, and while none does. */
+export type Pause = { wanted: number; idle: number };
+
+export interface LifecycleSettings {
+  backoffMin: number;
+  backoffMax: number;
+  connectTimeout: number;
+}
+
+const WANTED_PAUSE_MAX = 500;
+const OUTAGE_PER_PAUSE = 60; // A waiting call is delayed by a sixtieth of the outage.
+
+export function actionOfNewCall(state: State, waitForReady: boolean): Action {
+  switch (state) {
+    case "ready":
+      return "send";
+    case "connecting":
+    case "silent":
+      return "wait";
+    case "down":
+      return waitForReady ? "wait" : "try";
+    case "closed":
+      return "fail";
+  }
+}
+
+export class Lifecycle {
+  #state: State = "connecting";
+  #enteredAt: number;
+  #outageStart: number;
+  readonly #settings: LifecycleSettings;
+  readonly #backoff: Backoff;
+
+  constructor(settings: LifecycleSettings, now: number) {
+    this.#settings = settings;
+    this.#backoff = new Backoff(settings.backoffMin, settings.backoffMax);
+    this.#enteredAt = now;
+    this.#outageStart = now;
+  }
+
+  get state(): State {
+    return this.#state;
+  }
+
+  get needsConnection(): boolean {
+    return this.#state !== "ready" && this.#state !== "closed";
+  }
+
+  /** An attempt has succeeded. */
+  connected(now: number): void {
+    if (this.needsConnection) this.#enter("ready", now);
+  }
+
+  /** An attempt was refused, as during a restart of the server. */
+  refused(now: number): void {
+    if (now - this.#enteredAt >= this.#settings.connectTimeout) this.failed(now);
+  }
+
+  /** An attempt has failed for another reason. */
+  failed(now: number): void {
+    if (this.#state === "connecting") this.#enter("down", now);
+  }
+
+  /** A probe is unanswered. */
+  silent(now: number): void {
+    if (this.#state === "ready") this.#enter("silent", now);
+  }
+
+  /** A byte has arrived. */
+  heard(now: number): void {
+    if (this.#state === "silent") this.#enter("ready", now);
+  }
+
+  /** The connection has ended, or drains. */
+  lost(now: number): void {
+    if (this.#state === "ready" || this.#state === "silent") this.#enter("connecting", now);
+  }
+
+  close(): void {
+    this.#state = "closed";
+  }
+
+  /** Returns the pause before the next attempt, without its random part. */
+  nextPause(now: number): Pause {
+    const { backoffMin } = this.#settings;
+    const idle = this.#backoff.next();
+    const forOutage = backoffMin + (now - this.#outageStart) / OUTAGE_PER_PAUSE;
+    const wantedMax = Math.max(WANTED_PAUSE_MAX, backoffMin);
+    return { wanted: Math.min(idle, forOutage, wantedMax), idle };
+  }
+
+  #enter(state: State, now: number): void {
+    if (this.#state === "ready" && this.#backoff.isOutlastedBy(now - this.#enteredAt)) {
+      this.#backoff.reset();
+      this.#outageStart = now;
+    }
+    this.#state = state;
+    this.#enteredAt = now;
+  }
+}

@@ -1,0 +1,76 @@
+// Makes the attempts of a call. This is the only place that retries.
+
+import type { Connector } from "./connector.js";
+import { RpcError } from "./errors.js";
+import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
+import { Attempt, type Call } from "./session/call.js";
+import type { Caller } from "./session/caller.js";
+
+const OVERTAKEN = new RpcError("cancelled", "maybe", "another attempt was faster");
+
+/** The steps of an attempt. */
+export interface Steps<Reply, Result> {
+  /** Sends the request, and waits for the reply. Two attempts may do this at the same time. */
+  send(attempt: Attempt): Promise<Reply>;
+  /** Handles the first reply. Throws the error that it contains. */
+  accept(reply: Reply): Result;
+  /** Returns `false` once the request cannot be sent again. */
+  isRepeatable?(): boolean;
+}
+
+/** Makes attempts until one succeeds, or the retry table says that the call fails. */
+export async function repeat<Reply, Result>(call: Call, connector: Connector, steps: Steps<Reply, Result>) {
+  const { idempotent = false, requests } = call.method.definition;
+  for (;;) {
+    const first = new Attempt(call, connector.caller ?? (await connector.waitForCaller(call)));
+    try {
+      return steps.accept(await (idempotent && !requests ? race(first, steps.send) : steps.send(first)));
+    } catch (error) {
+      if (call.error || !(error instanceof RpcError)) throw error;
+      // A call is never repeated on the connection that has failed it.
+      if (!call.caller?.isDraining || steps.isRepeatable?.() === false) throw error;
+      const verdict = verdictOn(error, idempotent);
+      if (verdict === "retry") call.retries++;
+      if (verdict === "fail" || call.retries >= ATTEMPTS_MAX) throw error;
+      call.noteExecuted(error.executed);
+    }
+  }
+}
+
+/** Makes an attempt, and a second one if its connection is overdue and was replaced. The first reply wins. */
+function race<Reply>(first: Attempt, send: (attempt: Attempt) => Promise<Reply>): Promise<Reply> {
+  const { call } = first;
+  const running = new Set<Attempt>();
+  return new Promise((resolve, reject) => {
+    const settle = (attempt: Attempt) => {
+      call.onAlternative = undefined;
+      call.caller = attempt.caller;
+      call.interrupt = (error) => attempt.abort(error);
+      running.forEach((other) => other.abort(OVERTAKEN));
+      running.clear();
+    };
+    const run = async (attempt: Attempt) => {
+      running.add(attempt);
+      call.interrupt = (error) => running.forEach((each) => each.abort(error));
+      try {
+        const reply = await send(attempt);
+        if (!running.delete(attempt)) return;
+        settle(attempt);
+        resolve(reply);
+      } catch (error) {
+        const isLast = running.delete(attempt) && running.size === 0;
+        if (!isLast) return;
+        settle(attempt);
+        reject(error);
+      }
+    };
+    call.onAlternative = (caller: Caller) => {
+      if (call.error || first.caller.connection.health !== "overdue" || call.retries + 1 >= ATTEMPTS_MAX) return;
+      call.onAlternative = undefined;
+      call.retries++;
+      call.noteExecuted("maybe");
+      void run(new Attempt(call, caller));
+    };
+    void run(first);
+  });
+}

@@ -1,0 +1,126 @@
+// The options of clients and calls, and the checked form of a client's.
+
+import { invalid } from "./errors.js";
+import type { LivenessSettings } from "./lifecycle/liveness.js";
+import type { LifecycleSettings } from "./lifecycle/states.js";
+import type { Metadata, MetadataInit } from "./metadata.js";
+import type { Route, Service } from "./session/handler.js";
+import { DELAY_MAX } from "./timers.js";
+
+/** The settings of a client. Times are in milliseconds. */
+export interface ClientOptions {
+  /** The certificates that the client trusts, as PEM. Only for Node; the default is Node's list. */
+  ca?: string | Uint8Array;
+  /** Headers for the HTTP request that opens a connection. Only for Node. A function is called for each request. */
+  headers?: Record<string, string> | (() => Record<string, string>);
+  /** The URL of an HTTP proxy, or `false` for none. Only for Node; the default comes from `HTTPS_PROXY` and its kin. */
+  proxy?: string | false;
+  /** The timeout of calls, if neither the call nor the method sets one. The default is 30 s. */
+  timeout?: number;
+  /** Limits each attempt to connect, and the wait of calls after a loss of the connection. The default is 10 s. */
+  connectTimeout?: number;
+  /**
+   * How long the server may be silent before running calls give up on it. Idempotent calls then also start on a new
+   * connection; the others fail, but not before 30 s. By default, idempotent calls wait for about 2 s, and the others
+   * for the server's silence timeout, which also limits this one.
+   */
+  silenceTimeout?: number;
+  /** Ends a connection on which nothing has arrived for this time, even if that is less than 30 s. */
+  idleTimeout?: number;
+  /** The shortest and the longest delay between attempts to reconnect. The default is 20 ms and 10 s. */
+  reconnectBackoff?: [number, number];
+  /** Makes calls wait until their deadline while the server is unreachable, and `connect` until its timeout. */
+  waitForReady?: boolean;
+  /** The size of the largest message that the client accepts, in bytes. The default is 4 MiB. */
+  maxMessageSize?: number;
+  /** Metadata for all calls. A function is called for each attempt, so it can return a fresh token. */
+  metadata?: MetadataInit | (() => MetadataInit);
+  /** The services that the server can call on this client's connections. */
+  services?: Service[];
+  /** Receives what a handler throws, other than its application error. The default is `console.error`. */
+  onHandlerError?: (error: unknown, method: string) => void;
+}
+
+/** The settings of a call. */
+export interface CallOptions {
+  /** Cancels the call. */
+  signal?: AbortSignal;
+  /** Limits the whole call, including retries and all of a stream, in milliseconds. */
+  timeout?: number;
+  metadata?: MetadataInit;
+  /** Receives the metadata of the response, if there is any, when a stream starts and when a call ends. */
+  onMetadata?: (metadata: Metadata) => void;
+}
+
+/** What differs between browsers and Node. @internal */
+export interface Platform {
+  /** Opens a WebSocket. Calls `onBytes` for the parts of messages, if the platform shows them. */
+  open(onBytes: () => void): WebSocket;
+  /** The time for which the platform may hold back an attempt to connect. */
+  openDelayMax: number;
+  /** Runs a task after all pending promise callbacks. */
+  defer(task: () => void): void;
+}
+
+/** @internal */
+export interface Settings extends LifecycleSettings {
+  platform: Platform;
+  server: string; // The host and port. The rest of a URL may be secret.
+  timeout: number;
+  tolerance?: number;
+  idleTimeout?: number; // The server is told this timeout.
+  waitForReady: boolean;
+  maxMessageSize: number;
+  metadata?: MetadataInit | (() => MetadataInit);
+  routes?: Map<bigint, Route>;
+  onHandlerError(error: unknown, method: string): void;
+}
+
+const TIMEOUT = 30_000;
+const CONNECT_TIMEOUT = 10_000;
+const IDLE_TIMEOUT = 30_000;
+const BACKOFF = [20, 10_000];
+const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Checks the options, and adds the defaults. @internal */
+export function settingsOf(url: string, platform: Platform, options: ClientOptions): Settings {
+  const server = /^wss?:\/\/(?:[^/?#]*@)?([^/?#]+)/i.exec(url)?.[1];
+  if (!server) throw invalid("the URL must start with ws:// or wss://");
+  const optional = (name: keyof ClientOptions) =>
+    options[name] === undefined ? undefined : limit(name, options[name]);
+  const tolerance = optional("silenceTimeout");
+  const backoff = options.reconnectBackoff ?? BACKOFF;
+  return {
+    platform,
+    server,
+    timeout: optional("timeout") ?? TIMEOUT,
+    connectTimeout: optional("connectTimeout") ?? CONNECT_TIMEOUT,
+    tolerance,
+    idleTimeout: optional("idleTimeout") ?? (tolerance && Math.max(tolerance, IDLE_TIMEOUT)),
+    backoffMin: limit("reconnectBackoff", backoff[0]),
+    backoffMax: limit("reconnectBackoff", backoff[1]),
+    waitForReady: Boolean(options.waitForReady),
+    maxMessageSize: optional("maxMessageSize") ?? MESSAGE_BYTES_MAX,
+    metadata: options.metadata,
+    routes: options.services && routesOf(options.services),
+    onHandlerError: options.onHandlerError ?? console.error,
+  };
+}
+
+/** Combines the client's timeouts with the server's idle timeout, where 0 means none. @internal */
+export function livenessSettings({ idleTimeout, tolerance }: Settings, ofServer: number): LivenessSettings {
+  const shorter = Math.min(idleTimeout ?? Infinity, ofServer || Infinity);
+  return { timeout: shorter === Infinity ? IDLE_TIMEOUT : shorter, tolerance };
+}
+
+function limit(name: string, value: unknown): number {
+  if (typeof value === "number" && value >= 1 && value <= DELAY_MAX) return value;
+  throw invalid(`${name} must be 1 to 2^31 - 1`);
+}
+
+function routesOf(services: Service[]): Map<bigint, Route> {
+  const list = services.flat();
+  const routes = new Map(list.map((route) => [route.method.definition.id, route]));
+  if (routes.size !== list.length) throw invalid("a service is listed twice");
+  return routes;
+}

@@ -1,0 +1,96 @@
+// The HTTP request that opens a connection in Node: its headers, its proxy and its status.
+
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import http from "node:http";
+import net from "node:net";
+
+import { connect } from "rpcnet";
+
+import { proxyFor } from "./node_modules/rpcnet/dist/proxy.js";
+import { ensure, equal, event, fails } from "./support.js";
+
+/** Runs a test with the address of an HTTP server that passes the requests of this type to `handle`. */
+async function withServer(type, handle, test) {
+  const server = http.createServer().on(type, (request, socket) => {
+    socket.on("error", () => socket.destroy());
+    handle(request, socket);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  try {
+    await test(`127.0.0.1:${server.address().port}`);
+  } finally {
+    server.close();
+  }
+}
+
+const respond = (socket, status) => socket.end(`HTTP/1.1 ${status} No\r\ncontent-length: 0\r\n\r\n`);
+
+export async function requests_have_a_user_agent_and_the_current_headers() {
+  const { version } = JSON.parse(readFileSync("node_modules/rpcnet/package.json", "utf8"));
+  const seen = [];
+  function refuse({ headers }, socket) {
+    seen.push([headers["user-agent"], headers.authorization]);
+    respond(socket, 403);
+  }
+  await withServer("upgrade", refuse, async (address) => {
+    const url = `ws://${address}`;
+    const { message } = await fails(connect(url, { headers: () => ({ Authorization: "secret" }) }), "connection", "no");
+    ensure(message.includes("403") && !message.includes("secret"), message);
+    await fails(connect(url, { headers: { "user-agent": "shop" } }), "connection", "no");
+    const invalid = await fails(connect(url, { headers: { authorization: "secret\n" } }), "configuration", "no");
+    ensure(!invalid.message.includes("secret"), invalid.message);
+  });
+  equal(seen, [
+    [`rpcnet-node/${version}`, "secret"],
+    ["shop", undefined],
+  ]);
+}
+
+export async function connections_pass_through_a_proxy({ languages }) {
+  const { host, port } = new URL(languages.wss);
+  const seen = [];
+  function tunnel({ url, headers }, near) {
+    seen.push([url, headers["proxy-authorization"]]);
+    const far = net.connect({ host: "127.0.0.1", port }).on("error", () => near.destroy());
+    near.write("HTTP/1.1 200 OK\r\n\r\n");
+    near.pipe(far).pipe(near);
+  }
+  await withServer("connect", tunnel, async (address) => {
+    const proxy = `http://ada:secret@${address}`;
+    await (await connect(languages.wss, { proxy, ca: readFileSync(languages.ca) })).close();
+    await fails(connect(languages.wss, { proxy }), "tls", "no");
+  });
+  equal(seen, Array(2).fill([host, `Basic ${btoa("ada:secret")}`]));
+}
+
+export async function a_proxy_that_refuses_or_hangs_fails_the_attempt({ languages }) {
+  const refuse = (_, socket) => respond(socket, 407);
+  await withServer("connect", refuse, async (address) => {
+    const { message } = await fails(connect(languages.ws, { proxy: `http://ada:secret@${address}` }), "connection");
+    ensure(message.includes("407") && !message.includes("secret"), message);
+  });
+  const ended = event();
+  const hang = (_, socket) => socket.resume().on("end", () => ended.resolve(socket.destroy()));
+  await withServer("connect", hang, async (address) => {
+    await fails(connect(languages.ws, { proxy: `http://${address}`, connectTimeout: 2000 }), "connection", "no");
+    await ended;
+  });
+}
+
+export async function the_environment_chooses_the_proxy_except_for_loopback() {
+  const original = process.env;
+  process.env = { HTTPS_PROXY: "http://secure.test", HTTP_PROXY: "http://plain.test", NO_PROXY: ".inside.test" };
+  try {
+    equal(proxyFor("wss://outside.test/rpc"), "http://secure.test");
+    equal(proxyFor("ws://outside.test/rpc"), "http://plain.test");
+    equal(proxyFor("wss://outside.test", "http://own.test"), "http://own.test");
+    equal(proxyFor("wss://outside.test", false), undefined);
+    for (const host of ["a.inside.test", "localhost:1", "127.0.0.1", "[::1]"])
+      equal(proxyFor(`wss://${host}`), undefined);
+  } finally {
+    process.env = original;
+  }
+  const { message } = await fails((async () => proxyFor("wss://a.test", "socks5://ada:secret@p"))(), "configuration");
+  ensure(!message.includes("secret"), message);
+}
