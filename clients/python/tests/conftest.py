@@ -41,6 +41,11 @@ async def collect(items):
     return [item async for item in items]
 
 
+async def until(condition):
+    while not condition():
+        await asyncio.sleep(0.005)
+
+
 async def failure_of(step, kind, executed=None):
     with pytest.raises(rpcnet.RpcError) as raised:
         await step

@@ -42,7 +42,7 @@ async def test_more_calls_than_the_limits_wait_for_their_turn(api, targets, conf
 async def test_closing_ends_the_socket_without_waiting_for_a_timeout(targets, config, carrier, monkeypatch):
     monkeypatch.setattr("rpcnet._carriers._LINGER", 600)
     async with rpcnet.Client(targets[carrier], config) as connection:
-        socket = connection._connection.socket
+        socket = connection._reconnector.connection.socket
     assert socket.closed.is_set()
     assert carrier not in ("ws", "wss") or socket.protocol.close_sent.code == 1000
 
@@ -101,14 +101,16 @@ async def test_streams_resume_with_each_item_once(api, fragile, direct):
             assert (numbers, stream.resumptions) == (list(range(10)), 4)
 
 
-async def test_stream_fails_after_three_attempts_without_an_item(api, fragile, direct):
+async def test_quiet_stream_resumes_any_number_of_times(api, fragile, direct):
     async with fragile, direct, api.BehaviourClient(fragile).numbers(10, 0, 0) as stream:
         item = asyncio.create_task(anext(stream))
-        for resumptions in range(3):
+        for resumptions in range(6):
             while stream.resumptions < resumptions:
                 await api.BehaviourClient(direct).echo(b"")
+            assert not item.done()
             await api.BehaviourClient(direct).cut()
-        await failure_of(item, ErrorKind.CONNECTION, Executed.YES)
+        await stream.aclose()
+        await failure_of(item, ErrorKind.CANCELLED)
 
 
 async def test_other_stream_fails_instead_of_ending(api, fragile, direct, key):
@@ -142,7 +144,7 @@ async def test_deadline_passes_while_the_server_is_silent(api, fragile, direct):
 
 async def test_pings_keep_an_idle_connection_open(api, targets):
     async with rpcnet.Client(targets["unix"], rpcnet.Config(idle_timeout=1)) as connection:
-        first = connection._connection
+        first = connection._reconnector.connection
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(first.retired.wait(), 2.5)
 
@@ -188,7 +190,7 @@ async def test_tasks_that_share_a_stream_get_each_item_once(api, direct):
         stream = api.BehaviourClient(direct).numbers(10, 2, 0)
         assert await asyncio.gather(anext(stream), anext(stream)) == [0, 1]
         await stream.aclose()
-        assert not direct._connection.streams
+        assert not direct._reconnector.connection.attempts
 
 
 async def test_failed_stream_fails_for_each_reader(api, direct):
@@ -203,10 +205,12 @@ async def test_failed_stream_fails_for_each_reader(api, direct):
             await failure_of(anext(stream), kind)
 
 
-async def test_closing_fails_calls_in_flight_and_later_ones(api, direct):
+async def test_closing_with_a_timeout_fails_calls_in_flight_and_later_ones(api, direct):
     client = api.BehaviourClient(direct).with_options(timeout=30)
     async with direct:
-        call, stream = asyncio.create_task(client.slow()), await client.numbers(10, 0, 0).__aenter__()
+        call = asyncio.create_task(client.slow())
+        stream = await client.numbers(10, 0, 0).__aenter__()
+        await direct.close(0)
     await failure_of(call, ErrorKind.CANCELLED, Executed.MAYBE)
     await failure_of(anext(stream), ErrorKind.CANCELLED, Executed.YES)
     await failure_of(client.echo(b""), ErrorKind.CANCELLED, Executed.NO)
@@ -231,6 +235,10 @@ def test_invalid_settings_are_refused(api, direct):
         lambda: rpcnet.Client("tcp://localhost"),
         lambda: rpcnet.Config(timeout=0),
         lambda: rpcnet.Config(ca_file=""),
+        lambda: rpcnet.Config(silence_timeout=0),
+        lambda: rpcnet.Config(websocket_headers={"Host": "other"}),
+        lambda: rpcnet.Config(websocket_headers={"x-key": "a\r\nb: c"}),
+        lambda: rpcnet.Config(websocket_proxy="socks5://localhost:1080"),
         lambda: client.with_options(timeout=float("nan")),
         lambda: client.with_options(metadata={"Upper": ""}),
         lambda: client.with_options(metadata={"large": bytes(8192)}),

@@ -271,7 +271,7 @@ async def go_away(m, control, target):
         calls = asyncio.gather(collect(client.pass_streaming(gate)), client.pass_(gate, b"in flight"))
         await control.arrived(gate, 2)
         shutdown = asyncio.create_task(control.shut_down(port))
-        await connection._connection.retired.wait()
+        await connection._reconnector.connection.retired.wait()
         await control.open(gate)
         assert await calls == [[1, 2], b"in flight"]
         await shutdown

@@ -14,8 +14,10 @@ from conftest import collect, failure_of
 import rpcnet
 from rpcnet import ErrorClass, ErrorKind, Executed, RpcError
 from rpcnet import _frames as wire
+from rpcnet import _qmux as qmux
+from rpcnet._errors import Status
 from rpcnet._frames import frame
-from rpcnet._mux import varints
+from rpcnet._qmux import varints
 
 
 async def test_certificate_must_be_trusted_and_have_the_name(targets, config, tmp_path):
@@ -122,6 +124,9 @@ VIOLATIONS = {
     "unknown QMux frame": record(b"\x21"),
     "truncated QMux frame": record(varints(0x0E, LANE, 0, 100)),
     "repeated parameters": PARAMETERS,
+    "ping whose number does not increase": record(varints(qmux.PING, 5, qmux.PING, 5)),
+    "answer to an unsent ping": record(varints(qmux.PONG, 1000)),
+    "oversized frame outside the lane": data(CONTROL, wire.U32.pack(0x7F | 16_385 << 8), offset=len(HELLO)),
     "gap": data(LANE, b"a", offset=1),
     "unopened stream": data(400, b"a"),
     "too many streams": data(2**40 + 3, b"a"),
@@ -144,6 +149,39 @@ VIOLATIONS = {
 async def test_violation_closes_the_connection(api, tmp_path, name):
     async with scripted(tmp_path, VIOLATIONS[name], services=[rpcnet.Service([(api._Callback_shout, None)])]) as client:
         await failure_of(api.BehaviourClient(client).echo(b"ping"), ErrorKind.PROTOCOL, Executed.MAYBE)
+
+
+def parameters(*entries):
+    listed = LIMITS + b"".join(entries)
+    return record(varints(qmux.PARAMETERS, len(listed)), listed)
+
+
+OTHER_VERSION = frame(wire.HELLO, b"rpcn\x02\x00\x03\x00" + bytes(16))
+BAD_STARTS = {
+    "wrong first frame": (record(varints(qmux.PING, 0)), b"", varints(0x1C, 0x0A, 0, 0)),
+    "prohibited parameter": (parameters(varints(0x0C, 0)), b"", varints(0x1C, 0x08, 0, 0)),
+    "parameter with further bytes": (parameters(varints(1, 2, 0, 0)), b"", varints(0x1C, 0x08, 0, 0)),
+    "small records": (parameters(varints(0x0571C59429CD0845, 1, 1)), b"", varints(0x1C, 0x08, 0, 0)),
+    "no common version": (parameters(varints(0x1234, 0)), data(CONTROL, OTHER_VERSION), varints(0x1D, 0x02, 0)),
+}
+
+
+@pytest.mark.parametrize("name", BAD_STARTS)
+async def test_bad_handshake_is_closed_with_its_code(tmp_path, name):
+    first, hello, close_frame = BAD_STARTS[name]
+    received = asyncio.Queue()
+
+    async def serve(reader, writer):
+        with closing(writer):
+            writer.write(first)
+            if hello:
+                await reader.readuntil(b"rpcn")
+                writer.write(hello)
+            received.put_nowait(await reader.read())
+
+    async with await asyncio.start_unix_server(serve, tmp_path / "socket"):
+        await failure_of(rpcnet.Client(f"unix:{tmp_path}/socket").__aenter__(), ErrorKind.PROTOCOL, Executed.NO)
+        assert (await received.get()).endswith(close_frame)
 
 
 GO_AWAY = data(CONTROL, frame(wire.GO_AWAY, bytes(4)), offset=len(HELLO))
@@ -231,6 +269,52 @@ async def test_resumable_stream_leaves_a_draining_server(api, tmp_path):
         assert (await collect(stream), stream.resumptions) == ([0, 1, 2], 1)
 
 
+def final_status(status):
+    return frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(0, status) + b"\x00") + frame(wire.MESSAGE)
+
+
+async def test_resumption_has_current_metadata_and_ends_only_with_a_permanent_error(api, tmp_path):
+    tokens = (f"ping-{number}" for number in range(100))
+    statuses = [Status.OVERLOADED, Status.RESOURCE_EXHAUSTED] * 2 + [Status.UNAUTHENTICATED]
+
+    async def answer(reader, writer):
+        started = frame(wire.STARTED, b"\x00") + frame(wire.MESSAGE, b"\x00")
+        writer.write(data(STREAM, started + final_status(Status.DISCARDED), is_last=True))
+        for number, status in enumerate(statuses, 1):
+            await reader.readuntil(b"ping-%d" % number)
+            writer.write(data(STREAM + 4 * number, final_status(status), is_last=True))
+
+    async with scripted(tmp_path, answer) as client:
+        stream = api.BehaviourClient(client).with_options(metadata=lambda: {"token": next(tokens)}).numbers(3, 3, 0)
+        assert await anext(stream) == 0
+        await failure_of(anext(stream), ErrorKind.UNAUTHENTICATED, Executed.YES)
+
+
+async def test_resumption_that_does_not_start_in_time_is_repeated(api, tmp_path):
+    tokens = (f"ping-{number}" for number in range(100))
+    started = frame(wire.STARTED, b"\x00")
+
+    async def answer(reader, writer):
+        writer.write(data(STREAM, started + final_status(Status.DISCARDED), is_last=True))
+        await reader.readuntil(b"ping-2")
+        writer.write(data(STREAM + 8, started + frame(wire.MESSAGE, b"\x00") + final_status(Status.OK), is_last=True))
+
+    async with scripted(tmp_path, answer, timeout=1) as client:
+        stream = api.BehaviourClient(client).with_options(metadata=lambda: {"token": next(tokens)}).numbers(1, 1, 0)
+        assert await collect(stream) == [0]
+
+
+async def test_overloaded_call_is_not_repeated_on_its_connection(api, tmp_path):
+    overloaded = frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(0, Status.OVERLOADED) + b"\x00")
+
+    async def answer(reader, writer):
+        writer.write(data(LANE, overloaded))
+        assert b"ping" not in await reader.read()
+
+    async with scripted(tmp_path, answer) as client:
+        await failure_of(api.BehaviourClient(client).lose_idempotent("ping", 0), ErrorKind.OVERLOADED, Executed.NO)
+
+
 def request(method, id=0, **arguments):
     return frame(wire.REQUEST, wire.REQUEST_HEAD.pack(id, 0, method.id) + b"\x00" + msgpack.packb(arguments))
 
@@ -295,6 +379,18 @@ async def test_requests_do_not_look_complete_after_a_cancelled_or_failed_read(ap
     await serve_script(api, tmp_path, script, [(method, read)])
 
 
+async def read_and_answer_pings(reader, writer, size):
+    """Reads about `size` bytes of whole records. A ping is the last frame of its record."""
+    while size > 0:
+        prefix = await reader.readexactly(1)
+        prefix += await reader.readexactly(qmux.varint_size(prefix[0]) - 1)
+        frames = await reader.readexactly(qmux.read_varint(prefix, 0)[0])
+        size -= len(frames)
+        _, ping, number = frames.rpartition(varints(qmux.PING))
+        if ping:
+            writer.write(record(varints(qmux.PONG), number))
+
+
 async def test_unread_stream_suspends_its_generator_until_it_is_cancelled(api, tmp_path):
     produced, is_closed = [], asyncio.Event()
 
@@ -307,8 +403,9 @@ async def test_unread_stream_suspends_its_generator_until_it_is_cancelled(api, t
             is_closed.set()
 
     async def script(reader, writer, _):
+        await reader.readuntil(wire.hello(4096, 4 << 20, is_duplex=True))
         writer.write(streaming(5, api._Behaviour_flood, key=""))
-        await reader.readexactly(1_000_000)
+        await read_and_answer_pings(reader, writer, 1_000_000)
         for _ in range(1000):
             await asyncio.sleep(0)
         assert len(produced) < 100 and not is_closed.is_set()
@@ -330,7 +427,7 @@ async def test_shutdown_refuses_the_calls_of_a_peer_that_ignores_the_go_away(api
         first = wire.LANE + request(method, 0, text="a")
         writer.write(SERVER_CONTROL + data(LANE, ECHO) + data(5, first))
         await reader.readuntil(frame(wire.GO_AWAY, wire.U32.pack(30_001)))
-        while not client._connection.session.is_refusing:
+        while not client._reconnector.connection.session.is_refusing:
             await asyncio.sleep(0.05)
         writer.write(data(5, request(method, 1, text="b"), offset=len(first)))
         await reader.readuntil(frame(wire.RESPONSE, b"\x01\x00\x00\x00\x12\x00"))

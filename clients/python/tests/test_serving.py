@@ -3,6 +3,7 @@
 import asyncio
 import signal
 import sys
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
@@ -72,7 +73,7 @@ async def test_worker_is_found_by_its_tags_and_registers_again(api, targets, con
     async with rpcnet.Worker(carrier, targets[carrier], serving(api, shout), config, tags={"via": carrier}) as worker:
         await worker.ready()
         assert await director("call_worker", f"via={carrier}", "one") == "ONE"
-        connection = worker._clients[0]._connection
+        connection = worker._directors[0].client._reconnector.connection
         await director("cut")
         await connection.retired.wait()
         await worker.ready()
@@ -86,6 +87,58 @@ async def test_worker_renews_its_registration_during_a_long_call(api, targets, d
 
     async with rpcnet.Worker("renewed", targets["unix"], serving(api, outlast_lease), tags={"test": "renewal"}):
         assert [await director("call_worker", "test=renewal", text) for text in ("2", "0")] == ["2", "0"]
+
+
+async def test_worker_stays_registered_until_it_is_refused_or_its_lease_ends(api, targets, monkeypatch):
+    results = asyncio.Queue()
+
+    async def register(*_):
+        result = await results.get()
+        results.task_done()
+        if isinstance(result, Exception):
+            raise result
+        return result
+
+    async def is_ready_after(*given):
+        for result in given:
+            results.put_nowait(result)
+        await results.join()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(0):
+                await worker.ready()
+                return True
+        return False
+
+    now = 0
+    monkeypatch.setattr("rpcnet._worker.monotonic", lambda: now)
+    monkeypatch.setattr(rpcnet.Worker, "_register", register)
+    overloaded = rpcnet.RpcError(rpcnet.ErrorKind.OVERLOADED, rpcnet.Executed.NO, "")
+    async with rpcnet.Worker("leased", targets["unix"], serving(api, shout)) as worker:
+        assert await is_ready_after(0.3, overloaded, overloaded)
+        now = 1
+        assert not await is_ready_after(overloaded)
+        assert await is_ready_after(0.3)
+        assert not await is_ready_after(rpcnet.ApplicationError("refused"))
+
+
+async def test_each_registration_has_current_metadata(api, targets, director, caplog):
+    tokens = []
+
+    def metadata():
+        tokens.append(f"token-{len(tokens)}")
+        if len(tokens) == 1:
+            raise OSError("no token yet")
+        return {"token": tokens[-1]}
+
+    async with rpcnet.Worker("current", targets["fragile_ws"], serving(api, shout), metadata=metadata) as worker:
+        await worker.ready()
+        assert "no token yet" in caplog.text
+        count = len(tokens)
+        connection = worker._directors[0].client._reconnector.connection
+        await director("cut")
+        await connection.retired.wait()
+        await worker.ready()
+        assert len(tokens) > count
 
 
 async def test_refused_worker_logs_the_reason_and_keeps_trying(api, targets, caplog):

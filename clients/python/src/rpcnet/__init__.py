@@ -1,8 +1,9 @@
 """Calls and serves rpcnet services. `rpcnet gen python` writes the typed clients and handlers that use this package."""
 
 from ._blocking import BlockingClient, BlockingStream, BlockingStub
-from ._call import Config, Context, Method, Service
+from ._call import Context, Method, Service
 from ._client import Client, Stub
+from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
 from ._messages import Pairs, Some, UnknownVariant
 from ._streaming import ResponseStream

@@ -9,11 +9,13 @@ from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, Self, TypeVar
 
-from ._call import Config, Method, Options
-from ._client import BaseStub, Client
-from ._errors import ErrorKind, Executed, RpcError
+from ._attempts import Requests
+from ._call import Method, Options
+from ._client import BaseStub, Client, timeout_at_exit
+from ._config import Config
+from ._errors import ErrorKind, Executed, RpcError, closed
 from ._signal import wait
-from ._streaming import Requests, ResponseStream
+from ._streaming import ResponseStream
 
 T = TypeVar("T")
 _END: Any = object()
@@ -23,8 +25,11 @@ class BlockingClient:
     """Like `Client`, but its calls block. Any number of threads can use it. `with` connects and closes."""
 
     def __init__(self, target: str, config: Config | None = None) -> None:
-        self._client, self._loop = Client(target, config), asyncio.new_event_loop()
-        self._lock, self._is_closed, self._process = threading.Lock(), False, os.getpid()
+        self._client = Client(target, config)
+        self._loop = asyncio.new_event_loop()
+        self._lock = threading.Lock()
+        self._is_closed = False
+        self._process = os.getpid()
         self._thread = threading.Thread(target=self._loop.run_forever, name="rpcnet", daemon=True)
         self._thread.start()
 
@@ -32,27 +37,36 @@ class BlockingClient:
         try:
             self._run(self._client.__aenter__())
         except BaseException:
-            self.close()
+            self.close(0)
             raise
         return self
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def __exit__(self, *exception: object) -> None:
+        self.close(timeout_at_exit(exception))
 
-    def close(self) -> None:
-        """Cancels the calls in flight, and ends the thread. Does nothing in a forked process, which lacks both."""
+    def close(self, timeout: float | None = None) -> None:
+        """Closes the client like `Client.close`, and ends the thread. Does nothing in a forked process."""
         if os.getpid() != self._process:
             return
-        with self._lock:
-            was_closed, self._is_closed = self._is_closed, True
-        if not was_closed:
-            asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
-            self._loop.call_soon_threadsafe(self._loop.stop)
-            self._thread.join()
-            self._loop.close()
+        try:
+            # Other threads can read their streams meanwhile.
+            with suppress(RpcError):
+                self._run(self._client._close(timeout, threading.current_thread()))
+        finally:
+            self._stop_thread()
 
-    async def _close(self) -> None:
-        await self._client.close()
+    def _stop_thread(self) -> None:
+        with self._lock:
+            if self._is_closed:
+                return
+            self._is_closed = True
+        asyncio.run_coroutine_threadsafe(self._end_tasks(), self._loop).result()
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self._loop.close()
+
+    async def _end_tasks(self) -> None:
+        await self._client.close(0)
         # Calls deliver their errors first. A task that waits for a source of requests is cancelled.
         await wait(asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True), 1)
 
@@ -63,7 +77,7 @@ class BlockingClient:
         with self._lock:
             if self._is_closed:
                 coroutine.close()
-                raise RpcError(ErrorKind.CANCELLED, executed, "the client was closed")
+                raise closed(executed)
             result = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
         try:
             return result.result()
@@ -83,10 +97,11 @@ class BlockingStream(Iterator[T]):
     """Reads the `ResponseStream` in `stream` with `with` and `for`."""
 
     def __init__(self, client: BlockingClient, stream: ResponseStream[T]) -> None:
-        self._client, self.stream = client, stream
+        self._client = client
+        self.stream = stream
 
     def __enter__(self) -> Self:
-        self._client._run(self.stream.__aenter__())
+        self._client._run(self.stream._enter(threading.current_thread()))
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -95,7 +110,7 @@ class BlockingStream(Iterator[T]):
 
     def __next__(self) -> T:
         try:
-            return self._client._run(self.stream.__anext__(), Executed.MAYBE)
+            return self._client._run(self.stream._next(threading.current_thread()), Executed.MAYBE)
         except StopAsyncIteration:
             raise StopIteration from None
 

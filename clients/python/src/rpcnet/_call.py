@@ -1,48 +1,25 @@
-"""The parts of a call: the client's settings, the method, the stub's options and the context of the handler."""
+"""The parts of a call: the method, the stub's options and the context of the handler."""
 
 from collections.abc import Callable, Iterable, MutableMapping
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from math import inf
-from os import PathLike
 from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError, Status, Violation, from_status
-from ._frames import CLASS_FIELD, Metadata, read_metadata, write_fields
+from ._frames import CLASS_FIELD, CRITICAL, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
 from ._messages import pack, unpack
+from ._retry import ATTEMPTS_MAX, Verdict, verdict_for
 from .codec import Codec, Fields, Mismatch
 
 T = TypeVar("T")
 CURRENT: ContextVar["Context | None"] = ContextVar("rpcnet.context", default=None)
+MetadataSource = Metadata | Callable[[], Metadata]
+_TIMEOUT_MAX = 30 * 86_400
 _FAILURES = (ValueError, TypeError, OverflowError, RecursionError)
 _CLASSES = {bytes([error_class]): error_class for error_class in ErrorClass}
-
-
-@dataclass(frozen=True, kw_only=True)
-class Config:
-    """The settings of a client or worker. Times are in seconds. Files are PEM, and are read for each connection."""
-
-    ca_file: str | PathLike[str] | None = None  # The trusted authorities. By default, those of the system.
-    server_name: str | None = None  # The name in the server's certificate. By default, the host of the target.
-    cert_file: str | PathLike[str] | None = None  # The client's certificate, with its key unless `key_file` is set.
-    key_file: str | PathLike[str] | None = None
-    development: bool = False  # Accepts any certificate from a loopback address.
-    timeout: float = 30.0  # The timeout of calls, if neither the stub nor the method sets one.
-    connect_timeout: float = 10.0
-    wait_for_ready: bool = False  # Whether calls wait until their deadline while the server is unreachable.
-    silence_timeout: float = 2.0  # With pings unanswered for this time, new and idempotent calls use a new connection.
-    idle_timeout: float = 30.0  # With pings unanswered for this time, the connection is closed.
-    max_message_size: int = 4 << 20
-    max_calls: int = 4096  # The concurrent calls that this client's services accept on a connection.
-
-    def __post_init__(self) -> None:
-        for name in ("timeout", "connect_timeout", "silence_timeout", "idle_timeout", "max_message_size", "max_calls"):
-            if not 0 < getattr(self, name) < 1 << 32:
-                raise ValueError(f"invalid `{name}`: it must be above 0 and below 2**32")
-        if self.ca_file == "" or (self.key_file is not None and self.cert_file is None):
-            raise ValueError("invalid certificates: `ca_file` is empty, or `key_file` is set without `cert_file`")
 
 
 @dataclass
@@ -66,7 +43,8 @@ class Method(Generic[T]):
         """The codec of the arguments, as a sequence."""
         if encodes:
             return self.fields.encode(value)
-        values, unknown = self.fields.decode(value), value.keys() - self.fields.names
+        values = self.fields.decode(value)
+        unknown = value.keys() - self.fields.names
         if len(value) - len(unknown) < len(values) and any(value[name] is not None for name in unknown):
             raise Mismatch("one argument is missing and another one is unknown, so it may have been renamed")
         return list(values.values())
@@ -117,45 +95,80 @@ class Options:
     """The settings of a stub."""
 
     timeout: float | None = None
-    metadata: Metadata = field(default_factory=dict)
+    metadata: MetadataSource = field(default_factory=dict)
     propagated: Metadata = field(default_factory=dict)
     response_metadata: MutableMapping[str, bytes] | None = None
 
     def __post_init__(self) -> None:
-        if self.timeout is not None and not self.timeout <= 30 * 86_400:
+        if self.timeout is not None and not self.timeout <= _TIMEOUT_MAX:
             raise ValueError("invalid timeout: use a number of seconds, up to 30 days")
-        self.fields = write_fields(self.metadata, self.propagated)
+        self._fixed_fields = write_fields({} if callable(self.metadata) else self.metadata, self.propagated)
+
+    def fields(self, inherited: Metadata) -> bytes:
+        """Returns the fields of a request head, with the current metadata."""
+        if not inherited and not callable(self.metadata):
+            return self._fixed_fields
+        metadata = current(self.metadata)
+        # Entries are not inherited if they would exceed the limits.
+        with suppress(ValueError):
+            return write_fields(metadata, {**inherited, **self.propagated})
+        return write_fields(metadata, self.propagated)
+
+
+def current(source: MetadataSource) -> Metadata:
+    return source() if callable(source) else source
 
 
 class Call:
     """The state of an outgoing call that lasts for all its attempts."""
 
     def __init__(self, method: Method[Any], arguments: object, options: Options, default_timeout: float) -> None:
-        self.method, self.options, self.fields, self.unanswered = method, options, options.fields, 0
-        self.message, self.may_have_run = method.encode(method.arguments, arguments), False
-        now, timeout = monotonic(), method.timeout if options.timeout is None else options.timeout
+        self.method = method
+        self.options = options
+        self.message = method.encode(method.arguments, arguments)
+        timeout = method.timeout if options.timeout is None else options.timeout
         # The default timeout does not limit a whole stream, so it is no part of `deadline`.
-        self.deadline = inf if timeout is None else now + timeout
-        if (context := CURRENT.get()) and not context.has_ended:
+        self.deadline = inf if timeout is None else monotonic() + timeout
+        self._inherited: Metadata = {}
+        context = CURRENT.get()
+        if context and not context.has_ended:
             self.deadline = min(self.deadline, context.deadline or inf)
-            # Entries are not inherited if they would exceed the limits.
-            with suppress(ValueError):
-                self.fields = write_fields(options.metadata, {**context.propagated, **options.propagated})
-        self.start_deadline = min(self.deadline, now + default_timeout) if timeout is None else self.deadline
+            self._inherited = context.propagated
+        self.begin(default_timeout if timeout is None else inf)
 
-    def retry_or_raise(self, error: RpcError, can_repeat: bool = True) -> None:
-        """Returns if another attempt is safe after this error. Otherwise, raises the error of the whole call."""
-        if can_repeat and error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
-            if error.executed is Executed.NO:
-                return
-            if error.executed is Executed.MAYBE and self.method.idempotent and self.unanswered < 2:
-                self.unanswered, self.may_have_run = self.unanswered + 1, True
-                return
-        raise error.with_executed(Executed.MAYBE) if self.may_have_run and error.executed is Executed.NO else error
+    def begin(self, start_timeout: float) -> None:
+        """Makes this a new call with the current metadata. A resumable stream does so for each resumption."""
+        self.fields = self.options.fields(self._inherited)
+        self.start_deadline = min(self.deadline, monotonic() + start_timeout)
+        self.may_have_run = False
+        self._attempts_left = ATTEMPTS_MAX - 1
+
+    def head(self, id: int, deadline: float) -> bytes:
+        time_left_ms = 0 if deadline == inf else min(max(int((deadline - monotonic()) * 1000), 0) + 1, U32_MAX)
+        return REQUEST_HEAD.pack(id, time_left_ms, self.method.id) + self.fields
+
+    def permits_repeat(self, error: RpcError) -> bool:
+        """Returns whether the call may use another connection after this error, and counts that attempt."""
+        verdict = verdict_for(error, self.method.idempotent)
+        if verdict is Verdict.RETRY:
+            return self.count_attempt(error.executed)
+        return verdict is Verdict.RESEND
+
+    def count_attempt(self, previous: Executed) -> bool:
+        """Counts a further attempt. Returns false if the call has none left."""
+        if not self._attempts_left:
+            return False
+        self._attempts_left -= 1
+        self.may_have_run |= previous is not Executed.NO
+        return True
+
+    def failure(self, error: RpcError) -> RpcError:
+        """Returns the error of the whole call, given that of its last attempt."""
+        return error.with_executed(Executed.MAYBE) if self.may_have_run and error.executed is Executed.NO else error
 
     def check(self, status: int, fields: dict[int, bytes], message: bytes) -> bytes:
         """Applies the head of a response. Returns its message, or raises its error."""
-        if fields and max(fields) >= 0x80:
+        if fields and max(fields) >= CRITICAL:
             raise RpcError(ErrorKind.PROTOCOL, Executed.MAYBE, "the response has an unknown field: update the client")
         if self.options.response_metadata is not None:
             with suppress(Violation):

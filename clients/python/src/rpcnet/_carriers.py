@@ -1,73 +1,77 @@
 """Carries the records of QMux over TCP with TLS, WebSocket and Unix sockets."""
 
 import asyncio
-import re
 import ssl
+from contextlib import suppress
 from typing import cast
-from urllib.parse import urlsplit
 
-from websockets import client, frames, typing, uri  # type: ignore[import-not-found, unused-ignore]
+from websockets import client, frames, http11, typing, uri  # type: ignore[import-not-found, unused-ignore]
 
-from ._call import Config
-from ._errors import ErrorKind, Executed, RpcError, Violation, lost
-from ._mux import RECORD_BYTES, Mux, read_varint, varints
+from ._config import Config
+from ._errors import Rejection, RpcError, TransportCode, Violation, lost
+from ._mux import Mux
+from ._proxy import USER_AGENT, http_failure
+from ._qmux import RECORD_BYTES, read_varint, varint_size, varints
+from ._target import Target
+from ._tls import PROTOCOL, Tls, explain
 
-_PROTOCOL, _LINGER = "qmux-02.rpcnet-1", 1.0
-
-
-class Target:
-    """The address of a server. Its `name` omits the query, which may contain a token."""
-
-    def __init__(self, text: str) -> None:
-        self.url = url = urlsplit(text)
-        self.host, self.port = url.hostname or "", url.port or {"ws": 80, "wss": 443}.get(url.scheme, 0)
-        self.name = text if url.scheme == "unix" else f"{url.scheme}://{url.netloc}{url.path}"
-        is_network = url.scheme in ("tcp", "ws", "wss") and self.host and self.port and "@" not in url.netloc
-        if not is_network and not (url.scheme == "unix" and url.path):
-            raise ValueError("invalid target: use tcp://HOST:PORT, wss://HOST/PATH, ws://HOST/PATH or unix:PATH")
+_LINGER = 1.0
+_READ_BYTES = 256 << 10
+_UNSENT_BYTES_MAX = 4 << 20
+_NOT_RPCNET = "the WebSocket server does not speak rpcnet; check the target"
 
 
-class Socket(asyncio.Protocol):
+class Socket(asyncio.BufferedProtocol):
     """A byte stream on which each record follows its size."""
 
-    def __init__(self, mux: Mux) -> None:
-        self.mux, self.buffer, self.closed = mux, bytearray(), asyncio.Event()
+    def __init__(self, mux: Mux, tls: Tls | None) -> None:
+        self.mux = mux
+        self.closed = asyncio.Event()
+        self._tls = tls
+        self._received = memoryview(bytearray(_READ_BYTES))
+        self._buffer = bytearray()  # An incomplete record.
+        self._has_ended_output = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.transport, self.mux.send = cast(asyncio.Transport, transport), self.send
-        # The peer closes first. Closing a socket with unread data would reset it, and could destroy the close frame.
-        self.mux.on_close.append(lambda _: self.mux.loop.call_later(_LINGER, self.transport.abort))
-        self.start()
+        self.transport = cast(asyncio.Transport, transport)
+        if self.mux.error:
+            transport.close()
+            return
+        self.mux.on_close.append(self._shut_down)
+        if self._tls:
+            self._decrypt(self._tls, b"")
+        else:
+            self._start()
 
-    def start(self) -> None:
-        self.mux.set_paused(False)
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._received
 
-    def data_received(self, data: bytes) -> None:
+    def buffer_updated(self, nbytes: int) -> None:
+        if self.mux.error:
+            return
+        self.mux.hear(nbytes)
+        data = self._received[:nbytes]
         try:
-            if not self.mux.error:
-                self.split(data)
-                if self.mux.error:
-                    self.transport.close()
+            if self._tls:
+                self._decrypt(self._tls, data)
+            else:
+                self._split(bytes(data))
         except Violation as violation:
             self.mux.close(violation)
+        except ssl.SSLError as error:
+            # This sends the alert.
+            self._write(b"")
+            self._fail(explain(error))
+        else:
+            if self.mux.error:
+                self.transport.close()
 
-    def split(self, data: bytes) -> None:
-        self.buffer += data
-        while self.buffer and len(self.buffer) >= 1 << (self.buffer[0] >> 6):
-            size, at = read_varint(self.buffer, 0)
-            if size > RECORD_BYTES:
-                raise Violation("oversized record; check the target and its scheme", 0x07)
-            if len(self.buffer) < at + size:
-                return
-            self.mux.receive(bytes(self.buffer[at : at + size]))
-            del self.buffer[: at + size]
+    def eof_received(self) -> None:
+        self._fail(lost("the peer closed the socket"))
 
-    def send(self, records: list[bytes]) -> None:
-        if not self.transport.is_closing():
-            self.transport.write(self.join(records))
-
-    def join(self, records: list[bytes]) -> bytes:
-        return b"".join([varints(len(record)) + record for record in records])
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._fail(explain(exc) if exc else lost("the peer closed the socket"))
+        self.closed.set()
 
     def pause_writing(self) -> None:
         self.mux.set_paused(True)
@@ -75,84 +79,138 @@ class Socket(asyncio.Protocol):
     def resume_writing(self) -> None:
         self.mux.set_paused(False)
 
-    def connection_lost(self, exc: Exception | None) -> None:
-        self.mux.close(_explain(exc) if exc else lost("the peer closed the socket"), tells_peer=False)
-        self.closed.set()
+    def _decrypt(self, tls: Tls, data: bytes | memoryview) -> None:
+        was_established = tls.is_established
+        tls.receive(data)
+        if tls.is_established and not was_established:
+            self._start()
+        while not self.mux.error and (content := tls.read()):
+            self._split(content)
+        self._write(b"")
+        if self.transport.get_write_buffer_size() > _UNSENT_BYTES_MAX:
+            raise Violation("TLS messages from a peer that does not read")
+        if tls.is_closed_by_peer:
+            self.eof_received()
+
+    def _start(self) -> None:
+        """Begins the protocol above TLS."""
+        self.mux.send = self._send
+        self.mux.set_paused(False)
+
+    def _split(self, data: bytes) -> None:
+        buffer = self._buffer
+        buffer += data
+        while buffer and len(buffer) >= varint_size(buffer[0]):
+            size, at = read_varint(buffer, 0)
+            if size > RECORD_BYTES:
+                raise Violation("oversized record; check the target and its scheme", TransportCode.ENCODING)
+            if len(buffer) < at + size:
+                return
+            self.mux.receive(bytes(buffer[at : at + size]))
+            del buffer[: at + size]
+
+    def _send(self, records: list[bytes]) -> None:
+        self._write(b"".join([varints(len(record)) + record for record in records]))
+
+    def _write(self, data: bytes) -> None:
+        if self._has_ended_output or self.transport.is_closing():
+            return
+        if self._tls:
+            if data:
+                self._tls.write(data)
+            data = self._tls.take_output()
+        if data:
+            self.transport.write(data)
+
+    def _fail(self, error: RpcError) -> None:
+        self._has_ended_output = True
+        self.mux.close(error, tells_peer=False)
+        self.transport.close()
+
+    def _shut_down(self, _: RpcError) -> None:
+        # The peer closes first. Closing a socket with unread data would reset it, and could destroy the close frame.
+        self.mux.loop.call_later(_LINGER, self._abort)
+        self._end_output()
+
+    def _abort(self) -> None:
+        if not self.closed.is_set():
+            self.transport.abort()
+
+    def _end_output(self) -> None:
+        if self._has_ended_output:
+            return
+        if self._tls and self._tls.is_established:
+            self._tls.close()
+        self._write(b"")
+        self._has_ended_output = True
+        with suppress(OSError):
+            self.transport.write_eof()
 
 
 class WebSocket(Socket):
     """A WebSocket on which each record is a binary message."""
 
-    def __init__(self, mux: Mux, target: Target) -> None:
-        super().__init__(mux)
-        url = uri.WebSocketURI(target.url.scheme == "wss", target.host, target.port, target.url.path, target.url.query)
-        self.protocol = client.ClientProtocol(url, subprotocols=[typing.Subprotocol(_PROTOCOL)], max_size=RECORD_BYTES)
+    def __init__(self, mux: Mux, tls: Tls | None, target: Target, config: Config) -> None:
+        super().__init__(mux, tls)
+        url = uri.WebSocketURI(target.has_tls, target.host, target.port, target.url.path, target.url.query)
+        self.protocol = client.ClientProtocol(url, subprotocols=[typing.Subprotocol(PROTOCOL)], max_size=RECORD_BYTES)
+        self._request = self.protocol.connect()
+        self._request.headers.update(config.websocket_headers)
+        self._request.headers.setdefault("User-Agent", USER_AGENT)
 
-    def start(self) -> None:
-        self.protocol.send_request(self.protocol.connect())
-        self.send([])
+    def _start(self) -> None:
+        self.mux.send = self._send
+        self.protocol.send_request(self._request)
+        self._send([])
 
-    def split(self, data: bytes) -> None:
+    def _split(self, data: bytes) -> None:
         self.protocol.receive_data(data)
         for event in self.protocol.events_received():
-            if not isinstance(event, frames.Frame):
-                self.mux.set_paused(False)
-            elif event.opcode is frames.Opcode.TEXT or self.protocol.subprotocol != _PROTOCOL:
-                raise Violation("the WebSocket server does not speak rpcnet; check the target")
-            elif event.opcode in (frames.Opcode.BINARY, frames.Opcode.CONT):
-                self.buffer += event.data
-                if event.fin:
-                    self.mux.receive(bytes(self.buffer))
-                    self.buffer.clear()
-        self.send([])
-        if self.transport.get_write_buffer_size() > 4 << 20:
+            if isinstance(event, frames.Frame):
+                self._on_frame(event)
+            elif isinstance(event, http11.Response):
+                self._on_response(event)
+        self._send([])
+        if self.transport.get_write_buffer_size() > _UNSENT_BYTES_MAX:
             raise Violation("WebSocket pings from a peer that does not read")
-        if (failure := self.protocol.handshake_exc or self.protocol.parser_exc) or self.protocol.close_expected():
-            self.mux.close(lost(f"the WebSocket was closed: {failure or 'by the peer'}"), tells_peer=False)
+        if self.protocol.handshake_exc:
+            self._fail(Rejection(_NOT_RPCNET))
+        elif self.protocol.parser_exc or self.protocol.close_expected():
+            self._fail(lost(f"the WebSocket was closed: {self.protocol.parser_exc or self._close_reason()}"))
 
-    def join(self, records: list[bytes]) -> bytes:
+    def _close_reason(self) -> str:
+        return f"the peer sent the code {self.protocol.close_rcvd.code}" if self.protocol.close_rcvd else "by the peer"
+
+    def _on_response(self, response: http11.Response) -> None:
+        status = response.status_code
+        if status != 101:
+            advice = "check the path and `websocket_headers`"
+            self._fail(http_failure(status, f"the WebSocket upgrade was answered with HTTP {status}: {advice}"))
+        elif self.protocol.handshake_exc or self.protocol.subprotocol != PROTOCOL:
+            self._fail(Rejection(_NOT_RPCNET))
+        else:
+            self.mux.set_paused(False)
+
+    def _on_frame(self, frame: frames.Frame) -> None:
+        if frame.opcode is frames.Opcode.TEXT:
+            self._close(frames.CloseCode.UNSUPPORTED_DATA)
+            raise Violation("text message on the WebSocket; check the target")
+        if frame.opcode in (frames.Opcode.BINARY, frames.Opcode.CONT):
+            self._buffer += frame.data
+            if frame.fin:
+                self.mux.receive(bytes(self._buffer))
+                self._buffer.clear()
+
+    def _send(self, records: list[bytes]) -> None:
         if self.protocol.state.name == "OPEN":
             for record in records:
                 self.protocol.send_binary(record)
-            if self.mux.error:
-                self.protocol.send_close(frames.CloseCode.NORMAL_CLOSURE)
-        return b"".join(self.protocol.data_to_send())
+        self._write(b"".join(self.protocol.data_to_send()))
 
+    def _close(self, code: int) -> None:
+        if self.protocol.state.name == "OPEN":
+            self.protocol.send_close(code)
+            self._send([])
 
-async def dial(target: Target, config: Config, mux: Mux) -> Socket:
-    """Connects `mux` to a server."""
-    scheme = target.url.scheme
-    socket = WebSocket(mux, target) if scheme in ("ws", "wss") else Socket(mux)
-    tls = await asyncio.to_thread(_tls, target, config) if scheme in ("tcp", "wss") else None
-    try:
-        if scheme == "unix":
-            await mux.loop.create_unix_connection(lambda: socket, target.name[len("unix:") :])
-        else:
-            name = (config.server_name or target.host) if tls else None
-            await mux.loop.create_connection(lambda: socket, target.host, target.port, ssl=tls, server_hostname=name)
-    except (OSError, ValueError) as error:
-        raise _explain(error) from error
-    return socket
-
-
-def _tls(target: Target, config: Config) -> ssl.SSLContext:
-    try:
-        context = ssl.create_default_context(cafile=config.ca_file)
-        if config.cert_file is not None:
-            # Without a password, OpenSSL would ask for one on the terminal.
-            context.load_cert_chain(config.cert_file, config.key_file, password="")
-    except (OSError, TypeError, ValueError) as error:
-        message = f"cannot read the certificates: {error}; check `ca_file`, `cert_file` and `key_file`"
-        raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message) from error
-    context.minimum_version, context.verify_flags = ssl.TLSVersion.TLSv1_3, ssl.VERIFY_X509_PARTIAL_CHAIN
-    context.hostname_checks_common_name = False
-    context.set_alpn_protocols([_PROTOCOL if target.url.scheme == "tcp" else "http/1.1"])
-    if config.development and re.fullmatch(r"localhost|::1|127(\.[0-9]+){3}", target.host):
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    return context
-
-
-def _explain(error: Exception) -> RpcError:
-    if isinstance(error, ssl.SSLError) and re.search("CERTIFICATE|UNKNOWN_CA", str(error)):
-        return RpcError(ErrorKind.TLS, Executed.MAYBE, f"{error}; check `ca_file`, `server_name` and `cert_file`")
-    return lost(f"the socket failed: {str(error) or type(error).__name__}")
+    def _end_output(self) -> None:
+        self._close(frames.CloseCode.NORMAL_CLOSURE)

@@ -1,27 +1,23 @@
-"""The client: keeps a connection open, and retries calls when that is safe."""
+"""The client, and the base class of the generated stubs that use it."""
 
 import asyncio
-import contextvars
-import random
 from collections.abc import Iterable, MutableMapping
 from copy import copy
-from math import inf
-from time import monotonic
+from functools import partial
 from typing import Generic, Self, TypeVar
 
-from ._call import Call, Config, Method, Options, Service
-from ._carriers import Target
-from ._connection import Connection, before_deadline
-from ._errors import ErrorKind, Executed, RpcError, lost
-from ._frames import PART_BYTES, Metadata
-from ._signal import Signal, wait
-from ._streaming import Requests, ResponseStream, start
+from ._attempts import Consumer, Requests, unary_attempt
+from ._call import Call, MetadataSource, Method, Options, Service, current
+from ._calling import perform
+from ._config import Config
+from ._errors import ErrorKind, Executed, RpcError, closed
+from ._frames import Metadata
+from ._reconnect import Reconnector
+from ._serving import Handlers
+from ._streaming import ResponseStream
+from ._target import Target
 
 T = TypeVar("T")
-# The pauses between attempts to connect: the first one, the longest while calls wait, and the longest otherwise.
-_BACKOFF_MIN, _BACKOFF_WANTED, _BACKOFF_MAX = 0.02, 0.25, 10.0
-# The time for cancelled handlers to end, and for their responses to leave.
-_STOP_GRACE = 0.25
 
 
 class Client:
@@ -32,146 +28,124 @@ class Client:
     """
 
     def __init__(self, target: str, config: Config | None = None, *, services: Iterable[Service] = ()) -> None:
-        handlers = [entry for service in services for entry in service.handlers]
-        self.config, self._target, self._handlers = config or Config(), Target(target), {h[0].id: h for h in handlers}
-        if len(self._handlers) < len(handlers):
-            raise ValueError("a method has two handlers: add each service once")
-        self._connection: Connection | None = None
-        self._connections: set[Connection] = set()
-        self._task: asyncio.Task[None] | None = None
-        self._failure: RpcError | None = None  # The error of the last attempt to connect.
-        self._lost_at, self._is_closed, self._changed, self._wanted = -inf, False, Signal(), asyncio.Event()
+        self.config = config or Config()
+        self._reconnector = Reconnector(Target(target), self.config, _handlers_of(services))
 
     async def __aenter__(self) -> Self:
         try:
-            await wait(self._connected(), self.config.connect_timeout)
-            if not self._connection:
-                raise self._failure or self._cannot_connect(lost("no answer within the connect timeout"))
+            await self._connect()
         except BaseException:
-            await self.close()
+            await self.close(0)
             raise
         return self
 
-    async def __aexit__(self, *_: object) -> None:
-        await self.close()
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close(timeout_at_exit(exception))
 
     @property
     def is_connected(self) -> bool:
-        return self._connection is not None and not self._connection.refusal
+        """Whether a new call would be sent at once."""
+        return self._reconnector.usable() is not None
 
-    async def close(self, timeout: float = 0) -> None:
-        """Closes the client. Its handlers get `timeout` seconds to finish. Then all calls in flight are cancelled."""
-        connections, was_closed, self._is_closed = list(self._connections), self._is_closed, True
-        self._changed.set()
-        if self._task:
-            self._task.cancel()
+    async def close(self, timeout: float | None = None) -> None:
+        """Closes the client. New calls fail, and the calls in flight complete, in both directions.
+
+        Calls that outlast `timeout` are cancelled. Without it, a call has until its deadline; handlers and calls
+        without a deadline have `Config.timeout`. Resumable streams are not waited for, nor are those that the closing
+        task was reading.
+        """
+        await self._close(timeout, asyncio.current_task())
+
+    async def _close(self, timeout: float | None, closer: Consumer) -> None:
+        connections = self._reconnector.close()
         try:
-            for connection in () if was_closed else connections:
-                connection.session.go_away(timeout)
-            for limit in (timeout, _STOP_GRACE):
-                await wait(asyncio.gather(*(connection.session.idle() for connection in connections)), limit)
-                for connection in connections:
-                    connection.session.stop()
+            await asyncio.gather(*(connection.finish(timeout, closer) for connection in connections))
         finally:
             for connection in connections:
-                connection.mux.close(RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the client was closed"))
-        await asyncio.gather(*(connection.socket.closed.wait() for connection in connections if connection.socket))
+                connection.mux.close(closed(Executed.MAYBE))
+        for connection in connections:
+            if connection.socket:
+                await connection.socket.closed.wait()
+
+    async def _connect(self) -> None:
+        reconnector = self._reconnector
+        try:
+            # Without `wait_for_ready`, the first attempt decides, and it has a timeout of its own.
+            async with asyncio.timeout(self.config.connect_timeout if self.config.wait_for_ready else None):
+                await reconnector.ready()
+        except TimeoutError:
+            message = f"cannot connect to {reconnector.target.name}: no answer within the connect timeout"
+            raise reconnector.failure or RpcError(ErrorKind.CONNECTION, Executed.NO, message) from None
 
     async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
         call = Call(method, arguments, options, self.config.timeout)
-        message = None
-        if method.requests or len(call.message) > PART_BYTES:
-            message = (await start(self._ready, call, requests))[1]
-        while message is None:
-            connection = self._connection if self._connection and self.is_connected else await self._ready(call)
-            try:
-                message = call.check(*await connection.unary(call))
-            except RpcError as error:
-                call.retry_or_raise(error)
-                connection.retire(error)
-        value: T = method.decode(method.response, message)
+        new_attempt = partial(unary_attempt, requests=requests) if method.requests else unary_attempt
+        attempt = await perform(self._reconnector, call, new_attempt)
+        attempt.close()
+        value: T = method.decode(method.response, attempt.message)
         return value
 
     def _stream(
         self, method: Method[T], values: object, options: Options, requests: Requests = ()
     ) -> ResponseStream[T]:
-        return ResponseStream(self._ready, Call(method, values, options, self.config.timeout), requests)
+        return ResponseStream(self._reconnector, Call(method, values, options, self.config.timeout), requests)
 
-    async def _ready(self, call: Call) -> Connection:
-        """Returns a connection for the next attempt of a call."""
-        try:
-            return await before_deadline(call, self._connected(), f"there is no connection to {self._target.name}")
-        except RpcError as error:
-            raise error.with_executed(Executed.MAYBE if call.may_have_run else Executed.NO) from self._failure
 
-    async def _connected(self) -> Connection:
-        while self._connection is None or self._connection.refusal:
-            if self._is_closed:
-                raise RpcError(ErrorKind.CANCELLED, Executed.NO, "the client was closed")
-            self._task = self._task or asyncio.create_task(self._stay_connected(), context=contextvars.Context())
-            self._wanted.set()
-            may_be_restarting = monotonic() < self._lost_at + self.config.connect_timeout
-            if self._failure and not self.config.wait_for_ready and not may_be_restarting:
-                raise self._failure.with_executed(Executed.NO)
-            self._changed.clear()
-            await self._changed.wait()
-        return self._connection
+def timeout_at_exit(exception: tuple[object, ...]) -> float | None:
+    """Returns the timeout of `close` at the end of a block. A cancellation or Ctrl-C does not wait for calls."""
+    is_interrupted = any(isinstance(part, asyncio.CancelledError | KeyboardInterrupt) for part in exception)
+    return 0 if is_interrupted else None
 
-    def _cannot_connect(self, error: RpcError) -> RpcError:
-        return RpcError(error.kind, Executed.NO, f"cannot connect to {self._target.name}: {error}")
 
-    async def _stay_connected(self) -> None:
-        backoff = 0.0
-        while True:
-            self._connections.add(connection := Connection(self.config, self._handlers))
-            try:
-                async with asyncio.timeout(self.config.connect_timeout):
-                    await connection.open(self._target)
-                self._connection, self._failure, opened_at = connection, None, monotonic()
-            except (RpcError, TimeoutError) as error:
-                reason = error if isinstance(error, RpcError) else lost("no answer within the connect timeout")
-                self._failure = self._cannot_connect(reason)
-                connection.mux.close(reason)
-            self._wanted.clear()
-            self._changed.set()
-            while not connection.refusal:
-                older = {other for other in self._connections if other is not connection and not other.mux.error}
-                for other in older:
-                    other.hand_over()
-                await wait(connection.retired.wait(), 0.5 if older else None)
-            self._connections = {other for other in self._connections if not other.mux.error}
-            if not self._failure:
-                # A server that closes each connection at once does not reset the backoff.
-                self._lost_at = monotonic()
-                backoff = 0.0 if self._lost_at - opened_at >= backoff else backoff
-            await asyncio.sleep(min(pause := backoff * random.uniform(0.5, 1), _BACKOFF_WANTED))
-            await wait(self._wanted.wait(), pause - _BACKOFF_WANTED)
-            backoff = min(max(2 * backoff, _BACKOFF_MIN), _BACKOFF_MAX)
+def _handlers_of(services: Iterable[Service]) -> Handlers:
+    handlers: Handlers = {}
+    for service in services:
+        for method, handler in service.handlers:
+            if method.id in handlers:
+                raise ValueError("a method has two handlers: add each service once")
+            handlers[method.id] = (method, handler)
+    return handlers
 
 
 class BaseStub(Generic[T]):
     def __init__(self, client: T) -> None:
-        self._client, self._options = client, Options()
+        self._client = client
+        self._options = Options()
 
     def with_options(
         self,
         *,
         timeout: float | None = None,
-        metadata: Metadata | None = None,
+        metadata: MetadataSource | None = None,
         propagated: Metadata | None = None,
         response_metadata: MutableMapping[str, bytes] | None = None,
     ) -> Self:
         """Returns a copy with further options. `timeout` limits each whole call, in seconds.
 
-        `metadata` and `propagated` are added to the requests, and handlers pass the latter on to their own calls. The
-        metadata of responses is stored in `response_metadata`.
+        `metadata` and `propagated` are added to the requests, and handlers pass the latter on to their own calls.
+        `metadata` can be a function, which runs for each call and each resumption, and must not block. The metadata of
+        responses is stored in `response_metadata`.
         """
-        stub, old = copy(self), self._options
-        kept = {name: value for name, value in old.metadata.items() if name not in (propagated or {})}
-        entries = {**kept, **(metadata or {})}, {**old.propagated, **(propagated or {})}
-        captured = old.response_metadata if response_metadata is None else response_metadata
-        stub._options = Options(old.timeout if timeout is None else timeout, *entries, captured)
+        old = self._options
+        stub = copy(self)
+        stub._options = Options(
+            timeout=old.timeout if timeout is None else timeout,
+            metadata=_merge(old.metadata, {} if metadata is None else metadata, without=set(propagated or ())),
+            propagated={**old.propagated, **(propagated or {})},
+            response_metadata=old.response_metadata if response_metadata is None else response_metadata,
+        )
         return stub
+
+
+def _merge(old: MetadataSource, added: MetadataSource, without: set[str]) -> MetadataSource:
+    """Returns `old` without some names, and with the entries of `added`. It is a function if one of them is."""
+    fixed_or_function = added if callable(added) else dict(added)
+
+    def merged() -> Metadata:
+        kept = {name: value for name, value in current(old).items() if name not in without}
+        return {**kept, **current(fixed_or_function)}
+
+    return merged if callable(old) or callable(added) else merged()
 
 
 class Stub(BaseStub[Client]):

@@ -30,7 +30,9 @@ class RpcError(Exception):
     """A failed call. `executed` tells whether it is safe to repeat."""
 
     def __init__(self, kind: ErrorKind, executed: Executed, message: str) -> None:
-        self.kind, self.executed, self.message = kind, executed, message
+        self.kind = kind
+        self.executed = executed
+        self.message = message
 
     def __str__(self) -> str:
         return self.message
@@ -46,13 +48,44 @@ class ApplicationError(RpcError, Generic[E]):
 
     def __init__(self, error: E, error_class: ErrorClass | None = None) -> None:
         super().__init__(ErrorKind.APPLICATION, Executed.YES, f"the handler returned an error: {error!r}")
-        self.error, self.error_class = error, error_class
+        self.error = error
+        self.error_class = error_class
+
+
+class CloseCode(IntEnum):
+    """The reason in rpcnet's close frame."""
+
+    UNNEEDED = 0x00
+    VIOLATION = 0x01
+    NO_COMMON_VERSION = 0x02
+    HELLO_TIMEOUT = 0x03
+    LIMIT = 0x04
+    DRAINED = 0x05
+    UNTRUSTED = 0x06
+
+
+class TransportCode(IntEnum):
+    """The reason in QMux's close frame, as in RFC 9000."""
+
+    FLOW_CONTROL = 0x03
+    STREAM_LIMIT = 0x04
+    STREAM_STATE = 0x05
+    ENCODING = 0x07
+    PARAMETER = 0x08
+    VIOLATION = 0x0A
+
+
+class Rejection(RpcError):
+    """An attempt to connect has failed in a way that a restart of the server does not explain."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(ErrorKind.CONNECTION, Executed.NO, message)
 
 
 class Violation(RpcError):
-    """Input that violates the protocol. It closes the connection with QUIC's `code`, or with rpcnet's code 0x01."""
+    """Input that violates the protocol. It closes the connection with `code`."""
 
-    def __init__(self, what: str, code: int | None = None) -> None:
+    def __init__(self, what: str, code: CloseCode | TransportCode = CloseCode.VIOLATION) -> None:
         super().__init__(ErrorKind.PROTOCOL, Executed.MAYBE, f"the peer violated the protocol: {what}")
         self.code = code
 
@@ -95,6 +128,10 @@ def from_status(status: int, detail: bytes = b"") -> RpcError:
 
 def lost(message: str) -> RpcError:
     return RpcError(ErrorKind.CONNECTION, Executed.MAYBE, message)
+
+
+def closed(executed: Executed) -> RpcError:
+    return RpcError(ErrorKind.CANCELLED, executed, "the client was closed")
 
 
 def expired(executed: Executed, reason: str = "no response has arrived") -> RpcError:

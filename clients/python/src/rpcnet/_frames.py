@@ -5,17 +5,46 @@ from collections.abc import Mapping
 from struct import Struct
 from typing import Any
 
-from ._errors import ErrorKind, Executed, RpcError, Violation
+from ._errors import CloseCode, ErrorKind, Executed, RpcError, Violation
 from ._mux import Stream
 
-# The kinds of streams, and the types of frames.
-CONTROL, LANE, CALL, RESPONSE_STREAM, STREAMING = (bytes([kind]) for kind in range(1, 6))
-PING, PONG, CANCEL, HELLO, GO_AWAY = 0x02, 0x03, 0x12, 0x81, 0x84
-REQUEST, RESPONSE, LANE_ID, STARTED, FRAGMENT, MESSAGE, END = 0x90, 0x91, 0x92, 0x93, 0xA0, 0xA1, 0xA2
+# The kinds of streams.
+CONTROL = b"\x01"
+LANE = b"\x02"
+CALL = b"\x03"
+RESPONSE_STREAM = b"\x04"
+STREAMING = b"\x05"
+
+# The types of frames.
+PING = 0x02
+PONG = 0x03
+CANCEL = 0x12
+HELLO = 0x81
+GO_AWAY = 0x84
+REQUEST = 0x90
+RESPONSE = 0x91
+LANE_ID = 0x92
+STARTED = 0x93
+FRAGMENT = 0xA0
+MESSAGE = 0xA1
+END = 0xA2
 # Results of `Reader.read` that are not on the wire: the end of the stream, and a message above the limit.
-FINISHED, TOO_LARGE = 0x100, 0x101
-METADATA_FIELD, CLASS_FIELD, PART_BYTES, _DUPLEX = 0x01, 0x07, 64 << 10, 1 << 4
-U32, REQUEST_HEAD, RESPONSE_HEAD, _HELLO, _FIELD = map(Struct, ("<I", "<IIQ", "<IB", "<4sHHIQI", "<BH"))
+FINISHED = 0x100
+TOO_LARGE = 0x101
+# Unknown frames and fields from this number on must not be ignored.
+CRITICAL = 0x80
+
+METADATA_FIELD = 0x01
+CLASS_FIELD = 0x07
+PART_BYTES = 64 << 10
+_HEAD_BYTES = 16 << 10
+_DUPLEX = 1 << 4
+U32_MAX = 0xFFFF_FFFF
+U32 = Struct("<I")
+REQUEST_HEAD = Struct("<IIQ")
+RESPONSE_HEAD = Struct("<IB")
+_HELLO = Struct("<4sHHIQI")
+_FIELD = Struct("<BH")
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
 
 Metadata = Mapping[str, bytes | str]
@@ -42,8 +71,11 @@ def hello(calls_max: int, message_bytes_max: int, is_duplex: bool) -> bytes:
 
 def read_hello(payload: bytes) -> tuple[int, int, bool]:
     magic, lowest, highest, calls_max, message_bytes_max, features = unpack(_HELLO, payload + bytes(4))
-    if magic != b"rpcn" or not lowest <= 1 <= highest:
-        raise Violation(f"its hello is not for rpcnet/1, but for the versions {lowest} to {highest}")
+    if magic != b"rpcn":
+        raise Violation("its hello is not rpcnet's")
+    if not lowest <= 1 <= highest:
+        what = f"its hello is not for rpcnet/1, but for the versions {lowest} to {highest}"
+        raise Violation(what, CloseCode.NO_COMMON_VERSION)
     return calls_max, message_bytes_max, bool(features & _DUPLEX)
 
 
@@ -94,41 +126,68 @@ def read_metadata(fields: dict[int, bytes]) -> tuple[dict[str, bytes], dict[str,
 class Reader:
     """Reads the frames of a stream, and joins the parts of messages."""
 
-    def __init__(self, stream: Stream, message_bytes_max: int = 0) -> None:
-        self.stream, self._bytes_max = stream, message_bytes_max
-        self._parts, self._size, self._is_in_message = bytearray(), 0, False
+    def __init__(self, stream: Stream, message_bytes_max: int = 0, is_lane: bool = False) -> None:
+        self.stream = stream
+        self.is_lane = is_lane
+        self._bytes_max = message_bytes_max
+        self._parts = bytearray()
+        self._size = 0
+        self._is_in_message = False
 
     async def read(self, *expected: int) -> tuple[int, bytes]:
         """Returns the type and the payload of the next frame. Skips unexpected types if they are optional.
 
         `MESSAGE` also permits `TOO_LARGE`. Data that has arrived precedes the error of a lost connection.
         """
-        stream, inbox, mux = self.stream, self.stream.inbox, self.stream.mux
+        stream = self.stream
+        inbox = stream.inbox
         while True:
-            end = 4 + (U32.unpack_from(inbox)[0] >> 8) if len(inbox) >= 4 else 4
-            if end > 4 + (80 << 10):
-                mux.close(violation := Violation("oversized frame"))
-                raise violation
+            end = self._frame_size() if len(inbox) >= U32.size else U32.size
             if len(inbox) >= end:
-                kind, payload = inbox[0], bytes(inbox[4:end])
+                kind = inbox[0]
+                payload = bytes(inbox[U32.size : end])
                 stream.consume(end)
                 if kind in (FRAGMENT, MESSAGE) and MESSAGE in expected:
-                    self._size, self._is_in_message = self._size + len(payload), kind == FRAGMENT
-                    self._parts += payload if self._size <= self._bytes_max else b""
+                    self._add_part(payload)
                     if kind == MESSAGE:
-                        message, size, self._parts, self._size = self._parts, self._size, bytearray(), 0
-                        return (MESSAGE, bytes(message)) if size <= self._bytes_max else (TOO_LARGE, b"")
+                        return self._take_message()
                 elif kind in expected and not self._is_in_message:
                     return kind, payload
-                elif kind >= 0x80:
-                    mux.close(violation := Violation(f"unexpected frame {kind:#x}"))
-                    raise violation
+                elif kind >= CRITICAL:
+                    raise self._violation(f"unexpected frame {kind:#x}")
             elif stream.has_ended or stream.is_dropped:
                 if FINISHED in expected and not (inbox or stream.was_reset or stream.is_dropped):
                     return FINISHED, b""
                 raise RpcError(ErrorKind.TRUNCATED, Executed.MAYBE, "the stream ended early")
-            elif mux.error:
-                raise mux.error.with_executed(mux.error.executed if stream.sent or stream.received else Executed.NO)
+            elif error := stream.mux.error:
+                raise error.with_executed(error.executed if stream.sent or stream.received else Executed.NO)
             else:
                 stream.readable.clear()
                 await stream.readable.wait()
+
+    def _frame_size(self) -> int:
+        inbox = self.stream.inbox
+        size: int = U32.unpack_from(inbox)[0] >> 8
+        if size > _HEAD_BYTES:
+            has_message = self.is_lane or inbox[0] in (FRAGMENT, MESSAGE)
+            if not has_message or size > PART_BYTES + _HEAD_BYTES:
+                raise self._violation("oversized frame")
+        return U32.size + size
+
+    def _add_part(self, part: bytes) -> None:
+        self._is_in_message = True
+        self._size += len(part)
+        if self._size <= self._bytes_max:
+            self._parts += part
+
+    def _take_message(self) -> tuple[int, bytes]:
+        result = (MESSAGE, bytes(self._parts)) if self._size <= self._bytes_max else (TOO_LARGE, b"")
+        self._parts = bytearray()
+        self._size = 0
+        self._is_in_message = False
+        return result
+
+    def _violation(self, what: str) -> Violation:
+        violation = Violation(what)
+        self.stream.mux.close(violation)
+        return violation

@@ -5,46 +5,66 @@ Due frames are derived from the state instead of queued, so a peer that does not
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import dataclass
+from math import ceil
+from time import monotonic
 
-from ._errors import Executed, RpcError, Status, Violation, from_status, lost
+from . import _qmux as qmux
+from ._errors import CloseCode, Executed, RpcError, Status, TransportCode, Violation, from_status, lost
+from ._liveness import Liveness
+from ._pacing import Pacing
+from ._qmux import OF_SERVER, RECORD_BYTES, UNIDIRECTIONAL, Parameters, read_varint, varints
 from ._signal import Signal
 
-RECORD_BYTES, _WINDOW, _QUEUED_BYTES, _BATCH_BYTES = 16_382, 1 << 20, 256 << 10, 64 << 10
-_RESET, _STOP, _STREAM, _MAX_DATA, _MAX_STREAM_DATA, _MAX_STREAMS = 0x04, 0x05, 0x08, 0x10, 0x11, 0x12
-_ERROR, _CLOSE, _PARAMETERS, _PING, _PONG = 0x1C, 0x1D, 0x3F5153300D0A0D0A, 0x348C67529EF8C7BD, 0x348C67529EF8C7BE
-# The number of integers in the frames of each type, except for stream data. The others are padding, and "blocked".
-_INTEGERS = {_RESET: 3, _STOP: 2, _MAX_DATA: 1, _MAX_STREAM_DATA: 2, _MAX_STREAMS: 1, _MAX_STREAMS + 1: 1, _ERROR: 3}
-_INTEGERS |= {_CLOSE: 2, _PARAMETERS: 1, _PING: 1, _PONG: 1, 0x00: 0, 0x14: 1, 0x15: 2, 0x16: 1, 0x17: 1}
-_REASONS = {0: "no longer needed", 1: "protocol violation", 4: "stall or memory limit", 6: "untrusted certificate"}
-
-
-def varints(*numbers: int) -> bytes:
-    out = b""
-    for number in numbers:
-        bits = 0 if number < 1 << 6 else 1 if number < 1 << 14 else 2 if number < 1 << 30 else 3
-        out += (number | bits << (8 << bits) - 2).to_bytes(1 << bits)
-    return out
-
-
-def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
-    """Returns the integer at a position, and the position after it."""
-    if at >= len(data) or (end := at + (1 << (data[at] >> 6))) > len(data):
-        raise Violation("truncated frame", 0x07)
-    return int.from_bytes(data[at:end]) & (1 << 8 * (end - at) - 2) - 1, end
+_WINDOW = 1 << 20
+_QUEUED_BYTES = 256 << 10
+_BATCH_BYTES = 64 << 10
+_FRAME_DATA_BYTES = RECORD_BYTES - 32
+# The connection has no window of its own, so that unread streams cannot block the others.
+_UNLIMITED = (1 << 62) - 1
+_INCOMING_CALL_STREAMS = 1156
+_INCOMING_RESPONSE_STREAMS = 1024
+# After this time without a reception, the event loop may have been blocked, and the peer's close may be unread.
+_STALE_AFTER = 0.1
+_POLLS_MAX = 32
+_REASONS: dict[int, str] = {
+    CloseCode.UNNEEDED: "no longer needed",
+    CloseCode.VIOLATION: "protocol violation",
+    CloseCode.NO_COMMON_VERSION: "no common protocol version",
+    CloseCode.HELLO_TIMEOUT: "the hello did not arrive in time",
+    CloseCode.LIMIT: "stall or memory limit",
+    CloseCode.UNTRUSTED: "untrusted certificate",
+}
 
 
 class Stream:
     """Both directions of a stream. `on_end` runs when the peer ends its direction, or stops this end's."""
 
     def __init__(self, mux: "Mux", id: int, credit: int) -> None:
-        self.mux, self.id, self.credit, self.received, self.limit, self.sent = mux, id, credit, 0, _WINDOW, 0
-        self.inbox, self.outbox, self.readable, self.writable = bytearray(), bytearray(), Signal(), Signal()
+        self.mux = mux
+        self.id = id
         self.on_end: Callable[[], None] = lambda: None
-        # The peer's direction: it has ended, nobody reads it, it has ended with a reset, the peer must be told to stop.
-        self.has_ended = self.is_dropped = id & 3 == 2
-        self.was_reset = self.is_stop_due = False
-        # This end's direction: nothing more is written, the peer knows its end, it ends with a reset.
-        self.is_ending, self.is_end_sent, self.is_reset = id & 3 == 3, id & 3 == 3, False
+        only_sends = id & (UNIDIRECTIONAL | OF_SERVER) == UNIDIRECTIONAL
+        only_receives = id & (UNIDIRECTIONAL | OF_SERVER) == UNIDIRECTIONAL | OF_SERVER
+
+        # The peer's direction.
+        self.inbox = bytearray()
+        self.readable = Signal()
+        self.received = 0
+        self.limit = _WINDOW
+        self.has_ended = only_sends
+        self.was_reset = False
+        self.is_dropped = only_sends  # Nobody reads it.
+        self.is_stop_due = False
+
+        # This end's direction.
+        self.outbox = bytearray()
+        self.writable = Signal()
+        self.sent = 0
+        self.credit = credit
+        self.is_ending = only_receives  # Nothing more is written.
+        self.is_end_sent = only_receives
+        self.is_reset = False
 
     def write(self, data: bytes, is_last: bool = False) -> None:
         if not self.is_ending:
@@ -59,7 +79,9 @@ class Stream:
 
     def reset(self) -> None:
         if not self.is_end_sent:
-            self.is_reset, self.is_ending, self.outbox = True, True, bytearray()
+            self.is_reset = True
+            self.is_ending = True
+            self.outbox = bytearray()
             self.writable.set()
             self.mux.schedule(self)
 
@@ -74,128 +96,231 @@ class Stream:
 
     def drop(self) -> None:
         """Discards the data that has arrived, and asks the peer to send no more."""
-        self.is_stop_due, self.is_dropped = self.is_stop_due or not self.is_dropped, True
+        if not self.is_dropped:
+            self.is_dropped = True
+            self.is_stop_due = True
         self.inbox.clear()
         self.readable.set()
         self.mux.schedule(self)
 
 
-class Mux:
-    """The client's end of a connection. In pairs of values, bidirectional streams precede unidirectional ones."""
+@dataclass
+class _Counts:
+    """The numbers of bidirectional or of unidirectional streams."""
 
-    def __init__(self, streams_max: tuple[int, int], idle_timeout: float, on_stream: Callable[[Stream], None]) -> None:
-        self.loop, self._on_stream, self._can_open = asyncio.get_running_loop(), on_stream, Signal()
+    accept_limit: int
+    accepted: int = 0
+    retired: int = 0  # The peer's streams that have ended since `accept_limit` was raised.
+    open_limit: int = 0
+    opened: int = 0
+
+
+class Mux:
+    """The client's end of a connection. It announces `idle_timeout` unless that is zero."""
+
+    def __init__(self, serves: bool, idle_timeout: float, on_stream: Callable[[Stream], None]) -> None:
+        self.loop = asyncio.get_running_loop()
         self.send: Callable[[list[bytes]], None] = lambda _: None
         self.on_close: list[Callable[[RpcError], object]] = []
+        self.on_heard: Callable[[], None] = lambda: None
+        self.on_data: Callable[[], None] = lambda: None  # Runs when stream data is sent or received.
         self.error: RpcError | None = None
-        self.closed = asyncio.Event()
-        self.peer: dict[int, int] = {}
+        self.liveness = Liveness(monotonic())
+        self.peer = Parameters()
+        self._has_peer_parameters = False
+        self._idle_timeout = idle_timeout
+        self._on_stream = on_stream
+        self._changed = Signal()
+        self._reads = 0
+
         self._streams: dict[int, Stream] = {}
         self._scheduled: dict[Stream, None] = {}
-        self._opened, self._open_limit = [0, 0], [0, 0]
-        self._accepted, self._accept_limit, self._retired = [0, 0], list(streams_max), [0, 0]
-        self.records_heard = self._sent = self._credit = self._pings = 0
-        self._is_flush_due, self._is_paused = False, True
-        # The connection has no window of its own, so that unread streams cannot block the others.
-        own = {1: int(idle_timeout * 1000), 4: (1 << 62) - 1, 5: _WINDOW, 6: _WINDOW, 7: _WINDOW}
-        own |= {8: streams_max[0], 9: streams_max[1]}
-        parameters = b"".join(varints(id, len(varints(value)), value) for id, value in own.items())
-        # The latest unsent frame of each of these types: parameters, ping and pong.
-        self._due = {_PARAMETERS: varints(_PARAMETERS, len(parameters)) + parameters}
+        self._bidirectional = _Counts(accept_limit=_INCOMING_CALL_STREAMS if serves else 0)
+        self._unidirectional = _Counts(accept_limit=_INCOMING_RESPONSE_STREAMS)
+        self._pacing = Pacing(monotonic())
+        self._held_back: dict[Stream, None] = {}  # The streams that wait for `_pacing`.
+        self._credit = 0
+        self._is_flush_due = False
+        self._is_paused = True
+
+        self._pings_sent = 0
+        self._pings_answered = 0
+        self._pinged_at = 0.0
+        self._peer_ping = -1
+        self._is_ping_due = False
+        self._is_pong_due = False
+        self._unsent_parameters = Parameters(
+            idle_timeout_ms=ceil(idle_timeout * 1000),
+            connection_window=_UNLIMITED,
+            own_stream_window=_WINDOW,
+            peer_stream_window=_WINDOW,
+            unidirectional_window=_WINDOW,
+            bidirectional_streams=self._bidirectional.accept_limit,
+            unidirectional_streams=self._unidirectional.accept_limit,
+        ).frame()
 
     async def open(self, is_unidirectional: bool = False) -> Stream:
         """Opens a stream as soon as the peer permits it."""
-        kind = int(is_unidirectional)
-        await self._can_open.until(lambda: self.error or self._opened[kind] < self._open_limit[kind])
+        counts = self._unidirectional if is_unidirectional else self._bidirectional
+        await self._changed.until(lambda: self.error or counts.opened < counts.open_limit)
         if self.error:
             raise self.error.with_executed(Executed.NO)
-        id = self._opened[kind] << 2 | kind << 1
-        self._opened[kind] += 1
-        return self._streams.setdefault(id, Stream(self, id, self.peer.get(6 + kind, 0)))
+        if is_unidirectional:
+            stream = Stream(self, counts.opened << 2 | UNIDIRECTIONAL, self.peer.unidirectional_window)
+        else:
+            stream = Stream(self, counts.opened << 2, self.peer.peer_stream_window)
+        counts.opened += 1
+        self._streams[stream.id] = stream
+        return stream
 
-    def ping(self) -> None:
-        self._due[_PING], self._pings = varints(_PING, self._pings), self._pings + 1
+    def probe(self) -> None:
+        """Sends a ping at once, so that a later pause of this process does not count as the peer's silence."""
+        self._is_ping_due = True
+        self._write_batch()
+        self.liveness.on_probe(monotonic())
+
+    async def delivered(self) -> None:
+        """Waits until the peer has received the data that was sent so far, or the connection has ended."""
+        number = self._pings_sent
+        self._is_ping_due = True
         self.schedule(None)
+        await self._changed.until(lambda: self.error or self._pings_answered > number)
+
+    def after_reading(self, callback: Callable[[float], None]) -> None:
+        """Reads the data that has arrived until now, and then calls `callback` with this time.
+
+        A process that was paused must not blame its peer for data that waits in the socket.
+        """
+        now = monotonic()
+
+        def poll(polls_left: int, reads_before: int) -> None:
+            if self._reads != reads_before and polls_left:
+                # The loop runs timers after the callbacks of sockets.
+                self.loop.call_later(0, poll, polls_left - 1, self._reads)
+            else:
+                # The error of a socket, and the tasks that its data has woken, need one more iteration.
+                self.loop.call_soon(callback, now)
+
+        self.loop.call_later(0, poll, _POLLS_MAX, self._reads)
+
+    def close_if_expired(self, now: float) -> None:
+        if now >= self.liveness.expires_at():
+            self.close(lost(f"connection lost: pings unanswered, and no data for {self.liveness.timeout:g} s"))
 
     def close(self, error: RpcError, tells_peer: bool = True) -> None:
         """Ends the connection. Unsent data is discarded, and data that has arrived can still be read."""
         if self.error:
             return
-        self.error, code = error, error.code if isinstance(error, Violation) else 0
+        self.error = error
         if tells_peer:
-            frame = varints(_ERROR, code, 0, 0) if code else varints(_CLOSE, int(code is None), 0)
-            self.send([self._due.get(_PARAMETERS, b"") + frame])
-        self.closed.set()
-        self._can_open.set()
+            self.send([self._unsent_parameters + _close_frame(error)])
+        self._changed.set()
         for stream in self._streams.values():
             stream.reset()
             stream.readable.set()
         for callback in self.on_close:
             callback(error)
 
+    def hear(self, size: int) -> None:
+        """Records bytes from the socket, even if they complete no record."""
+        now = monotonic()
+        self._reads += 1
+        self.liveness.on_heard(now, size)
+        if self._has_peer_parameters and self.liveness.owes_sign_of_life(now):
+            self._is_ping_due = True
+            self.schedule(None)
+        self.on_heard()
+
     def receive(self, record: bytes) -> None:
-        at, self.records_heard = 0, self.records_heard + 1
+        at = 0
         while at < len(record) and not self.error:
             kind, at = read_varint(record, at)
-            is_stream, numbers = kind & ~7 == _STREAM, []
-            if (kind == _PARAMETERS) == bool(self.peer) or not (is_stream or kind in _INTEGERS):
-                raise Violation(f"unexpected QMux frame {kind:#x}; check the target and its scheme", 0x07)
-            for _ in range(1 + (kind & 6).bit_count() if is_stream else _INTEGERS[kind]):
-                number, at = read_varint(record, at)
-                numbers.append(number)
-            has_size = kind & 2 if is_stream else kind in (_ERROR, _CLOSE, _PARAMETERS)
-            end = at + numbers.pop() if has_size else len(record) if is_stream else at
-            if end > len(record):
-                raise Violation("truncated frame", 0x07)
-            if is_stream:
-                self._extend(numbers[0], numbers[1] if kind & 4 else 0, record[at:end], has_ended=bool(kind & 1))
+            if (kind == qmux.PARAMETERS) == self._has_peer_parameters:
+                what = "transport parameters missing or repeated; check the target and its scheme"
+                raise Violation(what, TransportCode.VIOLATION)
+            if kind & ~qmux.STREAM_FLAGS == qmux.STREAM:
+                id, offset, data, at = qmux.read_stream_frame(kind, record, at)
+                self._extend(id, offset, data, has_ended=bool(kind & qmux.IS_LAST))
             else:
-                self._apply(kind, numbers, record[at:end])
-            at = end
+                numbers, data, at = qmux.read_other_frame(kind, record, at)
+                self._apply(kind, numbers, data)
 
     def _apply(self, kind: int, numbers: list[int], data: bytes) -> None:
-        if kind == _RESET:
-            self._extend(numbers[0], numbers[2], b"", has_ended=True, was_reset=True)
-        elif kind == _STOP and (stream := self._find(numbers[0], sends=True)):
+        if kind == qmux.RESET:
+            id, _, final_size = numbers
+            self._extend(id, final_size, b"", has_ended=True, was_reset=True)
+        elif kind == qmux.STOP and (stream := self._find(numbers[0], sends=True)):
             stream.reset()
             stream.on_end()
-        elif kind == _MAX_DATA:
+        elif kind == qmux.MAX_DATA:
             self._credit = max(self._credit, numbers[0])
-            for stream in filter(lambda stream: stream.outbox, self._streams.values()):
-                self.schedule(stream)
-        elif kind == _MAX_STREAM_DATA and (stream := self._find(numbers[0], sends=True)):
+            for stream in self._streams.values():
+                if stream.outbox:
+                    self.schedule(stream)
+        elif kind == qmux.MAX_STREAM_DATA and (stream := self._find(numbers[0], sends=True)):
             stream.credit = max(stream.credit, numbers[1])
             self.schedule(stream)
-        elif kind & ~1 == _MAX_STREAMS:
-            self._open_limit[kind & 1] = max(self._open_limit[kind & 1], numbers[0])
-            self._can_open.set()
-        elif kind == _PING:
-            self._due[_PONG] = varints(_PONG, numbers[0])
-            self.schedule(None)
-        elif kind == _PARAMETERS:
-            self.peer, at = dict.fromkeys((1, 4, 5, 6, 7, 8, 9), 0), 0
-            while at < len(data):
-                id, at = read_varint(data, at)
-                size, at = read_varint(data, at)
-                if id in self.peer:
-                    self.peer[id] = read_varint(data[at : at + size], 0)[0]
-                at += size
-            self._credit, self._open_limit = self.peer[4], [self.peer[8], self.peer[9]]
-            self._can_open.set()
-        elif kind in (_ERROR, _CLOSE):
-            reason = kind == _CLOSE and _REASONS.get(numbers[0]) or f"code {numbers[0]:#x}"
-            error = lost(f"the peer closed the connection: {reason}")
-            self.close(from_status(Status.DRAINING) if (kind, numbers[0]) == (_CLOSE, 5) else error, tells_peer=False)
+        elif kind in (qmux.MAX_STREAMS, qmux.MAX_STREAMS + 1):
+            counts = self._bidirectional if kind == qmux.MAX_STREAMS else self._unidirectional
+            counts.open_limit = max(counts.open_limit, numbers[0])
+            self._changed.set()
+        elif kind == qmux.PING:
+            self._on_ping(numbers[0])
+        elif kind == qmux.PONG:
+            self._on_pong(numbers[0])
+        elif kind == qmux.PARAMETERS:
+            self._on_parameters(Parameters.read(data))
+        elif kind in (qmux.TRANSPORT_CLOSE, qmux.APPLICATION_CLOSE):
+            self.close(_closed_by_peer(kind, numbers[0]), tells_peer=False)
+
+    def _on_parameters(self, peer: Parameters) -> None:
+        self.peer = peer
+        self._has_peer_parameters = True
+        self._credit = peer.connection_window
+        self._bidirectional.open_limit = peer.bidirectional_streams
+        self._unidirectional.open_limit = peer.unidirectional_streams
+        self.liveness.negotiate(self._idle_timeout, peer.idle_timeout_ms / 1000)
+        self._changed.set()
+
+    def _on_ping(self, number: int) -> None:
+        if number <= self._peer_ping:
+            raise Violation("ping whose number does not increase", TransportCode.VIOLATION)
+        self._peer_ping = number
+        self._is_pong_due = True
+        self.schedule(None)
+
+    def _on_pong(self, number: int) -> None:
+        if number >= self._pings_sent:
+            raise Violation("answer to a ping that was not sent", TransportCode.VIOLATION)
+        if number < self._pings_answered:
+            return
+        self._pings_answered = number + 1
+        now = monotonic()
+        if self._pings_answered == self._pings_sent:
+            self.liveness.on_round_trip(now - self._pinged_at)
+        self._pacing.on_answer(number, now, self.liveness.shortest_round_trip)
+        for stream in self._held_back:
+            self.schedule(stream)
+        self._held_back.clear()
+        self._changed.set()
+
+    def _counts_of(self, id: int) -> _Counts:
+        return self._unidirectional if id & UNIDIRECTIONAL else self._bidirectional
 
     def _find(self, id: int, sends: bool) -> Stream | None:
         """Returns a stream unless it is over. A new stream of the peer also opens those before it."""
-        number, kind, is_own = id >> 2, id >> 1 & 1, not id & 1
-        if (kind and sends != is_own) or number >= (self._opened if is_own else self._accept_limit)[kind]:
-            raise Violation("frame for a stream that is not permitted", 0x05 if is_own else 0x04)
-        while not is_own and self._accepted[kind] <= number:
-            stream = Stream(self, self._accepted[kind] << 2 | id & 3, self.peer[5])
-            self._accepted[kind] += 1
-            self._on_stream(self._streams.setdefault(stream.id, stream))
+        counts = self._counts_of(id)
+        number = id >> 2
+        is_own = not id & OF_SERVER
+        if (id & UNIDIRECTIONAL and sends != is_own) or (is_own and number >= counts.opened):
+            raise Violation("frame for a stream that is not permitted", TransportCode.STREAM_STATE)
+        if not is_own and number >= counts.accept_limit:
+            raise Violation("too many streams", TransportCode.STREAM_LIMIT)
+        while not is_own and counts.accepted <= number:
+            new_id = counts.accepted << 2 | id & (UNIDIRECTIONAL | OF_SERVER)
+            counts.accepted += 1
+            self._streams[new_id] = Stream(self, new_id, self.peer.own_stream_window)
+            self._on_stream(self._streams[new_id])
         return self._streams.get(id)
 
     def _extend(self, id: int, offset: int, data: bytes, has_ended: bool, was_reset: bool = False) -> None:
@@ -203,13 +328,17 @@ class Mux:
         if (stream is None or stream.has_ended) and not data:
             return
         if stream is None or stream.has_ended or (offset != stream.received and not was_reset):
-            raise Violation("stream data out of order", 0x0A)
-        stream.received, stream.has_ended, stream.was_reset = offset + len(data), has_ended, was_reset
+            raise Violation("stream data out of order", TransportCode.VIOLATION)
+        stream.received = offset + len(data)
         if stream.received > stream.limit:
-            raise Violation("data beyond the flow-control window", 0x03)
+            raise Violation("data beyond the flow-control window", TransportCode.FLOW_CONTROL)
+        stream.has_ended = has_ended
+        stream.was_reset = was_reset
         if not stream.is_dropped:
             stream.inbox += data
         stream.readable.set()
+        self.liveness.on_data(self.liveness.heard_at)
+        self.on_data()
         if has_ended:
             self.schedule(stream)
             stream.on_end()
@@ -227,45 +356,119 @@ class Mux:
             self.loop.call_soon(self._flush)
 
     def _flush(self) -> None:
-        """Writes one batch of the due frames. The streams take turns, with up to one record each."""
+        if self._has_peer_parameters and monotonic() > self.liveness.heard_at + _STALE_AFTER:
+            # A request that is not sent on a closed connection can use the next one.
+            self.after_reading(self._flush_unless_expired)
+        else:
+            self._is_flush_due = False
+            self._write_batch()
+
+    def _flush_unless_expired(self, now: float) -> None:
         self._is_flush_due = False
+        self.close_if_expired(now)
+        self._write_batch()
+
+    def _write_batch(self) -> None:
+        """Writes one batch of the due frames. The streams take turns, with up to one record each."""
         if self.error or self._is_paused:
             return
-        frames, self._due, size = list(self._due.values()), {}, 0
+        now = monotonic()
+        frames = self._connection_frames()
+        size = 0
         while self._scheduled and size < _BATCH_BYTES:
-            del self._scheduled[stream := next(iter(self._scheduled))]
+            stream = next(iter(self._scheduled))
+            del self._scheduled[stream]
             size += self._take_turn(stream, frames)
-        for kind in filter(self._retired.__getitem__, (0, 1)):
-            self._accept_limit[kind], self._retired[kind] = self._accept_limit[kind] + self._retired[kind], 0
-            frames.append(varints(_MAX_STREAMS + kind, self._accept_limit[kind]))
-        records: list[bytes] = []
-        for frame in frames:
-            records.append(records.pop() + frame if records and len(records[-1] + frame) <= RECORD_BYTES else frame)
-        self.send(records)
+        for kind, counts in enumerate((self._bidirectional, self._unidirectional), qmux.MAX_STREAMS):
+            if counts.retired:
+                counts.accept_limit += counts.retired
+                counts.retired = 0
+                frames.append(varints(kind, counts.accept_limit))
+        if self._is_ping_due or self._pacing.needs_ping():
+            frames.append(self._ping_frame(now))
+        if frames:
+            self.send(_records(frames))
+            self.liveness.on_sent(now)
+        if size:
+            self.liveness.on_data(now)
+            self.on_data()
         if self._scheduled:
             self.schedule(None)
+
+    def _connection_frames(self) -> list[bytes]:
+        frames = []
+        if self._unsent_parameters:
+            frames.append(self._unsent_parameters)
+            self._unsent_parameters = b""
+        if self._is_pong_due:
+            frames.append(varints(qmux.PONG, self._peer_ping))
+            self._is_pong_due = False
+        return frames
+
+    def _ping_frame(self, now: float) -> bytes:
+        number = self._pings_sent
+        self._is_ping_due = False
+        self._pings_sent += 1
+        self._pinged_at = now
+        self._pacing.on_ping(number, now)
+        return varints(qmux.PING, number)
 
     def _take_turn(self, stream: Stream, frames: list[bytes]) -> int:
         """Appends the due frames of a stream. Returns the size of their data."""
         if stream.is_stop_due and not stream.has_ended:
             stream.is_stop_due = False
-            frames.append(varints(_STOP, stream.id, 0))
+            frames.append(varints(qmux.STOP, stream.id, 0))
         elif stream.is_window_due() and not stream.has_ended and not stream.is_dropped:
             stream.limit = stream.received - len(stream.inbox) + _WINDOW
-            frames.append(varints(_MAX_STREAM_DATA, stream.id, stream.limit))
-        size = min(len(stream.outbox), RECORD_BYTES - 32, stream.credit - stream.sent, self._credit - self._sent)
+            frames.append(varints(qmux.MAX_STREAM_DATA, stream.id, stream.limit))
+
+        credit = min(stream.credit - stream.sent, self._credit - self._pacing.sent)
+        allowance = self._pacing.allowance(len(stream.outbox))
+        if stream.outbox and not allowance:
+            self._held_back[stream] = None
+        size = min(len(stream.outbox), _FRAME_DATA_BYTES, credit, allowance)
         is_last = stream.is_ending and not stream.is_end_sent and size == len(stream.outbox)
         if is_last and stream.is_reset:
-            frames.append(varints(_RESET, stream.id, 0, stream.sent))
+            frames.append(varints(qmux.RESET, stream.id, 0, stream.sent))
         elif size or is_last:
-            frames.append(varints(_STREAM | 6 | is_last, stream.id, stream.sent, size) + stream.outbox[:size])
+            kind = qmux.STREAM | qmux.HAS_OFFSET | qmux.HAS_LENGTH | (qmux.IS_LAST if is_last else 0)
+            frames.append(varints(kind, stream.id, stream.sent, size) + stream.outbox[:size])
             del stream.outbox[:size]
-            stream.sent, self._sent = stream.sent + size, self._sent + size
+            stream.sent += size
+            self._pacing.sent += size
             stream.writable.set()
             if stream.outbox:
                 self._scheduled[stream] = None
         stream.is_end_sent |= is_last
+
         if stream.is_end_sent and stream.has_ended and stream.is_dropped and stream.id in self._streams:
             del self._streams[stream.id]
-            self._retired[stream.id >> 1 & 1] += stream.id & 1
+            if stream.id & OF_SERVER:
+                self._counts_of(stream.id).retired += 1
         return size
+
+
+def _records(frames: list[bytes]) -> list[bytes]:
+    """Packs frames into as few records as their order permits."""
+    records: list[bytes] = []
+    for frame in frames:
+        if records and len(records[-1]) + len(frame) <= RECORD_BYTES:
+            records[-1] += frame
+        else:
+            records.append(frame)
+    return records
+
+
+def _close_frame(error: RpcError) -> bytes:
+    code = error.code if isinstance(error, Violation) else CloseCode.UNNEEDED
+    if isinstance(code, TransportCode):
+        return varints(qmux.TRANSPORT_CLOSE, code, 0, 0)
+    return varints(qmux.APPLICATION_CLOSE, code, 0)
+
+
+def _closed_by_peer(kind: int, code: int) -> RpcError:
+    if kind == qmux.TRANSPORT_CLOSE:
+        return lost(f"the peer closed the connection: QMux error {code:#x}")
+    if code == CloseCode.DRAINED:
+        return from_status(Status.DRAINING)
+    return lost(f"the peer closed the connection: {_REASONS.get(code, f'code {code:#x}')}")

@@ -10,10 +10,12 @@ from time import monotonic
 from typing import Any
 
 from . import _frames as wire
-from ._call import CURRENT, Config, Context, Method
+from ._call import CURRENT, Context, Method
+from ._config import Config
 from ._errors import ApplicationError, ErrorKind, Executed, RpcError, Status, Violation
 from ._frames import Reader, frame
 from ._mux import Mux, Stream
+from ._qmux import UNIDIRECTIONAL
 from ._signal import Signal
 from .codec import Codec
 
@@ -21,6 +23,7 @@ log = logging.getLogger("rpcnet")
 Handlers = dict[int, tuple[Method[Any], Callable[..., Any]]]
 # How long requests are accepted after a go-away, because they may have been on their way.
 _GRACE = 2.0
+_LANES_MAX = 16
 _BEFORE_START = {Status.CANCELLED: Status.CANCELLED_BEFORE_START, Status.DEADLINE_EXCEEDED: Status.EXPIRED}
 _BEFORE_START |= {Status.STOPPED: Status.DRAINING}
 
@@ -33,24 +36,32 @@ class Session:
     """Serves the server's streams. Calls `on_change` when a call ends, and when the server makes no more."""
 
     def __init__(self, handlers: Handlers, mux: Mux, config: Config, on_change: Callable[[], None]) -> None:
-        self.handlers, self.mux, self.config, self._on_change, self._changed = (
-            handlers,
-            mux,
-            config,
-            on_change,
-            Signal(),
-        )
+        self.handlers = handlers
+        self.mux = mux
+        self.config = config
         self.calls: dict[_Incoming, asyncio.Task[None]] = {}
-        self.response_bytes_max, self._lanes, self.is_refusing, self.is_peer_done = 0, 0, False, False
         self.unanswered = 0
+        self.response_bytes_max = 0
+        self.is_refusing = False
+        self.is_peer_done = False
+        self._on_change = on_change
+        self._changed = Signal()
+        self._lanes = 0
         self._control: Stream | None = None
+        self._has_gone_away = False
         mux.on_close.append(lambda _: self.stop())
 
-    def go_away(self, timeout: float) -> None:
-        """Tells the server to make no more calls."""
-        if self._control:
-            self._control.write(frame(wire.GO_AWAY, wire.U32.pack(int(min(timeout * 1000 + 1, 0xFFFF_FFFF)))))
-        self.mux.loop.call_later(_GRACE if self._control else 0, self.stop, False)
+    def go_away(self, timeout: float | None) -> None:
+        """Tells the server once to make no more calls. Its calls in flight have `timeout` to finish."""
+        if self._has_gone_away:
+            return
+        self._has_gone_away = True
+        if not self._control:
+            self.stop(cancels_calls=False)
+            return
+        time_left_ms = 0 if timeout is None else int(min(timeout * 1000 + 1, wire.U32_MAX))
+        self._control.write(frame(wire.GO_AWAY, wire.U32.pack(time_left_ms)))
+        self.mux.loop.call_later(_GRACE + 2 * self.mux.liveness.round_trip, self.stop, False)
 
     def stop(self, cancels_calls: bool = True) -> None:
         """Refuses further calls."""
@@ -64,10 +75,10 @@ class Session:
         await self._changed.until(lambda: not self.calls and (self.is_refusing or self.is_peer_done))
 
     async def serve(self, kind: bytes, reader: Reader) -> None:
-        is_permitted = self._control and not reader.stream.id & 2
+        is_permitted = self._control and not reader.stream.id & UNIDIRECTIONAL
         if kind == wire.CONTROL and reader.stream.id == 1:
             await self._serve_control(reader)
-        elif kind == wire.LANE and is_permitted and self._lanes < 16:
+        elif kind == wire.LANE and is_permitted and self._lanes < _LANES_MAX:
             await self._serve_lane(reader)
         elif kind in (wire.CALL, wire.STREAMING) and is_permitted:
             call = _Incoming(self, (await reader.read(wire.REQUEST))[1])
@@ -77,7 +88,8 @@ class Session:
 
     async def _serve_control(self, reader: Reader) -> None:
         bytes_max = wire.read_hello((await reader.read(wire.HELLO))[1])[1]
-        self._control, self.response_bytes_max = reader.stream, min(bytes_max, self.config.max_message_size)
+        self._control = reader.stream
+        self.response_bytes_max = min(bytes_max, self.config.max_message_size)
         reader.stream.write(wire.hello(self.config.max_calls, self.config.max_message_size, is_duplex=True))
         while (result := await reader.read(wire.PING, wire.FINISHED))[0] == wire.PING:
             reader.stream.write(frame(wire.PONG, result[1]))
@@ -86,7 +98,9 @@ class Session:
         self._notify(None)
 
     async def _serve_lane(self, reader: Reader) -> None:
-        calls, self._lanes = dict[int, _Incoming](), self._lanes + 1
+        calls: dict[int, _Incoming] = {}
+        reader.is_lane = True
+        self._lanes += 1
         try:
             while (result := await reader.read(wire.REQUEST, wire.CANCEL, wire.FINISHED))[0] != wire.FINISHED:
                 id = wire.unpack(wire.U32, result[1])[0]
@@ -121,14 +135,17 @@ class _Incoming:
         fields, self._message = wire.read_fields(request, wire.REQUEST_HEAD.size)
         # The handler is stopped early, so that the response arrives before the deadline.
         deadline = monotonic() + (time_left_ms - min(time_left_ms / 32, 100)) / 1000 if time_left_ms else None
-        self._session, self._context = session, Context(*wire.read_metadata(fields), deadline)
-        self._entry, self._has_run, self._is_started_due = session.handlers.get(method_id), False, False
+        self._session = session
+        self._context = Context(*wire.read_metadata(fields), deadline)
+        self._entry = session.handlers.get(method_id)
+        self._has_run = False
+        self._is_started_due = False
         self._task: asyncio.Task[Any] | None = None
         self._status: Status | None = None
         session.unanswered += 1
         if session.is_refusing or session.unanswered > session.config.max_calls:
             self._status = Status.DRAINING if session.is_refusing else Status.OVERLOADED
-        elif any(tag >= 0x80 for tag in fields):
+        elif any(tag >= wire.CRITICAL for tag in fields):
             self._status = Status.UNSUPPORTED
 
     def cancel(self, status: Status) -> None:
@@ -138,8 +155,10 @@ class _Incoming:
 
     async def serve_lane(self, lane: Stream, free_id: Callable[[], object]) -> None:
         head, message = await self._respond(None, is_streaming=False)
-        stream, last = lane, frame(wire.RESPONSE, head + message) if len(message) <= wire.PART_BYTES else b""
-        if not last:
+        stream = lane
+        if len(message) <= wire.PART_BYTES:
+            last = frame(wire.RESPONSE, head + message)
+        else:
             with suppress(RpcError):
                 stream = await self._session.mux.open(is_unidirectional=True)
             heads = frame(wire.LANE_ID, lane.id.to_bytes(8, "little")) + frame(wire.RESPONSE, head)
@@ -147,7 +166,8 @@ class _Incoming:
             stream.write(wire.RESPONSE_STREAM + heads + wire.message_frames(message)[:-1])
             last = message[-1:]
         if not await stream.drain():
-            stream, last = lane, frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(self._id, Status.DISCARDED) + b"\x00")
+            stream = lane
+            last = frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(self._id, Status.DISCARDED) + b"\x00")
         free_id()
         stream.write(last, is_last=stream is not lane)
         await stream.drain(0)
@@ -157,7 +177,8 @@ class _Incoming:
             if stream.was_reset or stream.is_reset or (stream.has_ended and not is_streaming):
                 self.cancel(Status.CANCELLED)
 
-        stream, reader.stream.on_end = reader.stream, watch
+        stream = reader.stream
+        stream.on_end = watch
         watch()
         head, message = await self._respond(reader, is_streaming)
         stream.write(frame(wire.RESPONSE, head) + wire.message_frames(message), is_last=True)
@@ -166,7 +187,9 @@ class _Incoming:
 
     async def _respond(self, reader: Reader | None, is_streaming: bool) -> tuple[bytes, bytes]:
         """Runs the handler. Returns the head and the message of the response, whatever happens."""
-        left, error_class, fields = self._context.time_left(), None, b"\x00"
+        left = self._context.time_left()
+        error_class = None
+        fields = b"\x00"
         timer = None if left is None else self._session.mux.loop.call_later(left, self.cancel, Status.DEADLINE_EXCEEDED)
         self._task = asyncio.current_task()
         CURRENT.set(self._context)
@@ -174,20 +197,26 @@ class _Incoming:
             if self._status or left == 0 or not self._entry:
                 raise _Failed(self._status or (Status.EXPIRED if self._entry else Status.UNKNOWN_METHOD))
             try:
-                status, message = Status.OK, await self._run(*self._entry, reader, is_streaming)
+                message = await self._run(*self._entry, reader, is_streaming)
+                status = Status.OK
             except ApplicationError as error:
                 if error._received_from not in (None, self._entry[0].name):
                     raise
-                status, error_class = Status.APPLICATION, error.error_class
+                status = Status.APPLICATION
+                error_class = error.error_class
                 message = self._encode(self._entry[0], self._entry[0].error, error.error)
             fields = wire.write_fields(self._context.response_metadata, error_class=error_class)
         except _Failed as failure:
-            status, message = failure.args[0], "".join(failure.args[1:]).encode(errors="replace")[:1024]
+            status = failure.args[0]
+            message = "".join(failure.args[1:]).encode(errors="replace")[:1024]
         except (Exception, asyncio.CancelledError):
-            status, message = self._status or Status.INTERNAL, b""
+            status = self._status or Status.INTERNAL
+            message = b""
             if not self._status:
                 log.exception("the handler of %s failed", self._entry and self._entry[0].name)
-        self._task, self._context.has_ended, self._is_started_due = None, True, False
+        self._task = None
+        self._context.has_ended = True
+        self._is_started_due = False
         self._session.unanswered -= 1
         if timer:
             timer.cancel()
@@ -212,7 +241,8 @@ class _Incoming:
         if not (reader and method.streams_responses):
             return self._encode(method, method.response, result)
         # The stream starts when the generator first yields or waits. Before, it can still fail or set metadata.
-        self._is_started_due, stream = True, reader.stream
+        self._is_started_due = True
+        stream = reader.stream
         self._session.mux.loop.call_soon(self._start, stream)
         async with aclosing(result) if hasattr(result, "aclose") else nullcontext():
             async for item in result:
@@ -227,7 +257,8 @@ class _Incoming:
 
     def _start(self, stream: Stream) -> None:
         if self._is_started_due:
-            self._is_started_due, fields = False, b"\x00"
+            self._is_started_due = False
+            fields = b"\x00"
             # Invalid metadata fails the call when its response is written.
             with suppress(ValueError, TypeError):
                 fields = wire.write_fields(self._context.response_metadata)
@@ -243,7 +274,10 @@ class _Requests(AsyncIterator[Any]):
     """The requests of a call. Unlike a generator, it does not look complete after a failed or cancelled read."""
 
     def __init__(self, method: Method[Any], codec: Codec, reader: Reader) -> None:
-        self._method, self._codec, self._reader, self._turn = method, codec, reader, asyncio.Lock()
+        self._method = method
+        self._codec = codec
+        self._reader = reader
+        self._turn = asyncio.Lock()
         self._end: Exception | None = None
 
     async def __anext__(self) -> Any:

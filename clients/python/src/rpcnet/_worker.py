@@ -3,32 +3,59 @@
 import asyncio
 import contextvars
 import itertools
-import random
 import secrets
 import signal
 from collections.abc import Iterable, Mapping
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from time import monotonic
 from typing import Self
 
-from ._call import Config, Method, Options, Service
+from ._attempts import unary_attempt
+from ._call import Call, MetadataSource, Method, Options, Service
 from ._client import Client
+from ._config import Config
 from ._connection import Connection
-from ._errors import RpcError
-from ._frames import Metadata
+from ._errors import ErrorKind, RpcError
+from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
 from ._serving import log
-from ._signal import Signal, wait
+from ._signal import Signal, jitter, wait
 from .codec import STR, U64, Field, Fields, map_of
 
 _ARGUMENTS = {"name": STR, "run": U64, "connection": U64, "tags": map_of(STR, STR)}
 _FIELDS = Fields(*(Field(name, name, codec) for name, codec in _ARGUMENTS.items()))
 _REGISTER = Method[int]("rpcnet.cluster.Director.register", 0x8C593C31B41D27A2, _FIELDS, U64, STR, timeout=5)
+_RENEWALS_PER_LEASE = 3
+_RENEWAL_INTERVAL_MIN = 0.1
+# These errors end a registration. After others, it lasts until the end of its lease.
+_REFUSALS = (ErrorKind.APPLICATION, ErrorKind.UNAUTHENTICATED, ErrorKind.PERMISSION_DENIED)
+
+
+@dataclass(frozen=True)
+class _Lease:
+    connection: Connection
+    ends_at: float
+
+    def is_valid(self) -> bool:
+        return not self.connection.refusal and monotonic() < self.ends_at
+
+
+class _Director:
+    """The state of the registration with one director."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.lease: _Lease | None = None
+        self.backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
+        self.reported = ""  # The last error in the log.
 
 
 class Worker:
     """Serves the `directors`, which have `DialInWorkers`, under a `name` that no other worker has.
 
     The worker keeps trying if a director is unreachable or refuses it, and logs the reason. `metadata` is sent with the
-    registrations. `async with` starts the worker. At its end, the calls in flight get `shutdown_timeout` to finish.
+    registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
+    worker. At its end, the calls in flight get `shutdown_timeout` to finish.
     """
 
     def __init__(
@@ -39,56 +66,91 @@ class Worker:
         config: Config | None = None,
         *,
         tags: Mapping[str, str] | None = None,
-        metadata: Metadata | None = None,
+        metadata: MetadataSource | None = None,
         shutdown_timeout: float = 30.0,
     ) -> None:
-        targets, services = [directors] if isinstance(directors, str) else directors, list(services)
-        self._clients = [Client(target, config, services=services) for target in targets]
-        if not self._clients or not services:
+        targets = [directors] if isinstance(directors, str) else directors
+        services = list(services)
+        self._directors = [_Director(Client(target, config, services=services)) for target in targets]
+        if not self._directors or not services:
             raise ValueError("a worker needs at least one director and one service")
-        self._name, self._tags, self._options = name, dict(tags or {}), Options(metadata=dict(metadata or {}))
-        self._run, self._numbers, self._shutdown_timeout = secrets.randbits(64), itertools.count(), shutdown_timeout
+        self._name = name
+        self._tags = dict(tags or {})
+        self._options = Options(metadata=metadata if callable(metadata) else dict(metadata or {}))
+        self._shutdown_timeout = shutdown_timeout
+        self._run = secrets.randbits(64)
+        self._connection_numbers = itertools.count()
         self._tasks: list[asyncio.Task[None]] = []
-        self._accepted, self._changed = dict[Client, Connection](), Signal()
+        self._changed = Signal()
 
     async def __aenter__(self) -> Self:
-        for client in () if self._tasks else self._clients:
-            self._tasks.append(asyncio.create_task(self._stay_registered(client), context=contextvars.Context()))
+        if not self._tasks:
+            for director in self._directors:
+                self._tasks.append(asyncio.create_task(self._serve(director), context=contextvars.Context()))
         return self
 
     async def __aexit__(self, *_: object) -> None:
         for task in self._tasks:
             task.cancel()
-        await asyncio.gather(*(client.close(self._shutdown_timeout) for client in self._clients))
+        await asyncio.gather(*(director.client.close(self._shutdown_timeout) for director in self._directors))
 
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
-        await self._changed.until(lambda: any(not connection.refusal for connection in self._accepted.values()))
+        await self._changed.until(lambda: any(it.lease and it.lease.is_valid() for it in self._directors))
 
     async def run(self) -> None:
         """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process."""
-        loop, stop = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        stop = asyncio.Event()
         async with self, AsyncExitStack() as handlers:
             for number in (signal.SIGINT, signal.SIGTERM):
                 loop.add_signal_handler(number, stop.set)
                 handlers.callback(loop.remove_signal_handler, number)
             await stop.wait()
 
-    async def _stay_registered(self, client: Client) -> None:
-        connection, number, reported = None, 0, ""
+    async def _serve(self, director: _Director) -> None:
         while True:
             try:
-                if (current := await client._connected()) is not connection:
-                    connection, number = current, next(self._numbers)
-                lease_ms = await client._call(_REGISTER, (self._name, self._run, number, self._tags), self._options)
-                self._accepted[client] = current
-                self._changed.set()
-                # A registration belongs to its connection, so a new connection needs one at once.
-                await wait(current.retired.wait(), max(lease_ms / 3000, 0.1))
-                reported = ""
+                connection = await director.client._reconnector.ready()
             except RpcError as error:
-                self._accepted.pop(client, None)
-                if reported != (reported := error.message):
-                    log.warning("%s cannot register with the director %s: %s", self._name, client._target.name, error)
-                # The pause is random, because all workers lose a director at the same time.
-                await asyncio.sleep(random.uniform(0.25, 0.75))
+                await asyncio.sleep(self._on_failure(director, error))
+            else:
+                await self._stay_registered(director, connection)
+
+    async def _stay_registered(self, director: _Director, connection: Connection) -> None:
+        """Returns when the connection takes no more calls. A registration belongs to its connection."""
+        number = next(self._connection_numbers)
+        while not connection.refusal:
+            try:
+                lease = await self._register(connection, number)
+            except Exception as error:  # noqa: BLE001 - the function for the metadata can raise anything.
+                pause = self._on_failure(director, error)
+            else:
+                director.lease = _Lease(connection, monotonic() + lease)
+                director.backoff.reset()
+                director.reported = ""
+                self._changed.set()
+                pause = max(lease / _RENEWALS_PER_LEASE, _RENEWAL_INTERVAL_MIN)
+            await wait(connection.retired.wait(), pause)
+
+    async def _register(self, connection: Connection, number: int) -> float:
+        """Returns the duration of the lease."""
+        arguments = (self._name, self._run, number, self._tags)
+        attempt = unary_attempt(connection, Call(_REGISTER, arguments, self._options, connection.config.timeout))
+        try:
+            await attempt.send()
+            lease_ms: int = _REGISTER.decode(_REGISTER.response, await attempt.response())
+        finally:
+            attempt.close()
+        return lease_ms / 1000
+
+    def _on_failure(self, director: _Director, error: Exception) -> float:
+        """Reports a failure. Returns the pause before the next attempt."""
+        if isinstance(error, RpcError) and error.kind in _REFUSALS:
+            director.lease = None
+        reason = error.message if isinstance(error, RpcError) else f"its metadata failed: {error!r}"
+        if reason != director.reported:
+            director.reported = reason
+            target = director.client._reconnector.target.name
+            log.warning("%s cannot register with the director %s: %s", self._name, target, reason)
+        return max(director.backoff.next_pause(), REPEAT_MIN) * jitter()

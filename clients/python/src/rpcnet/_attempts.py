@@ -1,0 +1,251 @@
+"""One attempt of a call on one connection: on the lane, or on a stream of its own."""
+
+import asyncio
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Iterable
+from contextlib import ExitStack
+from math import inf
+from time import monotonic
+from typing import Any
+
+from . import _frames as wire
+from ._call import Call
+from ._connection import Connection, before_deadline
+from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
+from ._lane import Request
+from ._watch import Health
+from .codec import Codec
+
+Requests = AsyncIterable[Any] | Iterable[Any]
+Consumer = asyncio.Task[Any] | threading.Thread | None
+
+
+class Attempt(ABC):
+    """Keeps its connection open until `close`."""
+
+    def __init__(self, connection: Connection, call: Call) -> None:
+        self.connection = connection
+        self.call = call
+        self.can_repeat = True
+        self.message = b""  # The result of `response`, once the call has succeeded.
+        self._wakeup: asyncio.Future[None] | None = None
+        connection.attempts.add(self)
+
+    @abstractmethod
+    async def send(self) -> None:
+        """Waits for the connection's limits, and sends the request."""
+
+    @abstractmethod
+    def response(self) -> Awaitable[bytes]:
+        """Waits for the message of the response, or for the start of a stream of responses. Follows `send` once."""
+
+    @abstractmethod
+    def close(self) -> None:
+        """Cancels the call unless it has ended."""
+
+    async def is_overtaken(self, response: asyncio.Future[bytes]) -> bool:
+        """Waits for the response. Returns true before it if the call should also start on a newer connection."""
+        self._wakeup = self.connection.mux.loop.create_future()
+        response.add_done_callback(self._wake)
+        await self._wakeup
+        return not response.done()
+
+    def _wake(self, _: object = None) -> None:
+        if self._wakeup and not self._wakeup.done():
+            self._wakeup.set_result(None)
+
+    def hand_over(self) -> None:
+        if self.connection.watch.health is Health.OVERDUE:
+            self._wake()
+
+    def has_deadline(self) -> bool:
+        return True
+
+    def can_complete(self, closer: object) -> bool:
+        return True
+
+
+def unary_attempt(connection: Connection, call: Call, requests: Requests = ()) -> Attempt:
+    """Creates an attempt of a call that returns a single value."""
+    if call.method.requests or len(call.message) > wire.PART_BYTES:
+        return StreamAttempt(connection, call, requests)
+    return LaneAttempt(connection, call)
+
+
+class LaneAttempt(Attempt):
+    """An attempt of a unary call with a small request."""
+
+    _request: Request | None = None
+
+    async def send(self) -> None:
+        await self.connection.acquire(self.connection.unary_permits, self.call)
+        assert self.connection.lane
+        self._request = self.connection.lane.send(self.call)
+
+    def response(self) -> Awaitable[bytes]:
+        assert self._request
+        return self._request.outcome
+
+    def close(self) -> None:
+        if self._request and self.connection.lane:
+            self.connection.lane.cancel(self._request)
+            if not self._request.outcome.cancel():
+                ignore_error(self._request.outcome)
+            self._request = None
+        self.connection.forget(self)
+
+
+class StreamAttempt(Attempt):
+    """An attempt of a streaming call, or of a unary call with a large request."""
+
+    def __init__(self, connection: Connection, call: Call, requests: Requests) -> None:
+        super().__init__(connection, call)
+        self.has_started = False
+        self.consumer: Consumer = None  # The latest reader of the responses.
+        self._requests = requests
+        self._failure: Exception | None = None
+        self._deadline = call.start_deadline
+        self._timer: asyncio.TimerHandle | None = None
+        self._cleanup = ExitStack()
+
+    async def send(self) -> None:
+        connection = self.connection
+        call = self.call
+        is_unary = not (call.method.requests or call.method.streams_responses)
+        await self._acquire(connection.stream_permits)
+        if is_unary:
+            await self._acquire(connection.unary_permits)
+        stream = await before_deadline(call, connection.mux.open(), "the server permits no more streams")
+        self._reader = wire.Reader(stream, connection.config.max_message_size)
+        self._cleanup.callback(stream.drop)
+        self._cleanup.callback(lambda: None if stream.is_ending else stream.reset())
+
+        head = wire.frame(wire.REQUEST, call.head(0, call.start_deadline if is_unary else call.deadline))
+        stream.write((wire.CALL if is_unary else wire.STREAMING) + head + wire.message_frames(call.message))
+        if call.method.requests:
+            # Requests that were taken from their source cannot be sent again.
+            self.can_repeat = False
+            sending = asyncio.create_task(self._send_requests(call.method.requests))
+            self._cleanup.callback(sending.cancel)
+        elif not is_unary:
+            stream.write(wire.frame(wire.END))
+        self._expire_at(call.start_deadline if is_unary or call.method.streams_responses else call.deadline)
+
+    async def _acquire(self, permits: asyncio.Semaphore) -> None:
+        await self.connection.acquire(permits, self.call)
+        self._cleanup.callback(permits.release)
+
+    async def response(self) -> bytes:
+        kind, message = await self.read(wire.STARTED if self.call.method.streams_responses else wire.RESPONSE)
+        if kind == wire.RESPONSE:
+            return message
+        self.has_started = True
+        if not self._failure:
+            self._expire_at(self.call.deadline)
+        return b""
+
+    async def read(self, expected: int) -> tuple[int, bytes]:
+        """Returns the expected frame, or the message of a successful response."""
+        try:
+            kind, payload = await self._reader.read(expected, wire.RESPONSE)
+            if kind == wire.STARTED:
+                self.call.check(Status.OK, *wire.read_fields(payload, 0))
+            elif kind == wire.RESPONSE:
+                payload = await self._read_response(payload)
+            elif kind == wire.TOO_LARGE:
+                raise from_status(Status.RESPONSE_TOO_LARGE)
+            return kind, payload
+        except RpcError as error:
+            if isinstance(error, Violation):
+                self.connection.mux.close(error)
+            if not self._failure:
+                raise
+        raise self._failure
+
+    async def _read_response(self, head: bytes) -> bytes:
+        _, status = wire.unpack(wire.RESPONSE_HEAD, head)
+        fields, _ = wire.read_fields(head, wire.RESPONSE_HEAD.size)
+        last, message = await self._reader.read(wire.MESSAGE)
+        stream = self._reader.stream
+        # A reset would count as a cancellation in the server's limits.
+        stream.write(b"", is_last=not stream.outbox)
+        self.close()
+        return self.call.check(Status.RESPONSE_TOO_LARGE if last == wire.TOO_LARGE else status, fields, message)
+
+    async def _send_requests(self, codec: Codec) -> None:
+        """An exception of their source cancels the call, and reaches the caller."""
+        call = self.call
+        stream = self._reader.stream
+        requests = self._requests
+        try:
+            async for request in requests if isinstance(requests, AsyncIterable) else _asynchronous(requests):
+                message = call.method.encode(codec, request)
+                self.connection.check_size(message)
+                stream.write(wire.message_frames(message))
+                if not await stream.drain():
+                    return
+            stream.write(wire.frame(wire.END))
+            if not call.method.streams_responses and call.deadline == inf and await stream.drain(0):
+                # On a slow link, the last request arrives long after the socket has taken it.
+                await self.connection.mux.delivered()
+                self._expire_at(monotonic() + self.connection.config.timeout)
+        except RpcError as error:
+            self._fail(error.with_executed(Executed.MAYBE) if error.executed is Executed.NO else error)
+        except Exception as error:  # noqa: BLE001
+            self._fail(error)
+        except asyncio.CancelledError:
+            self._fail(RpcError(ErrorKind.CANCELLED, Executed.MAYBE, "the source of the requests was cancelled"))
+
+    def _expire_at(self, deadline: float) -> None:
+        self._deadline = deadline
+        if self._timer:
+            self._timer.cancel()
+        if deadline < inf:
+            mux = self.connection.mux
+            self._timer = mux.loop.call_later(deadline - monotonic(), mux.after_reading, self._expire)
+
+    def _expire(self, now: float) -> None:
+        if now >= self._deadline:
+            self._fail(expired(Executed.MAYBE))
+        else:
+            self._expire_at(self._deadline)
+
+    def _fail(self, failure: Exception) -> None:
+        """Cancels the call. Makes `read` raise the first `failure`."""
+        self._failure = self._failure or failure
+        self.close()
+
+    def close(self) -> None:
+        self._expire_at(inf)
+        self._cleanup.close()
+        self.connection.forget(self)
+
+    def hand_over(self) -> None:
+        if not self.has_started:
+            super().hand_over()
+        elif self.call.method.resume is not None and not self._reader.stream.has_ended:
+            self._fail(from_status(Status.DRAINING))
+
+    def has_deadline(self) -> bool:
+        return self._deadline < inf
+
+    def can_complete(self, closer: object) -> bool:
+        if not self.call.method.streams_responses:
+            return True
+        if self.call.method.resume is not None:
+            return False
+        if isinstance(self.consumer, threading.Thread):
+            return self.consumer is not closer and self.consumer.is_alive()
+        return self.consumer is None or (self.consumer is not closer and not self.consumer.done())
+
+
+def ignore_error(future: asyncio.Future[Any]) -> None:
+    """Keeps asyncio from logging the error of a completed future that nobody awaits."""
+    if not future.cancelled():
+        future.exception()
+
+
+async def _asynchronous(requests: Iterable[Any]) -> AsyncIterator[Any]:
+    for request in requests:
+        yield request

@@ -1,0 +1,94 @@
+"""Makes the attempts of a call, as the retry table decides."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from ._attempts import Attempt, ignore_error
+from ._call import Call
+from ._connection import Connection, before_deadline
+from ._errors import ErrorKind, Executed, RpcError
+from ._reconnect import Reconnector
+from ._retry import Verdict, verdict_for
+
+A = TypeVar("A", bound=Attempt)
+
+
+async def perform(
+    reconnector: Reconnector, call: Call, new_attempt: Callable[[Connection, Call], A], may_hedge: bool = True
+) -> A:
+    """Returns the attempt that has succeeded, which the caller must close. Raises the error of the whole call."""
+    while True:
+        connection = reconnector.usable() or await _wait_for_connection(reconnector, call)
+        attempt = new_attempt(connection, call)
+        try:
+            await attempt.send()
+            response = attempt.response()
+            if may_hedge and call.method.idempotent and attempt.can_repeat:
+                response = asyncio.ensure_future(response)
+                response.add_done_callback(ignore_error)
+                if await attempt.is_overtaken(response) and call.count_attempt(Executed.MAYBE):
+                    break
+            attempt.message = await response
+            return attempt
+        except RpcError as error:
+            attempt.close()
+            if not _repeats(reconnector, attempt, error):
+                raise call.failure(error) from error.__cause__
+        except BaseException:
+            attempt.close()
+            raise
+    second = asyncio.create_task(perform(reconnector, call, new_attempt, may_hedge=False))
+    return await _first_response(attempt, response, second)
+
+
+async def _wait_for_connection(reconnector: Reconnector, call: Call) -> Connection:
+    try:
+        return await before_deadline(call, reconnector.ready(), f"there is no connection to {reconnector.target.name}")
+    except RpcError as error:
+        raise call.failure(error) from reconnector.failure
+
+
+def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> bool:
+    if not attempt.can_repeat or reconnector.closed.is_set():
+        return False
+    if error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
+        # The status of a response can precede the go-away.
+        attempt.connection.retire(error)
+    # A call is never repeated on the connection that has failed it.
+    return attempt.connection.refusal is not None and attempt.call.permits_repeat(error)
+
+
+async def _first_response(first: A, response: asyncio.Future[bytes], second: asyncio.Task[A]) -> A:
+    """Races an attempt on a silent connection against further ones. If one side fails, the other one decides."""
+    winner = None
+    try:
+        both: list[asyncio.Future[Any]] = [response, second]
+        await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+        first_decides = _is_response(response) if response.done() else not _is_response(second)
+        if first_decides:
+            first.message = await response
+            winner = first
+        else:
+            winner = await second
+        return winner
+    except RpcError as error:
+        raise first.call.failure(error) from error.__cause__
+    finally:
+        if winner is not first:
+            first.close()
+        if winner is None or winner is first:
+            second.cancel()
+            second.add_done_callback(_close_result)
+
+
+def _is_response(outcome: asyncio.Future[Any]) -> bool:
+    error = outcome.exception()
+    if not isinstance(error, RpcError):
+        return True
+    return error.executed is Executed.YES and verdict_for(error, is_idempotent=True) is Verdict.FAIL
+
+
+def _close_result(task: asyncio.Task[A]) -> None:
+    if not task.cancelled() and not task.exception():
+        task.result().close()

@@ -1,0 +1,153 @@
+"""One attempt to connect: tries the addresses of a target, until one of them completes the whole handshake."""
+
+import asyncio
+import socket
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import dataclass
+from itertools import zip_longest
+from typing import Any, TypeVar
+
+from ._carriers import Socket, WebSocket
+from ._config import Config
+from ._connection import Connection
+from ._errors import ErrorKind, Rejection, RpcError
+from ._mux import Mux
+from ._proxy import Proxy, proxy_for
+from ._signal import Signal
+from ._target import Target
+from ._tls import Tls, explain
+
+T = TypeVar("T")
+# The head start of each address over the next one (RFC 8305).
+_ADDRESS_DELAY = 0.25
+
+
+@dataclass(frozen=True)
+class _Route:
+    family: socket.AddressFamily
+    address: Any
+    proxy: Proxy | None = None
+
+
+def is_refusal(error: RpcError) -> bool:
+    """Returns whether a restart of the server can explain the failure of an attempt."""
+    return error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING) and not isinstance(error, Rejection)
+
+
+class Dial:
+    """An attempt to connect, which can be run once."""
+
+    def __init__(self, target: Target, config: Config, new_connection: Callable[[], Connection]) -> None:
+        self._target = target
+        self._config = config
+        self._new_connection = new_connection
+        self._opened: list[Connection] = []
+        self._errors: list[RpcError] = []
+        self._changed = Signal()
+
+    async def run(self) -> Connection:
+        """Returns an open connection. Raises `RpcError` at the connect timeout, or if all addresses have failed."""
+        racing = asyncio.create_task(self._race())
+        racing.add_done_callback(lambda _: self._changed.set())
+        try:
+            await self._changed.until_awake_for(self._config.connect_timeout, lambda: self._opened or racing.done())
+            if self._opened:
+                return self._opened.pop(0)
+            if not racing.done():
+                self._errors.append(Rejection("no answer within the connect timeout"))
+            else:
+                racing.result()
+            # A host often has an address on which nothing listens, and its error says the least.
+            raise min(self._errors, key=is_refusal)
+        finally:
+            racing.cancel()
+            racing.add_done_callback(self._close_spares)
+
+    def _close_spares(self, _: object) -> None:
+        for spare in self._opened:
+            spare.abandon()
+
+    async def _race(self) -> None:
+        try:
+            routes = await self._routes()
+        except (OSError, ValueError) as error:
+            self._errors.append(explain(error))
+            return
+        async with asyncio.TaskGroup() as group:
+            for route in routes:
+                opening = group.create_task(self._open(route))
+                await asyncio.wait([opening], timeout=_ADDRESS_DELAY)
+                if self._opened:
+                    return
+
+    async def _routes(self) -> list[_Route]:
+        if self._target.is_unix:
+            return [_Route(socket.AF_UNIX, self._target.name[len("unix:") :])]
+        return await _on_thread(lambda: _resolve(self._target, self._config))
+
+    async def _open(self, route: _Route) -> None:
+        connection = self._new_connection()
+        try:
+            await self._connect(route, connection)
+            await connection.greet()
+        except (OSError, ValueError) as error:
+            self._errors.append(explain(error))
+        except RpcError as error:
+            connection.mux.close(error)
+            self._errors.append(connection.mux.error or error)
+        else:
+            self._opened.append(connection)
+            self._changed.set()
+        finally:
+            if connection not in self._opened:
+                connection.abandon()
+
+    async def _connect(self, route: _Route, connection: Connection) -> None:
+        loop = asyncio.get_running_loop()
+        plain = socket.socket(route.family, socket.SOCK_STREAM)
+        try:
+            plain.setblocking(False)
+            if not self._target.is_unix:
+                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            await loop.sock_connect(plain, route.address)
+            if route.proxy:
+                await route.proxy.tunnel(plain, self._target)
+            carrier = await self._carrier(connection.mux)
+        except BaseException:
+            plain.close()
+            raise
+        await loop.create_connection(lambda: carrier, sock=plain)
+        connection.socket = carrier
+
+    async def _carrier(self, mux: Mux) -> Socket:
+        tls = await _on_thread(lambda: Tls(self._target, self._config)) if self._target.has_tls else None
+        if self._target.is_websocket:
+            return WebSocket(mux, tls, self._target, self._config)
+        return Socket(mux, tls)
+
+
+def _resolve(target: Target, config: Config) -> list[_Route]:
+    """Returns the routes to a target. Address families alternate, because one of them may be broken as a whole."""
+    proxy = proxy_for(target, config.websocket_proxy)
+    first_hop = proxy or target
+    by_family: dict[socket.AddressFamily, list[_Route]] = {}
+    for family, _, _, _, address in socket.getaddrinfo(first_hop.host, first_hop.port, type=socket.SOCK_STREAM):
+        by_family.setdefault(family, []).append(_Route(family, address, proxy))
+    return [route for routes in zip_longest(*by_family.values()) for route in routes if route]
+
+
+async def _on_thread(work: Callable[[], T]) -> T:
+    """Runs blocking work. The loop's executor does not suit, because handlers may occupy all its threads."""
+    result: Future[T] = Future()
+
+    def run() -> None:
+        if result.set_running_or_notify_cancel():
+            try:
+                result.set_result(work())
+            except Exception as error:  # noqa: BLE001
+                result.set_exception(error)
+
+    threading.Thread(target=run, name="rpcnet-connect", daemon=True).start()
+    return await asyncio.wrap_future(result)

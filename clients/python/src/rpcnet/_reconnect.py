@@ -1,0 +1,202 @@
+"""Drives a client's `Lifecycle`: makes attempts to connect, and replaces connections that end, drain or are silent."""
+
+import asyncio
+import contextvars
+from time import monotonic
+
+from ._config import Config
+from ._connection import Connection
+from ._dial import Dial, is_refusal
+from ._errors import ErrorKind, Executed, RpcError, closed, lost
+from ._lifecycle import Action, Event, Lifecycle, State, action_for
+from ._serving import Handlers, log
+from ._signal import Signal, jitter, wait
+from ._target import Target
+from ._watch import Health
+
+# An attempt without an answer gets company after this time, or after two handshakes if that is longer.
+_HEDGE_DELAY = 0.5
+_ATTEMPTS_MAX = 8
+# While the server is down, a call waits for this time plus two handshakes.
+_TRY_TIME = 1.0
+
+
+class Reconnector:
+    """Keeps a connection to one target open, from the first call of `ready` until `close`."""
+
+    def __init__(self, target: Target, config: Config, handlers: Handlers) -> None:
+        self.target = target
+        self.config = config
+        self.lifecycle = Lifecycle(monotonic(), config.connect_timeout)
+        self.connection: Connection | None = None  # The newest one.
+        self.failure: RpcError | None = None  # The error of the last attempt.
+        self.closed = asyncio.Event()
+        self._handlers = handlers
+        self._connections: list[Connection] = []
+        self._changed = Signal()
+        self._task: asyncio.Task[None] | None = None
+        self._attempts: list[asyncio.Task[None]] = []
+        self._attempts_started = 0
+        self._newest_failed = 0  # The number of an attempt, counted from 1.
+        self._handshake = 0.0
+        self._waiting_calls = 0
+
+    def usable(self) -> Connection | None:
+        """Returns the connection for a new call, if the call need not wait."""
+        return self.connection if self.lifecycle.state is State.READY else None
+
+    async def ready(self) -> Connection:
+        """Waits for a connection as long as the state demands. Raises errors whose `executed` is `NO`."""
+        if not self._task and not self.closed.is_set():
+            self._task = asyncio.create_task(self._stay_connected(), context=contextvars.Context())
+        earlier_attempts = self._attempts_started
+        self._waiting_calls += 1
+        if self._waiting_calls == 1:
+            self._changed.set()
+        try:
+            while not (connection := self.usable()):
+                if self._action() is Action.FAIL:
+                    raise closed(Executed.NO)
+                if self._action() is Action.TRY:
+                    await self._try(earlier_attempts)
+                else:
+                    await self._changed.until(lambda: self._action() is not Action.WAIT)
+            return connection
+        finally:
+            self._waiting_calls -= 1
+
+    def close(self) -> list[Connection]:
+        """Stops connecting. Returns the connections, which the caller must close."""
+        self._apply(Event.CLOSE)
+        self.closed.set()
+        if self._task:
+            self._task.cancel()
+        return self._connections
+
+    def _action(self) -> Action:
+        return action_for(self.lifecycle.state, self.config.wait_for_ready)
+
+    async def _try(self, earlier_attempts: int) -> None:
+        """Waits for the result of a new attempt. An earlier one says nothing about a server that has just returned."""
+
+        def is_decided() -> bool:
+            return self._action() is not Action.TRY or self._newest_failed > earlier_attempts
+
+        await self._changed.until_awake_for(_TRY_TIME + 2 * self._handshake, is_decided)
+        if self._action() is Action.TRY and self.failure:
+            raise self.failure.with_executed(Executed.NO)
+
+    async def _stay_connected(self) -> None:
+        while True:
+            await self._changed.until(lambda: not self.usable())
+            await self._connect()
+
+    async def _connect(self) -> None:
+        """Starts attempts until the state is ready."""
+        paused_since = monotonic()
+        while not self.usable():
+            await self._pause(paused_since)
+            if self.usable():
+                return
+            started_at = monotonic()
+            attempt = self._start_attempt()
+            await self._wait_for_answer(attempt)
+            paused_since = monotonic() if attempt.done() else started_at
+
+    async def _pause(self, since: float) -> None:
+        pause = self.lifecycle.next_pause(monotonic())
+        share = jitter()
+        await wait(self._changed.until(self.usable), since + share * pause.wanted - monotonic())
+        is_over = self._changed.until(lambda: self.usable() or self._waiting_calls)
+        await wait(is_over, since + share * pause.idle - monotonic())
+
+    def _start_attempt(self) -> asyncio.Task[None]:
+        self._attempts = [attempt for attempt in self._attempts if not attempt.done()]
+        if len(self._attempts) == _ATTEMPTS_MAX:
+            # The oldest one stays, because on a slow link it is the first to succeed.
+            self._attempts.pop(1).cancel()
+        self._attempts_started += 1
+        attempt = asyncio.create_task(self._attempt(self._attempts_started))
+        attempt.add_done_callback(lambda _: self._changed.set())
+        self._attempts.append(attempt)
+        return attempt
+
+    async def _wait_for_answer(self, attempt: asyncio.Task[None]) -> None:
+        # The duration of a handshake is unknown at first.
+        is_first = self._attempts_started == 1 and not self.config.wait_for_ready
+        patience = None if is_first else max(_HEDGE_DELAY, 2 * self._handshake)
+        await wait(self._changed.until(lambda: attempt.done() or self.usable()), patience)
+
+    async def _attempt(self, number: int) -> None:
+        started_at = monotonic()
+        try:
+            connection = await Dial(self.target, self.config, self._new_connection).run()
+        except RpcError as error:
+            self._on_failure(number, error)
+            return
+        handshake = monotonic() - started_at
+        try:
+            if self.connection and self.lifecycle.state is State.SILENT:
+                # If the silent connection answers, this task is cancelled.
+                self.connection.watch.probe()
+                await self._changed.until_awake_for(handshake, lambda: self.lifecycle.state is not State.SILENT)
+        except asyncio.CancelledError:
+            connection.abandon()
+            raise
+        self._handshake = handshake
+        self._adopt(connection)
+
+    def _new_connection(self) -> Connection:
+        return Connection(self.config, self._handlers, self._on_change)
+
+    def _on_failure(self, number: int, error: RpcError) -> None:
+        self.failure = RpcError(error.kind, Executed.NO, f"cannot connect to {self.target.name}: {error}")
+        self._newest_failed = max(self._newest_failed, number)
+        log.debug("%s", self.failure)
+        # A server that this client has never reached is not taken to be restarting.
+        self._apply(Event.REFUSED if self.connection and is_refusal(error) else Event.FAILED)
+
+    def _adopt(self, connection: Connection) -> None:
+        previous = self.connection
+        self.connection = connection
+        self.failure = None
+        self._connections = [older for older in self._connections if older.socket and not older.socket.closed.is_set()]
+        self._connections.append(connection)
+        self._attempts = [attempt for attempt in self._attempts if attempt is not asyncio.current_task()]
+        self._apply(Event.CONNECTED)
+        if previous and not previous.refusal:
+            previous.drain(lost("connection lost: pings unanswered"))
+        self._on_change(connection)
+
+    def _on_change(self, connection: Connection) -> None:
+        if connection is self.connection:
+            self._apply(_event_of(connection))
+        if self.usable():
+            for older in self._connections[:-1]:
+                older.hand_over()
+
+    def _apply(self, event: Event) -> None:
+        before = self.lifecycle.state
+        self.lifecycle.on(event, monotonic())
+        state = self.lifecycle.state
+        if state in (State.READY, State.CLOSED):
+            for attempt in self._attempts:
+                attempt.cancel()
+            self._attempts = []
+        if state is not before:
+            self._log(state)
+        self._changed.set()
+
+    def _log(self, state: State) -> None:
+        if state is State.DOWN and self.connection:
+            log.warning("reconnecting failed: %s", self.failure)
+        elif state is State.CONNECTING and self.connection:
+            log.info("reconnecting to %s: %s", self.target.name, self.connection.refusal)
+        else:
+            log.info("the connection to %s is %s", self.target.name, state.name.lower())
+
+
+def _event_of(connection: Connection) -> Event:
+    if connection.refusal:
+        return Event.DRAINING if connection.refusal.kind is ErrorKind.DRAINING else Event.LOST
+    return Event.HEARD if connection.watch.health is Health.ANSWERING else Event.SILENT

@@ -1,0 +1,92 @@
+"""TLS without IO. Unlike asyncio's, it lets the socket see the bytes of an incomplete record, which prove life."""
+
+import re
+import ssl
+from contextlib import suppress
+
+from ._config import Config
+from ._errors import ErrorKind, Executed, RpcError, lost
+from ._target import Target
+
+PROTOCOL = "qmux-02.rpcnet-1"
+_RECORD_BYTES = 16 << 10
+
+
+class Tls:
+    """The client's end of a TLS connection. Creating it reads files, and its methods raise `ssl.SSLError`."""
+
+    def __init__(self, target: Target, config: Config) -> None:
+        self.is_established = False
+        self.is_closed_by_peer = False
+        self._incoming = ssl.MemoryBIO()
+        self._outgoing = ssl.MemoryBIO()
+        name = config.server_name or target.host
+        self._session = _context(target, config).wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+
+    def receive(self, data: bytes | memoryview) -> None:
+        self._incoming.write(data)
+        if not self.is_established:
+            with suppress(ssl.SSLWantReadError):
+                self._session.do_handshake()
+                self.is_established = True
+
+    def read(self) -> bytes:
+        """Returns the content of the next record, or nothing if there is none."""
+        if not self.is_established or not (self._incoming.pending or self._session.pending()):
+            return b""
+        try:
+            content = self._session.read(_RECORD_BYTES)
+        except ssl.SSLWantReadError:
+            return b""
+        except ssl.SSLZeroReturnError:
+            content = b""
+        self.is_closed_by_peer = not content
+        return content
+
+    def write(self, data: bytes) -> None:
+        self._session.write(data)
+
+    def close(self) -> None:
+        with suppress(ssl.SSLError):
+            self._session.unwrap()
+
+    def take_output(self) -> bytes:
+        return self._outgoing.read()
+
+
+def _context(target: Target, config: Config) -> ssl.SSLContext:
+    accepts_any = config.development and target.is_loopback()
+    try:
+        if accepts_any and config.ca_file is None:
+            # Reading the system's authorities takes longer than a handshake.
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        else:
+            context = ssl.create_default_context(cafile=config.ca_file)
+        if config.cert_file is not None:
+            # Without a password, OpenSSL would ask for one on the terminal.
+            context.load_cert_chain(config.cert_file, config.key_file, password="")
+    except (OSError, TypeError, ValueError) as error:
+        message = f"cannot read the certificates: {error}; check `ca_file`, `cert_file` and `key_file`"
+        raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message) from error
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    if target.is_websocket and config.websocket_tls12:
+        context.minimum_version = ssl.TLSVersion.TLSv1_2
+        context.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")
+        context.options |= ssl.OP_NO_RENEGOTIATION
+    context.verify_flags = ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.hostname_checks_common_name = False
+    context.set_alpn_protocols(["http/1.1" if target.is_websocket else PROTOCOL])
+    if accepts_any:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    return context
+
+
+def explain(error: Exception) -> RpcError:
+    """Returns the error for a failure of a socket or of TLS."""
+    if isinstance(error, ssl.SSLError) and re.search("CERTIFICATE|UNKNOWN_CA", str(error)):
+        return RpcError(ErrorKind.TLS, Executed.MAYBE, f"{error}; check `ca_file`, `server_name` and `cert_file`")
+    if isinstance(error, ssl.SSLError) and re.search("PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL", str(error)):
+        advice = "the peer lacks TLS 1.3; for wss://, `websocket_tls12` also accepts TLS 1.2"
+        return RpcError(ErrorKind.TLS, Executed.MAYBE, f"{error}; {advice}")
+    return lost(f"the socket failed: {str(error) or type(error).__name__}")
