@@ -5,8 +5,8 @@ import { jitter } from "./lifecycle/backoff.js";
 import { actionOfNewCall, Lifecycle, type Pause, type State } from "./lifecycle/states.js";
 import type { Call, Waiters } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
-import { Connection } from "./session/connection.js";
-import { lost, NoRefusal } from "./session/socket.js";
+import { Connection, NO_ANSWER } from "./session/connection.js";
+import { lost } from "./session/socket.js";
 import type { Settings } from "./settings.js";
 import { Patience, type Timer } from "./timers.js";
 
@@ -91,8 +91,7 @@ export class Connector {
 
   /** Returns the error for a call that has found no connection. */
   unreachable(): RpcError {
-    const error = this.#error ?? new RpcError("connection", "no", "the server did not respond in time");
-    return withExecuted(error, "no", `cannot connect to ${this.#settings.server}: `);
+    return withExecuted(this.#error ?? NO_ANSWER, "no", `cannot connect to ${this.#settings.server}: `);
   }
 
   /** Makes no more attempts, and closes each connection after its calls. The server is told the time that is left. */
@@ -189,7 +188,7 @@ export class Connector {
 
   #onFailed(attempt: Attempt, error: RpcError): void {
     const now = performance.now();
-    const isRefusal = (error.kind === "connection" || error.kind === "draining") && !(error instanceof NoRefusal);
+    const isRefusal = (error.kind === "connection" || error.kind === "draining") && error !== NO_ANSWER;
     if (isRefusal) this.#lifecycle.refused(now);
     else this.#lifecycle.failed(now);
     this.#latestFailed = Math.max(this.#latestFailed, attempt.number);

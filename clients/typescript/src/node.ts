@@ -12,7 +12,7 @@ import type { ClientOptions } from "./settings.js";
 
 export * from "./index.js";
 
-const USER_AGENT = "rpcnet-node/0.2.0";
+const USER_AGENT = "rpcnet/0.2.0 (Node)";
 const CLOSE_TIMEOUT = 1000;
 
 /** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */

@@ -35,16 +35,25 @@ export async function requests_have_a_user_agent_and_the_current_headers() {
   }
   await withServer("upgrade", refuse, async (address) => {
     const url = `ws://${address}`;
-    const { message } = await fails(connect(url, { headers: () => ({ Authorization: "secret" }) }), "connection", "no");
+    const { message } = await fails(connect(url, { headers: () => ({ Authorization: "secret" }) }), "protocol", "no");
     ensure(message.includes("403") && !message.includes("secret"), message);
-    await fails(connect(url, { headers: { "user-agent": "shop" } }), "connection", "no");
+    await fails(connect(url, { headers: { "user-agent": "shop" } }), "protocol", "no");
     const invalid = await fails(connect(url, { headers: { authorization: "secret\n" } }), "configuration", "no");
     ensure(!invalid.message.includes("secret"), invalid.message);
   });
   equal(seen, [
-    [`rpcnet-node/${version}`, "secret"],
+    [`rpcnet/${version} (Node)`, "secret"],
     ["shop", undefined],
   ]);
+}
+
+export async function only_the_statuses_of_a_restart_are_waited_out() {
+  const statuses = [404, 408, 421, 425, 429, 500, 502, 503, 401];
+  const refuse = (_, socket) => respond(socket, statuses.shift());
+  await withServer("upgrade", refuse, async (address) => {
+    const { message } = await fails(connect(`ws://${address}`, { waitForReady: true }), "protocol", "no");
+    ensure(message.includes("status 401"), message);
+  });
 }
 
 export async function connections_pass_through_a_proxy({ languages }) {
@@ -67,7 +76,7 @@ export async function connections_pass_through_a_proxy({ languages }) {
 export async function a_proxy_that_refuses_or_hangs_fails_the_attempt({ languages }) {
   const refuse = (_, socket) => respond(socket, 407);
   await withServer("connect", refuse, async (address) => {
-    const { message } = await fails(connect(languages.ws, { proxy: `http://ada:secret@${address}` }), "connection");
+    const { message } = await fails(connect(languages.ws, { proxy: `http://ada:secret@${address}` }), "protocol");
     ensure(message.includes("407") && !message.includes("secret"), message);
   });
   const ended = event();

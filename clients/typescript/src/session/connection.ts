@@ -11,7 +11,7 @@ import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
 import { eachFrame, GO_AWAY, putHello, readHello, StreamKind } from "./frames.js";
 import { Server } from "./server.js";
-import { lost, NoRefusal, Socket, type SocketEvents } from "./socket.js";
+import { lost, Socket, type SocketEvents } from "./socket.js";
 
 const CloseCode = { done: 0, violation: 1, version: 2, helloTimeout: 3, stalled: 4, drained: 5, distrusted: 6 };
 const CLOSE_REASONS = {
@@ -20,6 +20,7 @@ const CLOSE_REASONS = {
   [CloseCode.stalled]: "this client stalled, or used too much memory",
   [CloseCode.distrusted]: "it no longer trusts this client's certificate",
 };
+export const NO_ANSWER = new RpcError("connection", "no", "the server did not respond in time");
 const CALL_STREAMS_MAX = 256;
 const RESPONSE_STREAMS_MAX = 1024;
 const NO_TIME_LIMIT = 0;
@@ -45,7 +46,7 @@ export class Connection implements MuxEvents, SocketEvents {
   ) {
     this.#socket = new Socket(settings.platform, this);
     this.#helloPatience = new Patience(settings.connectTimeout, () => {
-      this.close(new NoRefusal("the server did not respond in time"), CloseCode.helloTimeout);
+      this.close(NO_ANSWER, CloseCode.helloTimeout);
     });
     this.mux = new Mux(this, {
       idleTimeout: Math.ceil(settings.idleTimeout ?? 0),

@@ -8,14 +8,7 @@ export const SUBPROTOCOL = "qmux-02.rpcnet-1";
 const NORMAL_CLOSURE = 1000;
 const BUFFERED_BYTES_MAX = 256 * 1024; // Further data waits in its stream, where small calls can overtake it.
 const BUFFER_POLL_INTERVAL = 1; // No event reports that the buffer has drained.
-const TEMPORARY_STATUSES = /^(404|408|429|5..)$/; // Proxies return these while their server restarts.
-
-/** The failure of an attempt to connect that a restart of the server does not explain. */
-export class NoRefusal extends RpcError {
-  constructor(message: string, cause?: unknown) {
-    super("connection", "no", message, cause);
-  }
-}
+const TEMPORARY_STATUSES = /^(404|408|421|425|429|[5-9]..)$/; // Proxies return these while their server restarts.
 
 export function lost(why: string): RpcError {
   return new RpcError("connection", "maybe", `connection lost: ${why}`);
@@ -102,12 +95,13 @@ export class Socket {
     if (this.#hasOpened) return lost(detail);
     if (/CERT|SSL|TLS|SIGNATURE/.test(code)) return new RpcError("tls", "no", `${detail}: check the option ca`, cause);
     const status = /server response: (\d+)/.exec(detail)?.[1];
-    if (!status)
+    if (!status) {
       return new RpcError("connection", "no", `${detail}: check the URL, certificate and allowed origins`, cause);
+    }
     const message = `the upgrade to WebSocket got the HTTP status ${status}`;
     if (TEMPORARY_STATUSES.test(status)) {
       return new RpcError("connection", "no", `${message}: check the URL, and that the server runs`, cause);
     }
-    return new NoRefusal(`${message}: check the URL and the options headers and proxy`, cause);
+    return new RpcError("protocol", "no", `${message}: check the URL and the options headers and proxy`, cause);
   }
 }
