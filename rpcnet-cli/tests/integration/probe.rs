@@ -62,6 +62,19 @@ async fn websocket_options_reach_the_handshake() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn proxy_is_read_from_the_environment() -> TestResult {
+    // This server stands in for a proxy that opens no tunnels.
+    let proxy = start(ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0")).await?;
+    let addr = proxy.plaintext_websocket_addr().ok_or("no listener")?;
+    let variables = [("HTTPS_PROXY", &*format!("http://{addr}")), ("NO_PROXY", "other.example")];
+    // The variables do not apply to 127.0.0.1.
+    let (code, text) = common::run_with_env(&["probe", &format!("wss://127.0.0.2:{}", addr.port())], &variables)?;
+    assert_eq!(code, Some(1), "{text}");
+    assert!(text.contains("(from `HTTPS_PROXY`): the tunnel failed with HTTP status 400"), "{text}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_full_server_is_alive() -> TestResult {
     let server = start(ServerConfig::development().with_max_connections(1)).await?;
     let _client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;

@@ -127,7 +127,7 @@ fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> 
     Ok((name, value))
 }
 
-/// The maximum number of own headers. Servers usually accept 100, including those that proxies add.
+/// The maximum number of own headers. Servers usually accept 100 in total, and proxies add some.
 const HEADERS_MAX: usize = 64;
 
 #[cfg(test)]
