@@ -18,6 +18,8 @@ class Link:
         self._sockets = (client, server)
         if relay.new_links_flow:
             self.flows.set()
+
+    def start(self):
         threading.Thread(target=self._run, daemon=True).start()
 
     def cut(self):
@@ -115,4 +117,6 @@ class Relay:
                 server = socket.create_connection((self._server.hostname, self._server.port))
                 for end in (client, server):
                     end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                self.links.append(Link(client, server, self))
+                link = Link(client, server, self)
+                self.links.append(link)
+                link.start()
