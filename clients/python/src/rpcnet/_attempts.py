@@ -88,7 +88,8 @@ class LaneAttempt(Attempt):
         return self._request.outcome
 
     def close(self) -> None:
-        if self._request and self.connection.lane:
+        # A call that has its message needs no cancellation.
+        if not self.message and self._request and self.connection.lane:
             self.connection.lane.cancel(self._request)
             if not self._request.outcome.cancel():
                 ignore_error(self._request.outcome)

@@ -117,7 +117,8 @@ class Connection:
 
     def forget(self, attempt: InFlight) -> None:
         self.attempts.discard(attempt)
-        self._close_if_done()
+        if not self.attempts:
+            self._close_if_done()
 
     def retire(self, reason: RpcError) -> None:
         """Refuses further calls."""

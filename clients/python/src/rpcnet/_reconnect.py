@@ -31,6 +31,7 @@ class Reconnector:
         self.connection: Connection | None = None  # The newest one.
         self.failure: RpcError | None = None  # The error of the last attempt.
         self.closed = asyncio.Event()
+        self._usable: Connection | None = None
         self._handlers = handlers
         self._connections: list[Connection] = []
         self._changed = Signal()
@@ -43,7 +44,7 @@ class Reconnector:
 
     def usable(self) -> Connection | None:
         """Returns the connection for a new call, if the call need not wait."""
-        return self.connection if self.lifecycle.state is State.READY else None
+        return self._usable
 
     async def ready(self) -> Connection:
         """Waits for a connection as long as the state demands. Raises errors whose `executed` is `NO`."""
@@ -179,6 +180,7 @@ class Reconnector:
         before = self.lifecycle.state
         self.lifecycle.on(event, monotonic())
         state = self.lifecycle.state
+        self._usable = self.connection if state is State.READY else None
         if state in (State.READY, State.CLOSED):
             for attempt in self._attempts:
                 attempt.cancel()
