@@ -1,6 +1,10 @@
 # Shared by the scripts in this folder, which build released commits and the tree in scratch workspaces.
 # shellcheck shell=bash
 
+# The directories with prebuilt programs of the tree and of the released commit, as absolute paths.
+[ -z "${BINARIES:-}" ] || BINARIES=$(cd "$BINARIES" && pwd)
+[ -z "${RELEASED_BINARIES:-}" ] || RELEASED_BINARIES=$(cd "$RELEASED_BINARIES" && pwd)
+
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 tree=$PWD
 
