@@ -121,6 +121,32 @@ async def test_worker_stays_registered_until_it_is_refused_or_its_lease_ends(api
         assert not await is_ready_after(rpcnet.ApplicationError("refused"))
 
 
+async def test_lease_of_a_day_lasts_as_long_as_its_connection(api, targets, director, monkeypatch):
+    day = 24 * 60 * 60
+    connections = []
+
+    async def register(_worker, connection, _number):
+        connections.append(connection)
+        return day
+
+    now = 0
+    monkeypatch.setattr("rpcnet._worker.monotonic", lambda: now)
+    # Every pause before a renewal ends at once.
+    monkeypatch.setattr("rpcnet._worker.wait", lambda step, _: step.close() or asyncio.sleep(0))
+    monkeypatch.setattr(rpcnet.Worker, "_register", register)
+    async with rpcnet.Worker("unlimited", targets["fragile_ws"], serving(api, shout)) as worker:
+        await worker.ready()
+        now = 2 * day
+        await director("echo", b"")
+        assert len(connections) == 1
+        assert worker._directors[0].lease.is_valid()
+
+        await director("cut")
+        await connections[0].retired.wait()
+        await worker.ready()
+        assert len(connections) == len(set(connections)) == 2
+
+
 async def test_each_registration_has_current_metadata(api, targets, director, caplog):
     tokens = []
 

@@ -8,6 +8,7 @@ import signal
 from collections.abc import Iterable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
+from math import inf
 from time import monotonic
 from typing import Self
 
@@ -27,6 +28,8 @@ _FIELDS = Fields(*(Field(name, name, codec) for name, codec in _ARGUMENTS.items(
 _REGISTER = Method[int]("rpcnet.cluster.Director.register", 0x8C593C31B41D27A2, _FIELDS, U64, STR, timeout=5)
 _RENEWALS_PER_LEASE = 3
 _RENEWAL_INTERVAL_MIN = 0.1
+# A lease of at least this duration lasts as long as its connection.
+_LEASE_UNLIMITED = 24 * 60 * 60
 # These errors end a registration. After others, it lasts until the end of its lease.
 _REFUSALS = (ErrorKind.APPLICATION, ErrorKind.UNAUTHENTICATED, ErrorKind.PERMISSION_DENIED)
 
@@ -126,10 +129,14 @@ class Worker:
             except Exception as error:  # noqa: BLE001 - the function for the metadata can raise anything.
                 pause = self._on_failure(director, error)
             else:
-                director.lease = _Lease(connection, monotonic() + lease)
+                is_unlimited = lease >= _LEASE_UNLIMITED
+                director.lease = _Lease(connection, inf if is_unlimited else monotonic() + lease)
                 director.backoff.reset()
                 director.reported = ""
                 self._changed.set()
+                if is_unlimited:
+                    await connection.retired.wait()
+                    return
                 pause = max(lease / _RENEWALS_PER_LEASE, _RENEWAL_INTERVAL_MIN)
             await wait(connection.retired.wait(), pause)
 
