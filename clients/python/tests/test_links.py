@@ -82,6 +82,19 @@ async def test_idempotent_call_stays_on_a_replaced_connection_and_the_first_resp
             relay.resume()
 
 
+async def test_large_idempotent_call_also_starts_on_the_new_connection(api, targets):
+    data = bytes(100 << 10)
+    with Relay(targets["ws"]) as relay:
+        async with rpcnet.Client(relay.target) as connection:
+            echo = replace(api._Behaviour_echo, idempotent=True)
+            options = api.BehaviourClient(connection)._options
+            assert await connection._call(echo, [data], options) == data
+            relay.links[0].flows.clear()
+            assert await connection._call(echo, [data], options) == data
+            assert not relay.links[0].flows.is_set()
+            relay.resume()
+
+
 async def test_idempotent_call_is_not_repeated_within_the_users_silence_timeout(api, config, relay, key):
     async with rpcnet.Client(relay.target, replace(config, silence_timeout=60)) as connection:
         client = api.BehaviourClient(connection)

@@ -14,6 +14,7 @@ from ._call import Call
 from ._connection import Connection, before_deadline
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
+from ._permits import Permits
 from ._watch import Health
 from .codec import Codec
 
@@ -29,7 +30,6 @@ class Attempt(ABC):
         self.call = call
         self.can_repeat = True
         self.message = b""  # The result of `response`, once the call has succeeded.
-        self._wakeup: asyncio.Future[None] | None = None
         connection.attempts.add(self)
 
     @abstractmethod
@@ -38,22 +38,22 @@ class Attempt(ABC):
 
     @abstractmethod
     def response(self) -> Awaitable[bytes]:
-        """Waits for the message of the response, or for the start of a stream of responses. Follows `send` once."""
+        """Waits for the message of the response, or for the start of a stream of responses. Is awaited once."""
 
     @abstractmethod
     def close(self) -> None:
         """Cancels the call unless it has ended."""
 
-    async def is_overtaken(self, response: asyncio.Future[bytes]) -> bool:
-        """Waits for the response. Returns true before it if the call should also start on a newer connection."""
-        self._wakeup = self.connection.mux.loop.create_future()
-        response.add_done_callback(self._wake)
-        await self._wakeup
-        return not response.done()
+    @abstractmethod
+    async def is_overtaken(self) -> bool:
+        """Waits for the response. Returns true before it if the call should also start on a newer connection.
 
-    def _wake(self, _: object = None) -> None:
-        if self._wakeup and not self._wakeup.done():
-            self._wakeup.set_result(None)
+        May run between `send` and `response`, and may raise the error of the latter.
+        """
+
+    @abstractmethod
+    def _wake(self) -> None:
+        """Ends the wait of `is_overtaken`, if there is one."""
 
     def hand_over(self) -> None:
         if self.connection.watch.health is Health.OVERDUE:
@@ -77,6 +77,7 @@ class LaneAttempt(Attempt):
     """An attempt of a unary call with a small request."""
 
     _request: Request | None = None
+    _wakeup: asyncio.Future[bytes] | None = None
 
     async def send(self) -> None:
         await self.connection.acquire(self.connection.unary_permits, self.call)
@@ -86,6 +87,19 @@ class LaneAttempt(Attempt):
     def response(self) -> Awaitable[bytes]:
         assert self._request
         return self._request.outcome
+
+    async def is_overtaken(self) -> bool:
+        assert self._request
+        # A separate future would cost every idempotent call an iteration of the event loop.
+        self._wakeup = self._request.outcome
+        await self._wakeup
+        return not self._request.outcome.done()
+
+    def _wake(self) -> None:
+        if self._request and self._wakeup and not self._wakeup.done():
+            # The response gets a new future, because this one ends without it.
+            self._request.outcome = self.connection.mux.loop.create_future()
+            self._wakeup.set_result(b"")
 
     def close(self) -> None:
         # A call that has its message needs no cancellation.
@@ -109,6 +123,8 @@ class StreamAttempt(Attempt):
         self._deadline = call.start_deadline
         self._timer: asyncio.TimerHandle | None = None
         self._cleanup = ExitStack()
+        self._response: asyncio.Task[bytes] | None = None  # Only `is_overtaken` needs a task.
+        self._wakeup = asyncio.Event()
 
     async def send(self) -> None:
         connection = self.connection
@@ -133,11 +149,25 @@ class StreamAttempt(Attempt):
             stream.write(wire.frame(wire.END))
         self._expire_at(call.start_deadline if is_unary or call.method.streams_responses else call.deadline)
 
-    async def _acquire(self, permits: asyncio.Semaphore) -> None:
+    async def _acquire(self, permits: Permits) -> None:
         await self.connection.acquire(permits, self.call)
         self._cleanup.callback(permits.release)
 
-    async def response(self) -> bytes:
+    def response(self) -> Awaitable[bytes]:
+        return self._response or self._read_start()
+
+    async def is_overtaken(self) -> bool:
+        self._wakeup.clear()
+        self._response = asyncio.create_task(self._read_start())
+        self._response.add_done_callback(ignore_error)
+        self._response.add_done_callback(lambda _: self._wake())
+        await self._wakeup.wait()
+        return not self._response.done()
+
+    def _wake(self) -> None:
+        self._wakeup.set()
+
+    async def _read_start(self) -> bytes:
         kind, message = await self.read(wire.STARTED if self.call.method.streams_responses else wire.RESPONSE)
         if kind == wire.RESPONSE:
             return message

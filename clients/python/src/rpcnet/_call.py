@@ -144,7 +144,10 @@ class Call:
         self._attempts_left = ATTEMPTS_MAX - 1
 
     def head(self, id: int, deadline: float) -> bytes:
-        time_left_ms = 0 if deadline == inf else min(max(int((deadline - monotonic()) * 1000), 0) + 1, U32_MAX)
+        time_left_ms = 0
+        if deadline < inf:
+            time_left = deadline - monotonic()
+            time_left_ms = min(int(time_left * 1000) + 1, U32_MAX) if time_left > 0 else 1
         return REQUEST_HEAD.pack(id, time_left_ms, self.method.id) + self.fields
 
     def permits_repeat(self, error: RpcError) -> bool:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ._attempts import Attempt, ignore_error
+from ._attempts import Attempt
 from ._call import Call
 from ._connection import Connection, before_deadline
 from ._errors import ErrorKind, Executed, RpcError
@@ -23,13 +23,10 @@ async def perform(
         attempt = new_attempt(connection, call)
         try:
             await attempt.send()
-            response = attempt.response()
-            if may_hedge and call.method.idempotent and attempt.can_repeat:
-                response = asyncio.ensure_future(response)
-                response.add_done_callback(ignore_error)
-                if await attempt.is_overtaken(response) and call.count_attempt(Executed.MAYBE):
-                    break
-            attempt.message = await response
+            is_hedged = may_hedge and call.method.idempotent and attempt.can_repeat
+            if is_hedged and await attempt.is_overtaken() and call.count_attempt(Executed.MAYBE):
+                break
+            attempt.message = await attempt.response()
             return attempt
         except RpcError as error:
             attempt.close()
@@ -39,7 +36,7 @@ async def perform(
             attempt.close()
             raise
     second = asyncio.create_task(perform(reconnector, call, new_attempt, may_hedge=False))
-    return await _first_response(attempt, response, second)
+    return await _first_response(attempt, second)
 
 
 async def _wait_for_connection(reconnector: Reconnector, call: Call) -> Connection:
@@ -59,8 +56,9 @@ def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> boo
     return attempt.connection.refusal is not None and attempt.call.permits_repeat(error)
 
 
-async def _first_response(first: A, response: asyncio.Future[bytes], second: asyncio.Task[A]) -> A:
+async def _first_response(first: A, second: asyncio.Task[A]) -> A:
     """Races an attempt on a silent connection against further ones. If one side fails, the other one decides."""
+    response = asyncio.ensure_future(first.response())
     winner = None
     try:
         both: list[asyncio.Future[Any]] = [response, second]

@@ -55,7 +55,7 @@ class Socket(asyncio.BufferedProtocol):
             if self._tls:
                 self._decrypt(self._tls, data)
             else:
-                self._split(bytes(data))
+                self._split(data)
         except Violation as violation:
             self.mux.close(violation)
         except ssl.SSLError as error:
@@ -97,7 +97,7 @@ class Socket(asyncio.BufferedProtocol):
         self.mux.send = self._send
         self.mux.set_paused(False)
 
-    def _split(self, data: bytes) -> None:
+    def _split(self, data: bytes | memoryview) -> None:
         buffer = self._buffer
         buffer += data
         while buffer and len(buffer) >= varint_size(buffer[0]):
@@ -110,7 +110,11 @@ class Socket(asyncio.BufferedProtocol):
             del buffer[: at + size]
 
     def _send(self, records: list[bytes]) -> None:
-        self._write(b"".join([varints(len(record)) + record for record in records]))
+        parts = []
+        for record in records:
+            parts.append(varints(len(record)))
+            parts.append(record)
+        self._write(b"".join(parts))
 
     def _write(self, data: bytes) -> None:
         if self._has_ended_output or self.transport.is_closing():
@@ -163,8 +167,8 @@ class WebSocket(Socket):
         self.protocol.send_request(self._request)
         self._send([])
 
-    def _split(self, data: bytes) -> None:
-        self.protocol.receive_data(data)
+    def _split(self, data: bytes | memoryview) -> None:
+        self.protocol.receive_data(bytes(data))
         for event in self.protocol.events_received():
             if isinstance(event, frames.Frame):
                 self._on_frame(event)

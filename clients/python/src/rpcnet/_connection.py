@@ -13,6 +13,7 @@ from ._errors import ErrorKind, Executed, RpcError, Status, Violation, closed, e
 from ._frames import Reader
 from ._lane import Lane
 from ._mux import Mux, Stream
+from ._permits import Permits
 from ._qmux import UNIDIRECTIONAL
 from ._serving import Handlers, Session
 from ._signal import Signal, wait
@@ -61,8 +62,8 @@ class Connection:
         self.socket: Socket | None = None
         self.lane: Lane | None = None
         self.attempts: set[InFlight] = set()
-        self.unary_permits = asyncio.Semaphore()
-        self.stream_permits = asyncio.Semaphore()
+        self.unary_permits = Permits(1)
+        self.stream_permits = Permits(1)
         self.refusal: RpcError | None = None
         self.retired = asyncio.Event()
         self.is_replaced = False
@@ -91,8 +92,8 @@ class Connection:
         stream.on_end = lambda: self.retire(lost("the server has ended the lane"))
         streams = self.mux.peer.bidirectional_streams
         reserve = _CONTROL_AND_LANES + max(streams // 10, _CALL_STREAMS)
-        self.stream_permits = asyncio.Semaphore(max(1, streams - reserve))
-        self.unary_permits = asyncio.Semaphore(max(1, calls_max))
+        self.stream_permits = Permits(max(1, streams - reserve))
+        self.unary_permits = Permits(max(1, calls_max))
         self.lane = Lane(stream, self.unary_permits, bytes_max)
         self._is_duplex = serves and is_duplex
         self._spawn(self._read_control())
@@ -104,12 +105,10 @@ class Connection:
             text = f"the request has {len(message)} bytes, but the limit is {self._request_bytes_max}"
             raise RpcError(ErrorKind.MESSAGE_TOO_LARGE, Executed.NO, f"{text}: raise it on both sides, or use a stream")
 
-    async def acquire(self, permits: asyncio.Semaphore, call: Call) -> None:
+    async def acquire(self, permits: Permits, call: Call) -> None:
         self.check_size(call.message)
-        if permits.locked():
+        if not permits.try_acquire():
             await before_deadline(call, permits.acquire(), "the connection is at its limit of calls")
-        else:
-            await permits.acquire()
         if self.refusal or monotonic() >= call.start_deadline:
             # The permit passes from each waiting call to the next, so that all of them move.
             permits.release()

@@ -41,10 +41,12 @@ _HEAD_BYTES = 16 << 10
 _DUPLEX = 1 << 4
 U32_MAX = 0xFFFF_FFFF
 U32 = Struct("<I")
+_PREFIX_BYTES = U32.size  # The type and the length of a frame.
 REQUEST_HEAD = Struct("<IIQ")
 RESPONSE_HEAD = Struct("<IB")
 _HELLO = Struct("<4sHHIQI")
 _FIELD = Struct("<BH")
+_NO_FIELDS = b"\x00"
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
 
 Metadata = Mapping[str, bytes | str]
@@ -81,7 +83,10 @@ def read_hello(payload: bytes) -> tuple[int, int, bool]:
 
 def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_class: int | None = None) -> bytes:
     """Returns the flags and the fields of a head. Raises `ValueError` for invalid metadata."""
-    entries, data = {**(propagated or {}), **metadata}, b""
+    if not (metadata or propagated or error_class):
+        return _NO_FIELDS
+    entries = {**(propagated or {}), **metadata}
+    data = b""
     for name, value in sorted(entries.items()):
         value, mark = value.encode() if isinstance(value, str) else value, 0 if name in metadata else 0x80
         if not _NAME.fullmatch(name):
@@ -91,7 +96,7 @@ def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_c
         data += bytes([len(name) | mark]) + name.encode() + len(value).to_bytes(2, "little") + value
     fields = _FIELD.pack(METADATA_FIELD, len(data)) + data if data else b""
     fields += _FIELD.pack(CLASS_FIELD, 1) + bytes([error_class]) if error_class else b""
-    return _FIELD.pack(1, len(fields)) + fields if fields else b"\x00"
+    return _FIELD.pack(1, len(fields)) + fields
 
 
 def read_fields(payload: bytes, at: int) -> tuple[dict[int, bytes], bytes]:
@@ -110,7 +115,11 @@ def read_fields(payload: bytes, at: int) -> tuple[dict[int, bytes], bytes]:
 
 def read_metadata(fields: dict[int, bytes]) -> tuple[dict[str, bytes], dict[str, bytes]]:
     """Returns all entries of a head's metadata, and the propagated ones."""
-    data, at, previous, entries, propagated = fields.get(METADATA_FIELD, b""), 0, "", dict[str, bytes](), {}
+    data = fields.get(METADATA_FIELD, b"")
+    entries: dict[str, bytes] = {}
+    propagated: dict[str, bytes] = {}
+    previous = ""
+    at = 0
     while at < len(data):
         start = at + 3 + (data[at] & 0x7F)
         name = data[at + 1 : start - 2].decode("latin-1")
@@ -119,7 +128,9 @@ def read_metadata(fields: dict[int, bytes]) -> tuple[dict[str, bytes], dict[str,
             raise Violation("invalid metadata")
         if data[at] & 0x80:
             propagated[name] = data[start:end]
-        entries[name], at, previous = data[start:end], end, name
+        entries[name] = data[start:end]
+        previous = name
+        at = end
     return entries, propagated
 
 
@@ -142,10 +153,10 @@ class Reader:
         stream = self.stream
         inbox = stream.inbox
         while True:
-            end = self._frame_size() if len(inbox) >= U32.size else U32.size
+            end = self._frame_size() if len(inbox) >= _PREFIX_BYTES else _PREFIX_BYTES
             if len(inbox) >= end:
                 kind = inbox[0]
-                payload = bytes(inbox[U32.size : end])
+                payload = bytes(inbox[_PREFIX_BYTES:end])
                 stream.consume(end)
                 if kind in (FRAGMENT, MESSAGE) and MESSAGE in expected:
                     self._add_part(payload)
@@ -172,7 +183,7 @@ class Reader:
             has_message = self.is_lane or inbox[0] in (FRAGMENT, MESSAGE)
             if not has_message or size > PART_BYTES + _HEAD_BYTES:
                 raise self._violation("oversized frame")
-        return U32.size + size
+        return _PREFIX_BYTES + size
 
     def _add_part(self, part: bytes) -> None:
         self._is_in_message = True

@@ -9,6 +9,7 @@ from . import _frames as wire
 from ._call import Call
 from ._errors import Executed, RpcError, Status, Violation, expired
 from ._mux import Stream
+from ._permits import Permits
 from ._signal import Alarm
 
 
@@ -25,7 +26,7 @@ class Request:
 class Lane:
     """Sends requests, and matches responses to them. Each request holds one of the `permits` until its response."""
 
-    def __init__(self, stream: Stream, permits: asyncio.Semaphore, message_bytes_max: int) -> None:
+    def __init__(self, stream: Stream, permits: Permits, message_bytes_max: int) -> None:
         self.stream = stream
         self._permits = permits
         self._message_bytes_max = message_bytes_max

@@ -6,6 +6,9 @@ from typing import Any, Generic, TypeVar
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
 T_co = TypeVar("T_co", covariant=True)
+_PACKER_BYTES = 1024
+# Creating a packer costs more than packing a small message. Each one is taken out for its use, so threads share none.
+_idle_packers: list[Any] = []
 
 
 @dataclass(frozen=True)
@@ -37,7 +40,15 @@ class _PackedPairs(dict[int, tuple[Any, Any]]):
 
 
 def pack(value: object) -> bytes:
-    return bytes(msgpack.packb(value, default=_pack_other, buf_size=1024))
+    try:
+        packer = _idle_packers.pop()
+    except IndexError:
+        packer = msgpack.Packer(default=_pack_other, buf_size=_PACKER_BYTES)
+    message: bytes = packer.pack(value)
+    # The buffer of a packer never shrinks.
+    if len(message) <= _PACKER_BYTES:
+        _idle_packers.append(packer)
+    return message
 
 
 def unpack(message: bytes) -> Any:

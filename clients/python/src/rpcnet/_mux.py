@@ -74,7 +74,9 @@ class Stream:
 
     async def drain(self, bytes_max: int = _QUEUED_BYTES) -> bool:
         """Waits until at most `bytes_max` bytes are unsent. Returns whether the stream can still deliver data."""
-        await self.writable.until(lambda: len(self.outbox) <= bytes_max)
+        while len(self.outbox) > bytes_max:
+            self.writable.clear()
+            await self.writable.wait()
         return not self.is_reset
 
     def reset(self) -> None:
@@ -113,6 +115,12 @@ class _Counts:
     retired: int = 0  # The peer's streams that have ended since `accept_limit` was raised.
     open_limit: int = 0
     opened: int = 0
+
+    def raise_accept_limit(self) -> int:
+        """Lets the peer replace its streams that have ended. Returns the new limit."""
+        self.accept_limit += self.retired
+        self.retired = 0
+        return self.accept_limit
 
 
 class Mux:
@@ -240,7 +248,7 @@ class Mux:
                 raise Violation(what, TransportCode.VIOLATION)
             if kind & ~qmux.STREAM_FLAGS == qmux.STREAM:
                 id, offset, data, at = qmux.read_stream_frame(kind, record, at)
-                self._extend(id, offset, data, has_ended=bool(kind & qmux.IS_LAST))
+                self._extend(id, offset, data, has_ended=kind & qmux.IS_LAST != 0)
             else:
                 numbers, data, at = qmux.read_other_frame(kind, record, at)
                 self._apply(kind, numbers, data)
@@ -309,6 +317,8 @@ class Mux:
 
     def _find(self, id: int, sends: bool) -> Stream | None:
         """Returns a stream unless it is over. A new stream of the peer also opens those before it."""
+        if id in self._streams and not id & UNIDIRECTIONAL:
+            return self._streams[id]
         counts = self._counts_of(id)
         number = id >> 2
         is_own = not id & OF_SERVER
@@ -379,11 +389,10 @@ class Mux:
             stream = next(iter(self._scheduled))
             del self._scheduled[stream]
             size += self._take_turn(stream, frames)
-        for kind, counts in enumerate((self._bidirectional, self._unidirectional), qmux.MAX_STREAMS):
-            if counts.retired:
-                counts.accept_limit += counts.retired
-                counts.retired = 0
-                frames.append(varints(kind, counts.accept_limit))
+        if self._bidirectional.retired:
+            frames.append(varints(qmux.MAX_STREAMS, self._bidirectional.raise_accept_limit()))
+        if self._unidirectional.retired:
+            frames.append(varints(qmux.MAX_STREAMS + 1, self._unidirectional.raise_accept_limit()))
         if self._is_ping_due or self._pacing.needs_ping():
             frames.append(self._ping_frame(now))
         if frames:
@@ -422,11 +431,12 @@ class Mux:
             stream.limit = stream.received - len(stream.inbox) + _WINDOW
             frames.append(varints(qmux.MAX_STREAM_DATA, stream.id, stream.limit))
 
-        credit = min(stream.credit - stream.sent, self._credit - self._pacing.sent)
+        stream_credit = stream.credit - stream.sent
+        connection_credit = self._credit - self._pacing.sent
         allowance = self._pacing.allowance(len(stream.outbox))
         if stream.outbox and not allowance:
             self._held_back[stream] = None
-        size = min(len(stream.outbox), _FRAME_DATA_BYTES, credit, allowance)
+        size = min(len(stream.outbox), _FRAME_DATA_BYTES, stream_credit, connection_credit, allowance)
         is_last = stream.is_ending and not stream.is_end_sent and size == len(stream.outbox)
         if is_last and stream.is_reset:
             frames.append(varints(qmux.RESET, stream.id, 0, stream.sent))
@@ -450,6 +460,8 @@ class Mux:
 
 def _records(frames: list[bytes]) -> list[bytes]:
     """Packs frames into as few records as their order permits."""
+    if len(frames) == 1:
+        return frames
     records: list[bytes] = []
     for frame in frames:
         if records and len(records[-1]) + len(frame) <= RECORD_BYTES:

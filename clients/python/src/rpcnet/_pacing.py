@@ -45,7 +45,8 @@ class Pacing:
     def allowance(self, queued: int) -> int:
         """Returns how much a stream with `queued` bytes may send."""
         reserve = _SMALL_RESERVE if queued <= _SMALL_BYTES else 0
-        return max(0, self._confirmed.bytes + self._window + reserve - self.sent)
+        limit = self._confirmed.bytes + self._window + reserve
+        return limit - self.sent if limit > self.sent else 0
 
     def needs_ping(self) -> bool:
         return self.sent - self._marked >= self._window // _PINGS_PER_WINDOW

@@ -59,12 +59,14 @@ _PARAMETER_IDS = (0x01, 0x04, 0x05, 0x06, 0x07, 0x08, 0x09)
 _LAST_QUIC_PARAMETER = 0x10
 _MAX_RECORD_SIZE = 0x0571C59429CD0845
 
+_ONE_BYTE_VARINTS = [number.to_bytes(1) for number in range(1 << 6)]
+
 
 def varints(*numbers: int) -> bytes:
     out = b""
     for number in numbers:
         if number < 1 << 6:
-            out += number.to_bytes(1)
+            out += _ONE_BYTE_VARINTS[number]
         elif number < 1 << 14:
             out += (number | 1 << 14).to_bytes(2)
         elif number < 1 << 30:
@@ -80,10 +82,17 @@ def varint_size(first_byte: int) -> int:
 
 def read_varint(data: bytes | bytearray, at: int) -> tuple[int, int]:
     """Returns the integer at a position, and the position after it."""
-    size = varint_size(data[at]) if at < len(data) else 1
+    if at >= len(data):
+        raise Violation("truncated frame", TransportCode.ENCODING)
+    first_byte = data[at]
+    if first_byte < 1 << 6:
+        return first_byte, at + 1
+    size = varint_size(first_byte)
     end = at + size
     if end > len(data):
         raise Violation("truncated frame", TransportCode.ENCODING)
+    if size == 2:
+        return (first_byte & 0x3F) << 8 | data[at + 1], end
     mask = (1 << (8 * size - 2)) - 1
     return int.from_bytes(data[at:end]) & mask, end
 

@@ -145,7 +145,7 @@ class _Incoming:
         session.unanswered += 1
         if session.is_refusing or session.unanswered > session.config.max_calls:
             self._status = Status.DRAINING if session.is_refusing else Status.OVERLOADED
-        elif any(tag >= wire.CRITICAL for tag in fields):
+        elif fields and max(fields) >= wire.CRITICAL:
             self._status = Status.UNSUPPORTED
 
     def cancel(self, status: Status) -> None:

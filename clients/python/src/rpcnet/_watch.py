@@ -27,9 +27,11 @@ class Watch:
         self._tolerance = tolerance
         self._is_in_use = is_in_use
         self._on_change = on_change
+        self._check_delay = PROBE_INTERVAL_MIN
         self._alarm = Alarm(lambda: mux.after_reading(self._check))
 
     def start(self) -> None:
+        self._check_delay = min(PROBE_INTERVAL_MIN, self._mux.liveness.timeout / 3)
         self._mux.on_heard = self._on_heard
         self._mux.on_data = self._check_soon
         self._mux.on_close.append(lambda _: self._alarm.cancel())
@@ -47,7 +49,7 @@ class Watch:
 
     def _check_soon(self) -> None:
         if not self._mux.error:
-            self._alarm.ring_by(monotonic() + min(PROBE_INTERVAL_MIN, self._mux.liveness.timeout / 3))
+            self._alarm.ring_by(monotonic() + self._check_delay)
 
     def _check(self, now: float) -> None:
         """Judges the peer. All data that had arrived at `now` was read."""

@@ -176,7 +176,8 @@ class Fields:
 
     def decode(self, data: Any) -> dict[str, Any]:
         """Returns the value for each attribute."""
-        rest, values = dict(_check(data, dict, "a map with unique keys")), dict[str, Any]()
+        rest = dict(_check(data, dict, "a map with unique keys"))
+        values: dict[str, Any] = {}
         found = {self.names[key].attribute: rest.pop(key) for key in data if key in self.names}
         if rest and self._denies_unknown:
             raise Mismatch("unknown field")
