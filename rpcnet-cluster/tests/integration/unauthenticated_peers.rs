@@ -188,8 +188,13 @@ async fn replayed_packets_have_no_effect() {
     drop(other);
 
     // Replay the packets to the node that has already received them.
-    let (attacker, before) = (attacker_socket().await, tapped.datagram_counters());
+    let attacker = attacker_socket().await;
     attacker.connect(tapped.gossip_addr()).await.expect("a local address");
+    // When the node has dropped this datagram, it has also read the original ones.
+    let dropped = tapped.datagram_counters().dropped();
+    attacker.send(b"marker").await.expect("there is room");
+    counted(&tapped, |counters| counters.dropped() > dropped).await;
+    let before = tapped.datagram_counters();
     for datagram in &captured {
         attacker.send(datagram).await.expect("there is room");
     }
