@@ -5,17 +5,19 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{ConfigError, Pem, RpcError, codec, proto::Encoding};
 
+#[cfg(feature = "json")]
+pub use crate::channel::{JsonPosition, NextRequest, call_encoded_stream};
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::schema_lock;
 pub use crate::{
-    call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall},
+    call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
     channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
-    client::Backoff,
+    client::{Attempts, Backoff, Change, Established, History, Owner, Pause, State, StateMachine, keep_connected},
     config::{PemRole, PemText, Places, in_range},
     input_file::{read_bytes, read_text, secret_file_name, text_of},
     limits::RateLimiter,
     log_limit::LogLimit,
-    session::calling::{CallPermit, Connection, LoadListener, ResponseFuture, StreamPermit},
+    session::calling::{CallPermit, Connection, Health, LoadListener, ResponseFuture, StreamPermit},
     sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     target::split_host_and_port,
 };

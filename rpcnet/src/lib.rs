@@ -61,6 +61,8 @@ mod in_process;
 mod input_file;
 pub mod interceptors;
 mod lifecycle;
+#[cfg(test)]
+mod lifecycle_cases;
 mod limits;
 mod log_limit;
 #[cfg(feature = "metrics")]
@@ -177,8 +179,9 @@ pub use proto::ErrorClass;
 /// | `resume = from` | an integer of 32 or 64 bits | it is increased by one |
 /// | `resume = after, cursor = id` | the type of the items' field `id`, or an `Option` of it | it is set to that field |
 ///
-/// The stream keeps its deadline. It fails after an error of the handler, after three attempts in a row without an
-/// item, and if the retry budget of a cluster client is used up.
+/// The stream keeps its deadline, and otherwise outlasts outages of any length. It ends when its client is closed, or
+/// after a permanent error, such as one of the handler that is not of the class `Unavailable`. Each resumption is a new
+/// call for the client's interceptors.
 ///
 /// # Blocking clients
 ///

@@ -168,27 +168,20 @@ impl<'a> Attempts<'a> {
     /// Returns whether a failed call may be retried. The retry budget is checked last, because this check consumes a
     /// retry.
     pub(super) fn may_retry(&self) -> bool {
-        let has_attempts = self.state.counted() < self.shared.settings.attempts_max;
         let has_candidates =
             || self.group.snapshot().availability(self.version_id, self.state.failed()) != Availability::Exhausted;
         let has_budget = || self.group.resilience.try_retry(self.version_id, self.now, self.state.last_failure());
-        has_attempts && has_candidates() && has_budget()
+        self.has_attempts_left() && has_candidates() && has_budget()
     }
 
-    /// Returns whether the call could not move away from this worker, so that it should wait if the worker is silent.
-    pub(super) fn is_last_chance(&self, picked: &Picked) -> bool {
-        let mut tried = *self.state.failed();
-        tried.insert(&picked.worker);
-        self.state.counted() + 1 >= self.shared.settings.attempts_max
-            || self.group.snapshot().availability(self.version_id, &tried) == Availability::Exhausted
+    /// Returns whether the call may be sent to one more worker.
+    pub(super) fn has_attempts_left(&self) -> bool {
+        self.state.counted() < self.shared.settings.attempts_max
     }
 
     /// Returns a permit for a hedged attempt, if one is allowed now.
     pub(super) fn may_hedge(&mut self, hedging: &Hedging, began: Instant, within: Duration) -> Option<HedgePermit> {
         self.refresh_clock();
-        if self.state.counted() >= self.shared.settings.attempts_max {
-            return None;
-        }
         hedging.permit(self.now, self.instant.saturating_duration_since(began), within)
     }
 }
@@ -203,15 +196,17 @@ impl Attempt<'_> {
         let (outcome, decision) = decide(result, idempotent);
         if let Some(timed) = self.timed.take() {
             let failure = match &decision {
-                Decision::Done(Ok(response)) if !response.is_ok() => {
+                Decision::Done(Ok(response)) | Decision::Retry(_, Some(response)) if !response.is_ok() => {
                     self.error_class = response.error_class();
                     response.error().filter(|error| error.kind() != ErrorKind::Application)
                 }
                 _ => None,
             };
             let result = match &decision {
-                Decision::Done(Ok(_)) => failure.as_ref().map_or(AttemptResult::Responded, AttemptResult::Failed),
-                Decision::Done(Err(error)) | Decision::Redispatch(error) | Decision::Retry(error) => {
+                Decision::Done(Ok(_)) | Decision::Retry(_, Some(_)) => {
+                    failure.as_ref().map_or(AttemptResult::Responded, AttemptResult::Failed)
+                }
+                Decision::Done(Err(error)) | Decision::Redispatch(error) | Decision::Retry(error, None) => {
                     AttemptResult::Failed(error)
                 }
             };

@@ -29,7 +29,7 @@ pub(super) struct Settings {
     pub(super) balancer: Arc<dyn Balancer>,
     pub(super) candidates: CandidateOptions,
     pub(super) attempts_max: u32,
-    pub(super) connect_timeout: Duration,
+    pub(super) connect_timeout: Option<Duration>,
     pub(super) resilience: ResilienceSettings,
     pub(super) hedging: bool,
     /// The fraction of calls that may be hedged.
@@ -43,7 +43,7 @@ impl Default for Settings {
             balancer: Arc::new(LoadBalancingStrategy::default()),
             candidates: CandidateOptions::default(),
             attempts_max: 3,
-            connect_timeout: CONNECT_TIMEOUT,
+            connect_timeout: None,
             resilience: ResilienceSettings::default(),
             hedging: false,
             hedge_share: HEDGE_SHARE,
@@ -128,13 +128,12 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
         self
     }
 
-    /// Sets the timeout for connecting to a worker (default: 2 s, or the timeout in the client configuration if that is
-    /// shorter).
+    /// Sets the timeout for connecting to a worker, if it should be shorter than the one in the client configuration.
     ///
-    /// The client reconnects to a restarted worker within this time plus half a second. Use a longer timeout for
-    /// distant workers.
+    /// Calls that have no other worker wait this long for one that does not answer. They also wait this long for one
+    /// that refuses connections, because it may be starting. For that, the default is 2 s.
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
-        self.settings.connect_timeout = timeout;
+        self.settings.connect_timeout = Some(timeout);
         self
     }
 
@@ -175,7 +174,3 @@ impl<S> fmt::Debug for ClusterClientBuilder<S> {
 
 /// The default fraction of calls that may be hedged.
 const HEDGE_SHARE: f64 = 0.02;
-
-/// The default timeout for connecting, which is long enough for a handshake that loses two packets. In the meantime,
-/// calls use other workers.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,7 +4,9 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{
-    __channel::{Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall},
+    __channel::{
+        Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
+    },
     ErrorKind, Executed, RpcError,
 };
 
@@ -12,11 +14,11 @@ use super::{
     attempts::Attempts,
     connection::WorkerConnection,
     shared::{Handle, Shared},
-    worker_group::{Availability, Group, Picked},
+    worker_group::{Group, Picked},
 };
 use crate::{
     Filter, FilterError,
-    balance::{Balancer, Hedging, LoadBalancingStrategy, TriedWorkers, affinity_key},
+    balance::{Balancer, Hedging, LoadBalancingStrategy, affinity_key},
     membership::Time,
 };
 
@@ -241,13 +243,20 @@ impl Channel for ClusterChannel {
         started.map_err(|error| call.timeline().explain(error, None))
     }
 
-    fn should_retry(&self, call: &StreamingCall, refusal: &RpcError) -> bool {
-        self.may_begin_again(call, refusal)
+    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
+        match verdict {
+            Verdict::Resend => true,
+            Verdict::Retry => self.may_retry_stream(call, error),
+            Verdict::Fail => false,
+        }
+    }
+
+    fn is_closed(&self) -> bool {
+        self.group().map_or(true, |group| group.snapshot().unconnected.is_closed)
     }
 
     fn is_available(&self, call: &StreamingCall) -> bool {
-        let availability = |group: &Arc<Group>| group.snapshot().availability(call.version_id(), &TriedWorkers::NONE);
-        self.group().is_ok_and(|group| availability(group) == Availability::Available)
+        self.group().is_ok_and(|group| group.snapshot().has_responsive_worker(call.version_id()))
     }
 
     fn default_timeout(&self) -> Duration {

@@ -1,10 +1,13 @@
 //! The connection to one worker, and the task that keeps it connected.
 
-use std::{ops::Deref, pin::pin, sync::Arc, time::Duration};
+use std::{future::pending, ops::Deref, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{Backoff, Connection, LoadListener, LogLimit},
+    __channel::{
+        Attempts, Backoff, Change, Connection, Established, History, LoadListener, LogLimit, Owner, Pause, State,
+        StateMachine, keep_connected,
+    },
     ClientConfig, ErrorKind, Executed, RpcError, Target,
 };
 use tokio::{
@@ -48,8 +51,20 @@ pub(super) enum ConnectionState {
     /// if no other worker is available.
     Connecting,
     Connected(WorkerConnection),
+    /// The worker does not answer. Calls wait for it if no other worker is available.
+    Silent(WorkerConnection),
     /// The last attempt to connect failed. Further attempts will follow.
     Unreachable(RpcError),
+}
+
+impl ConnectionState {
+    /// Returns the connection, even if it is silent.
+    pub(super) fn connection(&self) -> Option<&WorkerConnection> {
+        match self {
+            Self::Connected(connection) | Self::Silent(connection) => Some(connection),
+            Self::Idle | Self::Connecting | Self::Unreachable(_) => None,
+        }
+    }
 }
 
 /// A connection to one run of a worker's process.
@@ -73,12 +88,15 @@ pub(super) struct Connector {
     pub(super) endpoint: Endpoint,
     pub(super) connection_id: u64,
     pub(super) config: ClientConfig,
-    pub(super) connect_timeout: Duration,
+    /// The timeout of the cluster client, which applies in addition to that of `config`.
+    pub(super) connect_timeout: Option<Duration>,
     pub(super) listener: Arc<WorkerListener>,
     pub(super) events: mpsc::Sender<ConnectionEvent>,
     /// Notified when the server is reported to be back, so that the current backoff is skipped.
     pub(super) retry_now: Arc<Notify>,
     pub(super) first_attempts: FirstAttempts,
+    /// The methods that the worker has rejected on the current connection.
+    pub(super) missing: Arc<MissingMethods>,
 }
 
 /// Limits how often a client tries to connect to a cluster node at a new address, until it has reached the node there.
@@ -87,31 +105,49 @@ pub(super) struct Connector {
 /// flood a server with handshakes. So the pause between attempts continues to grow when the node's address changes. It
 /// is reset after a connection has lasted for [`SETTLED_AFTER`].
 #[derive(Clone, Debug)]
-pub(super) struct FirstAttempts {
-    backoff: Arc<Mutex<Backoff>>,
+pub(super) struct FirstAttempts(Arc<Mutex<NodeRecord>>);
+
+#[derive(Debug)]
+struct NodeRecord {
+    backoff: Backoff,
     /// The endpoint at which the node last identified itself. The limit does not apply to it, so that the client can
     /// reconnect quickly after it has released the connection.
-    reached: Arc<Mutex<Option<Endpoint>>>,
+    reached: Option<Endpoint>,
+    /// The start of the last connection, until it is known to have ended.
+    connected_at: Option<Instant>,
 }
 
 impl Default for FirstAttempts {
     fn default() -> Self {
-        Self { backoff: Arc::new(Mutex::new(Self::backoff())), reached: Arc::default() }
+        let backoff = Backoff::new(BACKOFF_MIN, FIRST_ATTEMPTS_BACKOFF_MAX);
+        Self(Arc::new(Mutex::new(NodeRecord { backoff, reached: None, connected_at: None })))
     }
 }
 
 impl FirstAttempts {
-    fn backoff() -> Backoff {
-        Backoff::new(BACKOFF_MIN, FIRST_ATTEMPTS_BACKOFF_MAX)
-    }
-
     /// Returns the pause before the next attempt.
     fn next_pause(&self) -> Duration {
-        self.backoff.lock().next(Duration::ZERO, super::unit()).idle
+        self.on_lost();
+        self.0.lock().backoff.next(Duration::ZERO, super::unit()).idle
     }
 
-    fn reset(&self) {
-        *self.backoff.lock() = Self::backoff();
+    fn has_reached(&self, endpoint: &Endpoint) -> bool {
+        self.0.lock().reached.as_ref() == Some(endpoint)
+    }
+
+    fn on_connected(&self, endpoint: &Endpoint, connection: &Connection) {
+        let mut record = self.0.lock();
+        record.connected_at.get_or_insert_with(Instant::now);
+        if connection.node().is_some() {
+            record.reached = Some(endpoint.clone());
+        }
+    }
+
+    fn on_lost(&self) {
+        let mut record = self.0.lock();
+        if record.connected_at.take().is_some_and(|start| start.elapsed() >= SETTLED_AFTER) {
+            record.backoff.reset();
+        }
     }
 }
 
@@ -161,89 +197,19 @@ impl Endpoint {
 }
 
 impl Connector {
-    /// Connects and reconnects until the receiver of the events is dropped.
+    /// Connects and reconnects until the future is dropped.
     pub(super) async fn run(self) {
-        if let Some(peer) = &self.endpoint.dialed_in {
-            return self.follow(peer).await;
-        }
-        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
-        let mut since = Instant::now();
-        // The duration of the last handshake.
-        let mut handshake = None;
-        let was_reached = self.first_attempts.reached.lock().as_ref() == Some(&self.endpoint);
-        let (mut is_first, mut is_silent) = (true, false);
-        loop {
-            if handshake.is_some() || self.endpoint.node.is_none() || was_reached {
-                let pause = backoff.next(since.elapsed(), super::unit()).idle;
-                let _ = timeout(pause, self.retry_now.notified()).await;
-            } else {
-                let pause = self.first_attempts.next_pause();
-                if std::mem::take(&mut is_first) && pause > BACKOFF_MAX {
-                    // Otherwise, calls would wait for this worker until their deadline.
-                    let message = format!("{}: waiting, because earlier attempts failed", self.endpoint.target);
-                    let error = RpcError::of_channel(ErrorKind::Connection, Executed::No, message);
-                    if !self.send(ConnectionState::Unreachable(error)).await {
-                        return;
-                    }
-                }
-                sleep(pause).await;
-            }
-            // A silent worker gets one attempt at a time, because its old connection may still need a socket, too.
-            match self.dial(handshake.filter(|_| !is_silent)).await {
-                Ok((connection, took)) => {
-                    handshake = Some(took);
-                    let established = Arc::downgrade(&connection);
-                    let (connected_at, closed) = (Instant::now(), connection.drained());
-                    if !self.send(ConnectionState::Connected(connection)).await {
-                        return;
-                    }
-                    let mut closed = pin!(closed);
-                    let reason = match timeout(SETTLED_AFTER, &mut closed).await {
-                        Ok(reason) => reason,
-                        Err(_) => {
-                            self.first_attempts.reset();
-                            closed.await
-                        }
-                    };
-                    self.log_loss(&reason);
-                    is_silent = established.upgrade().is_some_and(|connection| connection.is_silent());
-                    if !self.send(ConnectionState::Connecting).await {
-                        return;
-                    }
-                    since = Instant::now();
-                    // A server that closes each connection soon must not reset the backoff.
-                    if since - connected_at >= BACKOFF_MAX {
-                        backoff.on_lost(since - connected_at);
-                    }
-                }
-                Err(error) => {
-                    is_silent = !error.is_refusal();
-                    // The server may just be starting, so refused connections are only reported after the connect
-                    // timeout.
-                    let may_start = error.is_refusal() && since.elapsed() < self.connect_timeout;
-                    match if may_start { None } else { LOG.next_line("cannot connect to a worker") } {
-                        Some(suppressed) => {
-                            tracing::warn!(worker = %self.endpoint.id, %error, suppressed, "cannot connect to a worker");
-                        }
-                        None => tracing::debug!(worker = %self.endpoint.id, %error, "cannot connect to a worker"),
-                    }
-                    if !may_start && !self.send(ConnectionState::Unreachable(error)).await {
-                        return;
-                    }
-                }
-            }
-        }
+        let listener = || Arc::clone(&self.listener) as _;
+        let dialed_in = self.endpoint.dialed_in.as_ref().and_then(|peer| peer.0.reverse_connection(listener()));
+        let first = dialed_in.map(|connection| Established { connection, handshake: Duration::ZERO });
+        let restart_time = self.connect_timeout.unwrap_or(RESTART_TIME);
+        let machine = StateMachine::new(Backoff::new(BACKOFF_MIN, BACKOFF_MAX), restart_time, Instant::now());
+        match keep_connected(self, machine, first).await {}
     }
 
-    /// Uses the connection that the worker has opened. When it ends, calls wait for the source to report the next one.
-    async fn follow(&self, peer: &DialedIn) {
-        if let Some(connection) = peer.0.reverse_connection(Arc::clone(&self.listener) as _) {
-            connection.set_substitute();
-            let closed = connection.drained();
-            self.send(ConnectionState::Connected(WorkerConnection { connection, missing: Arc::default() })).await;
-            self.log_loss(&closed.await);
-            self.send(ConnectionState::Connecting).await;
-        }
+    /// Returns whether the address may belong to a stranger, so that [`FirstAttempts`] applies.
+    fn is_unverified(&self, history: History) -> bool {
+        self.endpoint.node.is_some() && !history.has_connected() && !self.first_attempts.has_reached(&self.endpoint)
     }
 
     fn log_loss(&self, reason: &RpcError) {
@@ -255,28 +221,89 @@ impl Connector {
         }
     }
 
-    async fn dial(&self, handshake: Option<Duration>) -> Result<(WorkerConnection, Duration), RpcError> {
-        let listener = Arc::clone(&self.listener);
-        let dialed = Connection::connect(&self.endpoint.target, &self.config, listener, handshake);
-        let Ok(dialed) = timeout(self.connect_timeout, dialed).await else {
-            return Err(super::unreachable(&self.endpoint.target, self.connect_timeout));
-        };
-        let (connection, handshake) = dialed?;
-        self.endpoint.check(connection.node())?;
-        // Each call decides whether it has another worker.
-        connection.set_substitute();
-        if connection.node().is_some() {
-            *self.first_attempts.reached.lock() = Some(self.endpoint.clone());
+    fn log_failure(&self, error: &RpcError, state: State) {
+        let worker = &self.endpoint.id;
+        match if state == State::Down { LOG.next_line("cannot connect to a worker") } else { None } {
+            Some(suppressed) => tracing::warn!(%worker, %error, suppressed, "cannot connect to a worker"),
+            None => tracing::debug!(%worker, %error, "cannot connect to a worker"),
         }
-        Ok((WorkerConnection { connection, missing: Arc::default() }, handshake))
     }
 
-    async fn send(&self, state: ConnectionState) -> bool {
+    async fn send(&self, state: ConnectionState) {
         let worker = self.endpoint.id.clone();
-        self.events.send(ConnectionEvent { worker, connection_id: self.connection_id, state }).await.is_ok()
+        // This fails only if the client is closed, which also ends this task.
+        let _ = self.events.send(ConnectionEvent { worker, connection_id: self.connection_id, state }).await;
+    }
+
+    fn with_missing_methods(&self, connection: Arc<Connection>) -> WorkerConnection {
+        WorkerConnection { connection, missing: Arc::clone(&self.missing) }
     }
 }
 
+impl Owner for Connector {
+    async fn pause(&mut self, pause: Pause, history: History) {
+        if !self.is_unverified(history) {
+            let _ = timeout(pause.idle, self.retry_now.notified()).await;
+            return;
+        }
+        let is_first = pause.idle.is_zero();
+        let pause = self.first_attempts.next_pause();
+        if is_first && pause > BACKOFF_MAX {
+            // Otherwise, calls would wait for this worker until their deadline.
+            let message = format!("{}: waiting, because earlier attempts failed", self.endpoint.target);
+            let error = RpcError::of_channel(ErrorKind::Connection, Executed::No, message);
+            self.send(ConnectionState::Unreachable(error)).await;
+        }
+        sleep(pause).await;
+    }
+
+    async fn dial(&mut self, history: History) -> Result<Established, RpcError> {
+        if !self.endpoint.owns_connections() {
+            // The worker dials in again, and the source reports it as another endpoint.
+            return pending().await;
+        }
+        let target = &self.endpoint.target;
+        let attempts = if self.is_unverified(history) { Attempts::One } else { Attempts::Few };
+        let dialed = Connection::connect(target, &self.config, Arc::clone(&self.listener) as _, history, attempts);
+        let established = match self.connect_timeout {
+            Some(limit) => timeout(limit, dialed).await.map_err(|_| super::unreachable(target, limit))??,
+            None => dialed.await?,
+        };
+        self.endpoint.check(established.connection.node())?;
+        Ok(established)
+    }
+
+    async fn on_change(&mut self, change: Change) {
+        let state = match change {
+            Change::Connected(connection) => {
+                self.first_attempts.on_connected(&self.endpoint, &connection);
+                self.missing = Arc::default();
+                ConnectionState::Connected(self.with_missing_methods(connection))
+            }
+            Change::Silent(connection) => {
+                tracing::debug!(worker = %self.endpoint.id, "the worker is silent");
+                ConnectionState::Silent(self.with_missing_methods(connection))
+            }
+            Change::Heard(connection) => ConnectionState::Connected(self.with_missing_methods(connection)),
+            Change::Lost(reason) => {
+                self.log_loss(&reason);
+                self.first_attempts.on_lost();
+                ConnectionState::Connecting
+            }
+            Change::Failed { error, state, .. } => {
+                self.log_failure(&error, state);
+                if state != State::Down {
+                    return;
+                }
+                ConnectionState::Unreachable(error)
+            }
+        };
+        self.send(state).await;
+    }
+}
+
+/// How long a worker may refuse connections before it counts as unreachable, because it may just be starting.
+const RESTART_TIME: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The maximum pause between attempts to reconnect. Short enough to find a restarted worker within two seconds.
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
@@ -295,6 +322,7 @@ impl std::fmt::Debug for ConnectionState {
             Self::Idle => f.write_str("Idle"),
             Self::Connecting => f.write_str("Connecting"),
             Self::Connected(connection) => f.debug_tuple("Connected").field(&connection.remote_addr()).finish(),
+            Self::Silent(connection) => f.debug_tuple("Silent").field(&connection.remote_addr()).finish(),
             Self::Unreachable(error) => f.debug_tuple("Unreachable").field(error).finish(),
         }
     }

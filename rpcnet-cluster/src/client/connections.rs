@@ -176,16 +176,19 @@ impl ConnectionManager {
             _ => true,
         };
         if let ConnectionState::Connected(established) = &event.state {
+            let is_new = !connection.state.connection().is_some_and(|before| Arc::ptr_eq(before, established));
             if self.open.len() > 2 * connections {
                 self.open.retain(|connection| connection.strong_count() > 0);
             }
-            self.open.extend(connection.endpoint.owns_connections().then(|| Arc::downgrade(established)));
+            if is_new && connection.endpoint.owns_connections() {
+                self.open.push(Arc::downgrade(established));
+            }
             // The old statistics are discarded even for the first connection, because the source may have removed the
             // worker and then reported it again.
             if let Ok(index) = self.workers.binary_search_by(|worker| worker.id().cmp(&event.worker)) {
                 self.workers[index].stats().on_reconnect(self.shared.now());
             }
-            connection.connections += 1;
+            connection.connections += usize::from(is_new);
         }
         connection.state = event.state.clone();
         // A worker that stays unreachable causes further lookups only while calls have no other worker.
@@ -213,7 +216,9 @@ impl ConnectionManager {
             self.shared.notify_observer(&match &state {
                 ConnectionState::Connected(_) => WorkerEvent::Connected { worker },
                 ConnectionState::Unreachable(error) => WorkerEvent::Unreachable { worker, error },
-                ConnectionState::Connecting | ConnectionState::Idle => WorkerEvent::Disconnected { worker },
+                ConnectionState::Connecting | ConnectionState::Silent(_) | ConnectionState::Idle => {
+                    WorkerEvent::Disconnected { worker }
+                }
             });
         }
     }
@@ -312,6 +317,7 @@ impl ManagedConnection {
             events: events.clone(),
             retry_now: Arc::clone(&self.retry_now),
             first_attempts,
+            missing: Arc::default(),
         };
         self.state = ConnectionState::Connecting;
         self.task = Some(tokio::spawn(connector.run()).abort_handle());
@@ -322,7 +328,7 @@ impl ManagedConnection {
         match self.state {
             ConnectionState::Idle | ConnectionState::Connected(_) => false,
             ConnectionState::Connecting => self.connections > 0,
-            ConnectionState::Unreachable(_) => true,
+            ConnectionState::Silent(_) | ConnectionState::Unreachable(_) => true,
         }
     }
 
@@ -335,7 +341,7 @@ impl ManagedConnection {
     /// Closes the connection immediately, because the worker process at its other end has ended. Calls in flight then
     /// fail without waiting for the loss to be detected.
     fn end(self) {
-        if let ConnectionState::Connected(connection) = &self.state {
+        if let Some(connection) = self.state.connection() {
             connection.close(&super::restarted(&self.endpoint.id));
         }
     }
@@ -346,7 +352,7 @@ impl Drop for ManagedConnection {
         if let Some(task) = &self.task {
             task.abort();
         }
-        if let (ConnectionState::Connected(connection), true) = (&self.state, self.endpoint.owns_connections()) {
+        if let Some(connection) = self.state.connection().filter(|_| self.endpoint.owns_connections()) {
             connection.drain();
         }
     }

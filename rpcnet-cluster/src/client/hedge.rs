@@ -1,14 +1,14 @@
-//! Hedged calls: a second attempt while the first one is slow. The first response counts, and the other attempt is
-//! cancelled (Dean and Barroso, "The tail at scale", 2013).
+//! A second attempt of an idempotent call, while the first one is slow or its worker is overdue. The first response
+//! counts, and the other attempt is cancelled (Dean and Barroso, "The tail at scale", 2013).
 
 use std::{pin::pin, time::Duration};
 
 use futures::future::{Either, select};
 use rpcnet::{
     __channel::{Encode, ResponseFuture, UnaryCall},
-    ErrorClass, RpcError,
+    RpcError,
 };
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::{
     attempts::{Attempt, Attempts},
@@ -33,10 +33,15 @@ impl HedgeTimer {
         let within = call.deadline().saturating_duration_since(now);
         Self { began: now, within, until: now + hedging.next_check_age(Duration::ZERO, within) }
     }
+
+    /// Returns the time of the next check.
+    fn next(self, hedging: &Hedging) -> Instant {
+        self.began + hedging.next_check_age(self.began.elapsed(), self.within)
+    }
 }
 
-/// Waits for the first attempt, and sends a second one if the first is slow. If one of them fails in a way that can be
-/// retried, the result of the other attempt is used.
+/// Sends a second attempt beside the first one, which is late. If one of them fails in a way that can be retried, the
+/// result of the other attempt is used.
 ///
 /// Returns the decision, and the second worker if the decision is based on its response.
 pub(super) async fn call<'a>(
@@ -45,27 +50,36 @@ pub(super) async fn call<'a>(
     call: &UnaryCall,
     request: &mut (impl Encode + Send),
     first: (&Picked, Attempt<'_>, ResponseFuture<'_>),
-    (hedging, timer): (&Hedging, HedgeTimer),
+    hedge: Option<(&Hedging, HedgeTimer)>,
 ) -> (Option<Picked>, Decision) {
     let (first, attempt, mut sent) = first;
-    let idempotent = call.is_idempotent();
-    let HedgeTimer { began, within, until } = timer;
-    if let Some(answer) = sent.wait_until(until).await {
-        return (None, attempt.finish(answer, idempotent));
-    }
+    let health = first.connection.health();
     loop {
-        // Picks a worker that the call has not tried yet.
-        while let Some(second) = channel.pick(attempts) {
-            let Some(permit) = attempts.may_hedge(hedging, began, within) else { break };
+        let is_overdue = health.is_overdue();
+        let mut replacement = attempts.group.snapshot().replacement_of(first).filter(|_| is_overdue);
+        attempts.refresh_clock();
+        while attempts.has_attempts_left()
+            && let Some(second) = channel.pick(attempts).or_else(|| replacement.take())
+        {
+            // Leaving an overdue worker adds no load to the others, and so needs no permit.
+            let permit = match hedge {
+                _ if is_overdue => None,
+                Some((hedging, HedgeTimer { began, within, .. })) => match attempts.may_hedge(hedging, began, within) {
+                    Some(permit) => Some((hedging, permit)),
+                    None => break,
+                },
+                None => break,
+            };
+            let refund = || permit.map(|(hedging, permit)| hedging.refund(permit));
             // The first response may arrive while the second attempt's interceptors wait, for example for a token.
             let begun = match unless_ready(begin(attempts, call, request, &second), &mut sent).await {
                 Ok(Ok((other, other_sent))) => (&second, other, other_sent),
                 Err(answer) => {
-                    hedging.refund(permit);
-                    return (None, attempt.finish(answer, idempotent));
+                    refund();
+                    return (None, attempt.finish(answer, IDEMPOTENT));
                 }
                 Ok(Err(reason)) => {
-                    hedging.refund(permit);
+                    refund();
                     attempts.skip(&second, reason);
                     if !attempts.state.tried().contains(&first.worker) {
                         // The list of skipped workers was full, so the first attempt's worker was dropped from it and
@@ -75,17 +89,26 @@ pub(super) async fn call<'a>(
                     continue;
                 }
             };
-            let (is_first, decision) = race(attempts, (first, attempt, sent), begun, idempotent).await;
+            let (is_first, decision) = race(attempts, (first, attempt, sent), begun).await;
             return (if is_first { None } else { Some(second) }, decision);
         }
         // Other workers may have capacity later, while the first attempt is still in progress.
         attempts.state.reset_skipped_except(&first.worker);
-        let next = began + hedging.next_check_age(began.elapsed(), within);
-        if let Ok(answer) = timeout_at(next, &mut sent).await {
-            return (None, attempt.finish(answer, idempotent));
+        let answer = match is_overdue {
+            true => timeout(OVERDUE_CHECK_INTERVAL, &mut sent).await.ok(),
+            false => sent.unless_late_with_timer(health, hedge.map(|(hedging, timer)| timer.next(hedging))).await,
+        };
+        if let Some(answer) = answer {
+            return (None, attempt.finish(answer, IDEMPOTENT));
         }
     }
 }
+
+/// Only idempotent calls get a second attempt.
+const IDEMPOTENT: bool = true;
+
+/// How often a call whose worker is overdue checks for another one.
+const OVERDUE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns the output of `work`, or the output of `first` as an error if `first` completes earlier.
 async fn unless_ready<T, F: Future + Unpin>(work: impl Future<Output = T>, first: F) -> Result<T, F::Output> {
@@ -101,16 +124,15 @@ async fn race(
     attempts: &mut Attempts<'_>,
     (first, attempt, sent): (&Picked, Attempt<'_>, ResponseFuture<'_>),
     (second, other, other_sent): (&Picked, Attempt<'_>, ResponseFuture<'_>),
-    idempotent: bool,
 ) -> (bool, Decision) {
     match select(sent, other_sent).await {
-        Either::Left((answer, other_sent)) => match is_over(attempts, first, attempt.finish(answer, idempotent)) {
+        Either::Left((answer, other_sent)) => match is_over(attempts, first, attempt.finish(answer, IDEMPOTENT)) {
             Some(decision) => (true, decision),
-            None => (false, other.finish(other_sent.await, idempotent)),
+            None => (false, other.finish(other_sent.await, IDEMPOTENT)),
         },
-        Either::Right((answer, sent)) => match is_over(attempts, second, other.finish(answer, idempotent)) {
+        Either::Right((answer, sent)) => match is_over(attempts, second, other.finish(answer, IDEMPOTENT)) {
             Some(decision) => (false, decision),
-            None => (true, attempt.finish(sent.await, idempotent)),
+            None => (true, attempt.finish(sent.await, IDEMPOTENT)),
         },
     }
 }
@@ -144,10 +166,6 @@ where
 fn is_over(attempts: &mut Attempts<'_>, picked: &Picked, decision: Decision) -> Option<Decision> {
     match decision {
         Decision::Done(Ok(answer)) if answer.is_ok() => Some(Decision::Done(Ok(answer))),
-        Decision::Done(Ok(answer)) if answer.error_class() == Some(ErrorClass::Unavailable) => {
-            attempts.on_failure(picked, answer.error()?);
-            None
-        }
         Decision::Done(_) => {
             attempts.state.on_abandoned();
             Some(decision)
@@ -156,7 +174,7 @@ fn is_over(attempts: &mut Attempts<'_>, picked: &Picked, decision: Decision) -> 
             attempts.on_refused(picked, error);
             None
         }
-        Decision::Retry(error) => {
+        Decision::Retry(error, _) => {
             attempts.on_failure(picked, error);
             None
         }

@@ -101,9 +101,10 @@ use shared::{Handle, Shared};
 /// So a call of a method that is not `idempotent` runs at most once. [`RpcError::executed`] tells whether any handler
 /// may have run, and [`RpcError::worker`] names the last worker.
 ///
-/// If a worker acknowledges no packets for about half a second, it gets no new calls, and its `idempotent` calls move
-/// to another worker if there is one. Its other calls wait for up to 12 s, because it may only be paused
-/// ([`with_in_flight_probe_interval`](rpcnet::ClientConfigBuilder::with_in_flight_probe_interval)).
+/// A worker that does not answer for about half a second may only be busy. It gets no new calls until it answers, and
+/// its calls wait for it. Those of `idempotent` methods also start at one other worker, and the first response counts,
+/// unless [`with_silence_timeout`](rpcnet::ClientConfigBuilder::with_silence_timeout) is set. While all workers are
+/// silent, new calls wait.
 ///
 /// If no worker is connected, a call waits for the first connection attempt and fails with [`ErrorKind::NoWorker`] if
 /// that fails. It keeps waiting if [`wait_for_ready`](rpcnet::ClientConfigBuilder::with_wait_for_ready) is enabled,
@@ -117,9 +118,9 @@ use shared::{Handle, Shared};
 /// begun to respond. After that, the loss of the worker ends the stream with an error: [`RpcError::executed`] is `Yes`,
 /// and [`RpcError::worker`] names the worker.
 ///
-/// A [resumable](macro@rpcnet::service#resumable-streams) stream continues at another worker instead, which counts as a
-/// retry. It also moves when its worker drains or becomes silent, as soon as another one is available. Moving away from
-/// a draining worker is not limited by the retry budget.
+/// A [resumable](macro@rpcnet::service#resumable-streams) stream continues with a new call instead, and waits for a
+/// worker as long as necessary. It also moves when its worker drains or becomes silent, as soon as another one is
+/// available.
 ///
 /// # Connections
 ///

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rpcnet::{
-    __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall},
+    __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
     ErrorClass, ErrorKind, Executed, RpcError,
 };
 use tokio::{task::yield_now, time::Instant};
@@ -14,7 +14,7 @@ use super::{
     connection::WorkerConnection,
     missing_methods::MissingMethods,
     observer::{AttemptEvent, AttemptResult},
-    retry_policy::{StreamDecision, decide_stream, is_failure_after_start, outcome_of},
+    retry_policy::{is_failure_after_start, outcome_of},
     shared::{Handle, Shared},
     worker_group::{Availability, Group, Picked},
 };
@@ -59,48 +59,35 @@ impl ClusterChannel {
                     permit
                 }
             };
-            call.set_stays(attempts.may_repeat && attempts.is_last_chance(&picked));
             let watch = StreamTracker::new(handle, group, &picked, call);
             match picked.connection.start_streaming(permit, call, first).await {
                 Ok((sink, receiver)) => {
                     call.record_attempt(picked.worker.key());
                     return Ok((sink, receiver.with_observer(Box::new(watch))));
                 }
-                // The worker has an incompatible version of the method.
-                Err(error) if error.kind() == ErrorKind::UnknownMethod => {
-                    watch.withdraw();
-                    attempts.on_not_sent(&picked, error);
-                }
                 Err(error) => {
                     watch.withdraw();
-                    if error.executed() != Executed::No || picked.connection.is_open() {
+                    // No request has been read yet, so this applies to any kind of call.
+                    if Verdict::of(&error, false) != Verdict::Resend {
                         let error = attempts.state.named(error, &picked.worker);
                         return Err(picked.explain(error, call.timeline()));
                     }
-                    if attempts.skip(&picked, error) {
-                        yield_now().await;
-                    }
+                    attempts.on_not_sent(&picked, error);
                 }
             }
         }
     }
 
-    /// Returns whether a stream that failed before any response may be restarted on another worker.
-    pub(super) fn may_begin_again(&self, call: &StreamingCall, failure: &RpcError) -> bool {
+    /// Returns whether a stream that has failed before any response has attempts, workers and budget left.
+    pub(super) fn may_retry_stream(&self, call: &StreamingCall, failure: &RpcError) -> bool {
         let (shared, Ok(group)) = (self.shared(), self.group()) else { return false };
-        match decide_stream(failure, call.is_idempotent()) {
-            StreamDecision::Fail => false,
-            StreamDecision::Redispatch => true,
-            StreamDecision::Retry => {
-                let attempts_left = (call.failed_at().len() as u32) < shared.settings.attempts_max;
-                let tried = TriedWorkers::of_keys(call.failed_at());
-                let hopes = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
-                    || (self.wait_for_ready() && tried.is_empty());
-                attempts_left
-                    && hopes
-                    && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure.kind()))
-            }
-        }
+        let has_attempts = (call.failed_at().len() as u32) < shared.settings.attempts_max;
+        let tried = TriedWorkers::of_keys(call.failed_at());
+        let has_candidates = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
+            || (self.wait_for_ready() && tried.is_empty());
+        has_attempts
+            && has_candidates
+            && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure.kind()))
     }
 }
 

@@ -6,8 +6,8 @@
 use std::{pin::pin, time::Duration};
 
 use rpcnet::{
-    __channel::{Encode, Phase, Response, UnaryCall},
-    ErrorClass, ErrorKind, RpcError,
+    __channel::{Encode, Phase, Response, UnaryCall, Verdict},
+    ErrorKind, RpcError,
 };
 use tokio::{
     task::yield_now,
@@ -19,7 +19,7 @@ use super::{
     channel::ClusterChannel,
     connection::WorkerConnection,
     hedge::{self, HedgeTimer},
-    retry_policy::{Decision, decide},
+    retry_policy::Decision,
     worker_group::{Availability, Picked},
 };
 
@@ -57,43 +57,39 @@ impl ClusterChannel {
                 }
             };
             call.timeline().sent();
-            if attempts.may_repeat {
-                call.set_stays(attempts.is_last_chance(&picked));
-            }
             let attempt = attempts.begin(&picked, false);
             let now = attempts.instant;
             let hedge = hedging.as_deref().map(|hedging| (hedging, HedgeTimer::new(hedging, call, now)));
             let nudge = hedge.map(|(_, timer)| timer.until);
-            let sent = match picked.connection.send(permit, call, &mut request, now, nudge).await {
+            let mut sent = match picked.connection.send(permit, call, &mut request, now, nudge).await {
                 Ok(sent) => sent,
                 Err(error) => {
-                    // The request was not sent.
                     attempts.withdraw(attempt);
-                    match decide(Err(error), call.is_idempotent()) {
-                        (_, Decision::Done(result)) => {
-                            let explain = |error| picked.explain(attempts.state.with_executed(error), call.timeline());
-                            return result.map_err(explain);
-                        }
-                        (_, Decision::Redispatch(error) | Decision::Retry(error)) => {
-                            attempts.on_not_sent(&picked, error)
-                        }
+                    // A request that this client cannot encode would fail for any worker.
+                    if error.kind() == ErrorKind::Serialization || Verdict::of(&error, false) == Verdict::Fail {
+                        return Err(picked.explain(attempts.state.with_executed(error), call.timeline()));
                     }
+                    attempts.on_not_sent(&picked, error);
                     continue;
                 }
             };
-            let (second, decision) = match hedge {
-                None => (None, attempt.finish(sent.await, call.is_idempotent())),
-                Some((hedging, timer)) => {
-                    let began = attempts.now;
+            let began = attempts.now;
+            let answer = match call.is_idempotent() {
+                true => sent.unless_late(picked.connection.health(), nudge).await,
+                false => Some((&mut sent).await),
+            };
+            let (second, decision) = match answer {
+                Some(answer) => (None, attempt.finish(answer, call.is_idempotent())),
+                None => {
                     let first = (&picked, attempt, sent);
-                    let ended = hedge::call(self, &mut attempts, call, &mut request, first, (hedging, timer)).await;
-                    if matches!(ended, (_, Decision::Done(Ok(_)))) {
-                        let now = self.shared().now();
-                        hedging.on_response(now, now.since(began));
-                    }
-                    ended
+                    // This future is boxed, because few calls are late, and it is large.
+                    Box::pin(hedge::call(self, &mut attempts, call, &mut request, first, hedge)).await
                 }
             };
+            if let (Some((hedging, _)), Decision::Done(Ok(_))) = (hedge, &decision) {
+                let now = self.shared().now();
+                hedging.on_response(now, now.since(began));
+            }
             let picked = second.as_ref().unwrap_or(&picked);
             if let Some(result) = attempts.apply(picked, decision) {
                 return result.map_err(|error| picked.explain(error, call.timeline()));
@@ -207,13 +203,6 @@ impl Attempts<'_> {
     /// made.
     fn apply(&mut self, picked: &Picked, decision: Decision) -> Option<Result<Response, RpcError>> {
         match decision {
-            Decision::Done(Ok(answer)) if self.may_repeat && answer.error_class() == Some(ErrorClass::Unavailable) => {
-                if let Some(error) = answer.error() {
-                    self.on_failure(picked, error);
-                }
-                // Unlike its error, the response has the metadata.
-                if self.may_retry() { None } else { Some(Ok(answer)) }
-            }
             Decision::Done(Ok(answer)) if answer.is_ok() || self.state.is_clean() && !answer.missed_deadline() => {
                 Some(Ok(answer))
             }
@@ -223,9 +212,13 @@ impl Attempts<'_> {
                 self.on_refused(picked, error);
                 None
             }
-            Decision::Retry(error) => {
+            Decision::Retry(error, answer) => {
                 self.on_failure(picked, error);
-                if self.may_retry() { None } else { self.state.take_failure().map(Err) }
+                match answer {
+                    _ if self.may_retry() => None,
+                    Some(answer) => Some(Ok(answer)),
+                    None => self.state.take_failure().map(Err),
+                }
             }
         }
     }

@@ -44,7 +44,7 @@ pub(super) struct Unconnected {
     pub(super) known: bool,
     /// The number of matching workers, whether connected or not.
     pub(super) matching: usize,
-    /// Workers whose first connection attempt, or first reconnection attempt, is in progress.
+    /// Workers that are silent, or whose first attempt to connect or to reconnect is in progress.
     pub(super) connecting: Vec<Worker>,
     /// The connection error of one of the unreachable workers, if there are any.
     pub(super) failure: Option<RpcError>,
@@ -98,9 +98,10 @@ impl Group {
                     missing_methods.add(worker.key(), &connection.missing);
                     connections.insert(worker.id(), connection);
                 }
-                ConnectionState::Idle | ConnectionState::Connecting | ConnectionState::Connected(_) => {
-                    unconnected.connecting.push(worker.clone())
-                }
+                ConnectionState::Idle
+                | ConnectionState::Connecting
+                | ConnectionState::Connected(_)
+                | ConnectionState::Silent(_) => unconnected.connecting.push(worker.clone()),
                 ConnectionState::Unreachable(error) => unconnected.failure = Some(error.clone()),
             }
         }
@@ -205,6 +206,13 @@ impl Snapshot {
         self.unconnected.availability(connected, tried)
     }
 
+    /// Returns whether a worker that has this method would get a call now, and answers.
+    pub(super) fn has_responsive_worker(&self, method: u64) -> bool {
+        let excluded = self.missing_methods.of(method);
+        let mut able = self.members.iter().filter(|member| !excluded.contains(&member.worker.key()));
+        able.any(|member| member.connection.is_open() && !member.connection.health().is_silent())
+    }
+
     /// Returns the keys of the connected workers that lack this method.
     pub(super) fn workers_without(&self, method: u64) -> &[u64] {
         self.missing_methods.of(method)
@@ -233,6 +241,12 @@ impl Snapshot {
         let others = self.members.iter().filter(move |other| other.worker.id() != picked.worker.id());
         let takers = others.filter(move |other| suitable(&other.connection));
         takers.filter(move |other| self.candidates.is_eligible(&other.worker, request))
+    }
+
+    /// Returns the same worker with the connection that has replaced the one of `picked`.
+    pub(super) fn replacement_of(&self, picked: &Picked) -> Option<Picked> {
+        let member = self.members.iter().find(|member| member.worker.id() == picked.worker.id())?;
+        (!Arc::ptr_eq(&member.connection, &picked.connection)).then(|| Arc::clone(member))
     }
 
     pub(super) fn workers(&self) -> &[Worker] {

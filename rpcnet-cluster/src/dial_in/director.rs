@@ -2,13 +2,20 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
-use rpcnet::{Context, PeerIdentity, Service};
+use parking_lot::Mutex;
+use rpcnet::{
+    __channel::{Health, LogLimit},
+    Context, PeerIdentity, Service,
+};
 use tokio::{
-    sync::watch,
-    time::{Instant, sleep_until},
+    sync::Notify,
+    time::{Instant, MissedTickBehavior, interval},
 };
 
-use super::{DialedIn, Director, DirectorServer};
+use super::{
+    DialedIn, Director, DirectorServer, LASTING_LEASE,
+    roster::{Entry, Roster},
+};
 use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 
 /// The workers that [dial in](crate::DialIn) to this process, as a [`WorkerSource`].
@@ -41,8 +48,12 @@ use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 /// # Ok(()) }
 /// ```
 ///
-/// A connection registers one worker. Its name stays taken until it disconnects, drains or [times
-/// out](Self::with_timeout).
+/// A connection registers one worker, which stays registered for as long as the connection lives, and for 1.5 s in which
+/// it can reconnect. Calls avoid it while it is silent or reconnecting, and wait if there is no other worker. The
+/// server's [`with_silence_timeout`](rpcnet::ServerConfigBuilder::with_silence_timeout) says how long it may be silent.
+///
+/// The server's interceptors see one registration for each connection. Another process can take a worker's name when the
+/// worker has disconnected, drains, or is silent for longer than its calls stay with it.
 pub struct DialInWorkers(Registry);
 
 /// A worker's request to register with [`DialInWorkers`].
@@ -60,41 +71,34 @@ pub struct Registration<'a> {
 #[derive(Clone)]
 struct Registry {
     authorize: Arc<Authorize>,
-    timeout: Duration,
-    /// Notifies its receivers only if a worker has changed, and not for each renewal.
-    workers: watch::Sender<BTreeMap<NodeId, Lease>>,
+    timeout: Option<Duration>,
+    roster: Arc<Mutex<Roster>>,
+    /// Notified after each registration.
+    changed: Arc<Notify>,
 }
 
 type Authorize = dyn Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync;
-
-struct Lease {
-    worker: WorkerInfo,
-    /// The worker's number for the connection.
-    connection: u64,
-    renewed_at: Instant,
-}
-
-impl Lease {
-    fn is_connected(&self) -> bool {
-        self.worker.dialed_in.as_ref().is_some_and(|peer| peer.0.is_connected())
-    }
-}
 
 impl DialInWorkers {
     /// Creates a source without workers.
     ///
     /// `authorize` returns the tags that a worker gets, or the reason for refusing it, which the worker logs. Tags
     /// decide which calls a worker receives, so check them, and its name, against its identity. The function also runs
-    /// for each renewal, and must not block.
+    /// twice a second for each registered worker, so that a refusal removes it. It must not block.
     pub fn new(authorize: impl Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync + 'static) -> Self {
-        Self(Registry { authorize: Arc::new(authorize), timeout: TIMEOUT, workers: watch::Sender::default() })
+        let authorize = Arc::new(authorize);
+        Self(Registry { authorize, timeout: None, roster: Arc::default(), changed: Arc::default() })
     }
 
-    /// Sets how long a worker stays listed after its last renewal (default: 1.5 s, from 300 ms to 1 h). Workers renew
-    /// three times in this time. Applies to later calls of [`service`](Self::service).
+    /// Sets how long a worker stays listed while it is silent, or after its connection has ended (from 300 ms to 1 h).
+    /// Its running calls do not start on other workers within this time. Applies to later calls of
+    /// [`service`](Self::service).
+    ///
+    /// The connection still ends after the server's
+    /// [silence timeout](rpcnet::ServerConfigBuilder::with_silence_timeout), so most directors only need that setting.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.0.timeout = timeout.clamp(3 * CHECK_INTERVAL, Duration::from_hours(1));
+        self.0.timeout = Some(timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX));
         self
     }
 
@@ -119,74 +123,71 @@ impl Director for Registry {
         let id = NodeId::new(&name).map_err(|error| format!("invalid name: {error}"))?;
         let tags = Tags::from_map(&tags).map_err(|error| format!("invalid tags: {error}"))?;
         // The first registration can overtake the hello frames of the other direction.
-        if !caller.watch_connection().wait_until_connected().await {
+        let Some(health) = caller.wait_for_connection(|_| {}).await.map(|link| Arc::clone(link.health())) else {
             return Err("the connection is closing".into());
-        }
-        let granted = (self.authorize)(&Registration { name: &name, tags: &tags, identity: call.peer_identity() });
-        let (addr, dialed_in) = (caller.peer_addr(), Some(DialedIn(caller)));
-        let worker = WorkerInfo { generation: run, dialed_in, ..WorkerInfo::new(id, addr) };
-        let mut result = Ok(self.timeout.as_millis() as u64);
-        self.workers.send_if_modified(|workers| {
-            let current = workers.get(&worker.id);
-            let is_renewal = current.is_some_and(|lease| lease.worker.dialed_in == worker.dialed_in);
-            // A worker may reach this director by several addresses. Its newest connection gets the calls.
-            let is_spare =
-                !is_renewal && current.is_some_and(|lease| lease.connection > connection && lease.is_connected());
-            match granted
-                .and_then(|tags| if is_renewal { Ok(tags) } else { check_unused(workers, &worker).map(|()| tags) })
-            {
-                Ok(_) if is_spare => false,
-                Ok(tags) => {
-                    let worker = WorkerInfo { tags, ..worker };
-                    let lease = Lease { worker: worker.clone(), connection, renewed_at: Instant::now() };
-                    workers.insert(worker.id.clone(), lease).is_none_or(|before| before.worker != worker)
-                }
-                Err(reason) => {
-                    result = Err(reason);
-                    is_renewal && workers.remove(&worker.id).is_some()
-                }
+        };
+        let identity = call.peer_identity();
+        let granted = (self.authorize)(&Registration { name: &name, tags: &tags, identity });
+        let addr = caller.peer_addr();
+        let worker = WorkerInfo { generation: run, dialed_in: Some(DialedIn(caller)), ..WorkerInfo::new(id, addr) };
+        let registered = match granted {
+            Ok(granted) => {
+                self.apply_timeout(&health);
+                let worker = WorkerInfo { tags: granted, ..worker };
+                let identity = identity.cloned();
+                let entry = Entry { worker, claimed_tags: tags, identity, connection, health, ended_at: None };
+                self.roster.lock().register(entry)
             }
-        });
-        result
+            Err(reason) => {
+                self.roster.lock().remove(&worker);
+                Err(reason)
+            }
+        };
+        self.changed.notify_one();
+        registered.map(|()| LASTING_LEASE.as_millis() as u64)
     }
 }
 
-/// Checks that a new worker shares neither its connection nor its name with another one.
-fn check_unused(workers: &BTreeMap<NodeId, Lease>, new: &WorkerInfo) -> Result<(), String> {
-    if workers.values().any(|lease| lease.worker.dialed_in == new.dialed_in) {
-        return Err("this connection has registered a worker with another name".into());
-    }
-    match workers.get(&new.id) {
-        Some(lease) if lease.worker.generation != new.generation && lease.is_connected() => {
-            Err("another worker has this name: give each worker its own name".into())
+impl Registry {
+    fn apply_timeout(&self, health: &Health) {
+        static LOG: LogLimit = LogLimit::new();
+        let Some(timeout) = self.timeout else { return };
+        health.set_tolerance(timeout);
+        if let Some(silence_timeout) = health.silence_timeout().filter(|limit| *limit < timeout)
+            && let Some(suppressed) = LOG.next_line("a silent worker is disconnected before its timeout")
+        {
+            let advice = "a silent worker is disconnected before its timeout: set `with_silence_timeout` on the server";
+            tracing::warn!(?timeout, ?silence_timeout, suppressed, "{advice}");
         }
-        _ => Ok(()),
+    }
+
+    fn review(&self) {
+        let authorize = |entry: &Entry| {
+            let name = entry.worker.id.as_str();
+            (self.authorize)(&Registration { name, tags: &entry.claimed_tags, identity: entry.identity.as_ref() })
+        };
+        self.roster.lock().review(authorize, self.timeout, Instant::now());
     }
 }
 
 impl WorkerSource for DialInWorkers {
     async fn run(self, sink: WorkerSink) {
-        let Registry { workers, timeout, .. } = self.0;
-        let (mut changes, mut check_at) = (workers.subscribe(), Instant::now());
-        changes.mark_changed();
+        let registry = self.0;
+        let mut reviews = interval(REVIEW_INTERVAL);
+        reviews.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut reported = None::<Vec<WorkerInfo>>;
         loop {
             tokio::select! {
-                _ = changes.changed() => {
-                    let list: Vec<_> = changes.borrow_and_update().values().map(|lease| lease.worker.clone()).collect();
-                    if list.is_empty() { sink.set_empty("no worker has dialed in") } else { sink.set(list) }
-                }
-                () = sleep_until(check_at) => {
-                    let now = Instant::now();
-                    // After a pause of this process, the renewals that have arrived meanwhile get time to be read.
-                    let was_paused = now > check_at + timeout / 3;
-                    check_at = now + CHECK_INTERVAL;
-                    workers.send_if_modified(|workers| {
-                        let before = workers.len();
-                        workers.retain(|_, lease| was_paused || now < lease.renewed_at + timeout);
-                        workers.len() < before
-                    });
-                }
+                () = registry.changed.notified() => {}
+                _ = reviews.tick() => registry.review(),
             }
+            let roster = registry.roster.lock();
+            let workers = || roster.workers(registry.timeout.is_none());
+            if reported.as_ref().is_some_and(|reported| workers().eq(reported)) {
+                continue;
+            }
+            let workers = reported.insert(workers().cloned().collect());
+            if workers.is_empty() { sink.set_empty("no worker has dialed in") } else { sink.set(workers.clone()) }
         }
     }
 }
@@ -197,6 +198,8 @@ impl fmt::Debug for DialInWorkers {
     }
 }
 
-const TIMEOUT: Duration = Duration::from_millis(1500);
-/// How often expired leases are removed.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const TIMEOUT_MIN: Duration = Duration::from_millis(300);
+const TIMEOUT_MAX: Duration = Duration::from_hours(1);
+
+/// How often the registrations are authorized again, and those of ended connections are removed.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,15 +1,16 @@
 //! Workers that connect to their directors, because they cannot be reached.
 //!
-//! A [`worker`] serves on the connections that it opens, and registers on each of them. The [`director`] grants a
-//! lease, which the worker renews. So a dead worker is noticed even while it gets no calls, and NATs keep their
-//! mappings.
+//! A [`worker`] serves on the connections that it opens, and registers on each of them. The [`director`] keeps it in
+//! its [`roster`] for as long as the connection lives.
 
 mod director;
+mod roster;
 mod worker;
 
 use std::{
     collections::BTreeMap,
     panic::{RefUnwindSafe, UnwindSafe},
+    time::Duration,
 };
 
 pub use director::{DialInWorkers, Registration};
@@ -20,7 +21,7 @@ pub use worker::DialIn;
 trait Director {
     /// Registers the caller as a worker, or renews its registration. `run` is a random number that identifies its
     /// process, and `connection` is higher for its newer connections. Returns the time in milliseconds for which the
-    /// registration is valid.
+    /// registration is valid, or a day if it lasts as long as the connection.
     #[rpc(idempotent, timeout = "5s")]
     async fn register(
         &self,
@@ -30,6 +31,9 @@ trait Director {
         tags: BTreeMap<String, String>,
     ) -> Result<u64, String>;
 }
+
+/// The lease of a registration that lasts as long as its connection. Older directors grant a few seconds.
+const LASTING_LEASE: Duration = Duration::from_hours(24);
 
 /// The director's client for a connection that a worker has opened.
 #[derive(Clone, Debug)]

@@ -13,13 +13,16 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rpcnet::{__channel::LogLimit, Client, ClientConfig, Metadata, Server, ServerMonitor, Target};
+use rpcnet::{
+    __channel::{Backoff, LogLimit},
+    CallError, Client, ClientConfig, Metadata, Server, ServerMonitor, Target,
+};
 use tokio::{
     task::JoinSet,
-    time::{sleep, timeout},
+    time::{Instant, sleep},
 };
 
-use super::DirectorClient;
+use super::{DirectorClient, LASTING_LEASE};
 use crate::{
     ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, client::unit, discovery::SourceStatus, environment,
 };
@@ -35,17 +38,19 @@ pub struct DialIn {
     name: String,
     config: ClientConfig,
     tags: BTreeMap<String, String>,
-    metadata: Metadata,
+    metadata: CurrentMetadata,
     directors: Vec<Target>,
     source: Option<Box<dyn FnOnce(WorkerSink) -> BoxFuture<'static, ()> + Send>>,
 }
+
+type CurrentMetadata = Box<dyn Fn() -> Metadata + Send + Sync>;
 
 impl DialIn {
     /// Describes a worker with a `name` that no other worker has. `config` contains the settings for connecting to the
     /// directors, including the worker's certificate.
     pub fn new(name: impl Into<String>, config: ClientConfig) -> Self {
-        let (tags, metadata, directors) = Default::default();
-        Self { name: name.into(), config, tags, metadata, directors, source: None }
+        let metadata = Box::new(Metadata::default);
+        Self { name: name.into(), config, tags: BTreeMap::new(), metadata, directors: Vec::new(), source: None }
     }
 
     /// Claims a tag. Each director decides whether the worker gets it.
@@ -55,8 +60,14 @@ impl DialIn {
     }
 
     /// Sets the metadata of the registrations, such as a token for the directors' interceptors (default: none).
-    pub fn with_metadata(mut self, metadata: Metadata) -> Self {
-        self.metadata = metadata;
+    pub fn with_metadata(self, metadata: Metadata) -> Self {
+        self.with_metadata_from(move || metadata.clone())
+    }
+
+    /// Sets a function that returns the metadata of each registration, such as a token that expires. The worker
+    /// registers once on each connection. The function must not block.
+    pub fn with_metadata_from(mut self, metadata: impl Fn() -> Metadata + Send + Sync + 'static) -> Self {
+        self.metadata = Box::new(metadata);
         self
     }
 
@@ -122,7 +133,7 @@ struct Worker {
     name: String,
     run: u64,
     tags: BTreeMap<String, String>,
-    metadata: Metadata,
+    metadata: CurrentMetadata,
     config: ClientConfig,
     server: ServerMonitor,
     status: Arc<Status>,
@@ -151,54 +162,60 @@ impl Status {
 impl Worker {
     /// Serves one director. Never returns.
     async fn serve(self: Arc<Self>, target: Target) {
-        let mut client = None;
+        let client = self.server.start_client(target.clone(), self.config.clone());
         tokio::select! {
-            () = async { self.stay_registered(&target, client.insert(self.connect(&target).await)).await } => {}
+            () = self.register_on_each_connection(&target, &client) => {}
             () = self.server.draining() => {}
         }
         // The client stays alive for the calls in flight.
         pending().await
     }
 
-    async fn connect(&self, target: &Target) -> Client {
-        loop {
-            match self.server.connect(target.clone(), self.config.clone()).await {
-                Ok(client) => return client,
-                Err(error) => sleep(self.on_failure(target, &error)).await,
+    async fn register_on_each_connection(&self, target: &Target, client: &Client) {
+        while let Some(connection) = client.wait_for_connection(|error| self.on_failure(target, error)).await {
+            let drained = connection.drained();
+            // A draining connection closes when its last reference is dropped.
+            drop(connection);
+            tokio::select! {
+                biased;
+                reason = drained => *self.status.last_failure.lock() = Some(format!("{target}: {reason}")),
+                () = self.stay_registered(target, client) => {}
             }
         }
     }
 
+    /// Registers on the current connection, and renews the registration if the director needs that. Never returns.
     async fn stay_registered(&self, target: &Target, client: &Client) {
-        let director = DirectorClient::new(client.clone()).with_metadata(self.metadata.clone());
-        let (mut connection, mut accepted) = (client.watch_connection(), None);
-        let next_number = || self.status.connections.fetch_add(1, Ordering::Relaxed);
-        let mut number = next_number();
+        let number = self.status.connections.fetch_add(1, Ordering::Relaxed);
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let mut lease = None::<Lease>;
         loop {
-            let pause = match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
+            let director = DirectorClient::new(client.clone()).with_metadata((self.metadata)());
+            match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
                 Ok(lease_ms) => {
-                    if accepted.replace(Arc::clone(&self.status.accepted)).is_none() {
+                    let duration = Duration::from_millis(lease_ms).min(LASTING_LEASE);
+                    let _accepted = Arc::clone(&self.status.accepted);
+                    if lease.replace(Lease { _accepted, ends_at: Instant::now() + duration }).is_none() {
                         tracing::info!(director = %target, worker = self.name, "registered with a director");
                     }
-                    Duration::from_millis(lease_ms / 3).max(RENEWAL_INTERVAL_MIN)
+                    if duration == LASTING_LEASE {
+                        return pending().await;
+                    }
+                    backoff.reset();
+                    sleep((duration / RENEWALS_PER_LEASE).max(RENEWAL_INTERVAL_MIN)).await;
                 }
                 Err(error) => {
-                    accepted = None;
-                    self.on_failure(target, &error)
+                    let is_refused = matches!(error, CallError::Application(_));
+                    lease.take_if(|lease| is_refused || Instant::now() >= lease.ends_at);
+                    self.on_failure(target, &error);
+                    sleep(backoff.next(Duration::ZERO, unit()).idle).await;
                 }
-            };
-            // A registration belongs to its connection, so a new connection needs one at once.
-            if let Ok(state) = timeout(pause, connection.changed()).await {
-                let Some(state) = state else { return };
-                accepted = accepted.filter(|_| state.is_connected());
-                number = next_number();
             }
         }
     }
 
-    /// Reports a failure, and returns the pause before the next attempt. It is random, because all workers lose a
-    /// director at the same time.
-    fn on_failure(&self, target: &Target, error: &dyn fmt::Display) -> Duration {
+    /// Reports a failure to connect or to register.
+    fn on_failure(&self, target: &Target, error: &dyn fmt::Display) {
         static LOG: LogLimit = LogLimit::new();
         let error = error.to_string().replace(char::is_control, " ");
         if let Some(suppressed) = LOG.next_line("cannot register with a director") {
@@ -206,8 +223,13 @@ impl Worker {
         }
         *self.status.last_failure.lock() = Some(format!("{target}: {error}"));
         self.status.source.request_refresh();
-        RETRY_INTERVAL.mul_f64(0.5 + unit())
     }
+}
+
+/// A registration that a director has accepted.
+struct Lease {
+    _accepted: Arc<()>,
+    ends_at: Instant,
 }
 
 impl fmt::Debug for DialIn {
@@ -216,6 +238,8 @@ impl fmt::Debug for DialIn {
     }
 }
 
-/// The average pause after a failed attempt to connect or to register.
-const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The range of the pauses after failed registrations.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+const RENEWALS_PER_LEASE: u32 = 3;
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(100);

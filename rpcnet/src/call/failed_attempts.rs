@@ -1,6 +1,6 @@
-//! Decides whether a call may be retried, based on its failed attempts.
+//! Counts the failed attempts of a call, and tells whether one of them may have run.
 
-use super::Response;
+use super::{Response, Verdict};
 use crate::{Executed, RpcError};
 
 /// The failed attempts of one call.
@@ -9,6 +9,8 @@ use crate::{Executed, RpcError};
 pub struct FailedAttempts {
     /// The number of attempts whose handler may have run.
     unanswered: u32,
+    /// The number of retries that [`FailedAttempts::permit`] has permitted.
+    retries: u32,
 }
 
 impl FailedAttempts {
@@ -17,17 +19,23 @@ impl FailedAttempts {
         self.unanswered += u32::from(executed != Executed::No);
     }
 
-    /// Returns whether the call may be sent again after `error`. The error must have been [recorded](Self::record).
+    /// Returns whether no attempt may have run.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.unanswered == 0
+    }
+
+    /// Returns whether a client with one server may follow `verdict`, and counts the retry.
     ///
-    /// A call whose handler never ran can be retried until its deadline. The number of these retries is not limited,
-    /// because each of them needs a new connection, and the backoff limits how often connections are opened. A call
-    /// that may have run is retried only if its method is idempotent, and at most [`RETRIES_MAX`] times, because a
-    /// request that crashes its server must not crash all servers.
-    pub(crate) fn may_retry(&self, error: &RpcError, idempotent: bool) -> bool {
-        match error.executed() {
-            Executed::No => true,
-            Executed::Maybe => idempotent && self.unanswered <= RETRIES_MAX,
-            Executed::Yes => false,
+    /// A call is resent until its deadline, because each time needs a new connection, and the backoff limits how often
+    /// connections are opened. Retries are limited, because a request that crashes its server must not do so forever.
+    pub(crate) fn permit(&mut self, verdict: Verdict) -> bool {
+        match verdict {
+            Verdict::Resend => true,
+            Verdict::Retry if self.retries < RETRIES_MAX => {
+                self.retries += 1;
+                true
+            }
+            Verdict::Retry | Verdict::Fail => false,
         }
     }
 
@@ -51,7 +59,7 @@ impl FailedAttempts {
     }
 }
 
-/// The maximum number of retries of an idempotent call that may have run.
+/// The maximum number of retries of a call.
 const RETRIES_MAX: u32 = 2;
 
 #[cfg(test)]
@@ -67,7 +75,7 @@ mod tests {
 
     fn retries(attempts: &mut FailedAttempts, executed: Executed, idempotent: bool) -> bool {
         attempts.record(executed);
-        attempts.may_retry(&lost(executed), idempotent)
+        attempts.permit(Verdict::of(&lost(executed), idempotent))
     }
 
     #[test]

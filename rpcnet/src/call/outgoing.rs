@@ -1,19 +1,13 @@
 //! Calls as a client describes them to a channel: method, deadline and metadata.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
-    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, method_id, signature::Signature,
-    timeline::Timeline,
+    CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, Verdict, method_id,
+    signature::Signature, timeline::Timeline,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -38,7 +32,6 @@ pub struct UnaryCall {
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
     pub(crate) idempotent: bool,
-    pub(crate) stays: Stays,
 }
 
 /// A call with a stream of requests, of responses, or both.
@@ -64,9 +57,7 @@ pub struct StreamingCall {
     pub(crate) start_deadline: Instant,
     /// If the handler sends a single response, the maximum time between the last request and this response.
     response_timeout: Duration,
-    idempotent: bool,
-    /// Whether the current attempt waits for a silent server even if the call is idempotent.
-    pub(crate) stays: bool,
+    pub(crate) idempotent: bool,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
     /// know whether the handler has started.
     pub(crate) has_single_response: bool,
@@ -129,17 +120,6 @@ impl Encode for Raw {
     }
 }
 
-/// Whether the current attempt of a call waits for a silent server even if the call is idempotent.
-#[derive(Debug, Default)]
-pub(crate) struct Stays(AtomicBool);
-
-/// A copy of a call has attempts of its own.
-impl Clone for Stays {
-    fn clone(&self) -> Self {
-        Self::default()
-    }
-}
-
 impl UnaryCall {
     /// Describes a raw call to the method `name`.
     pub fn raw(name: &str, timeout: Duration, idempotent: bool) -> Self {
@@ -166,7 +146,6 @@ impl UnaryCall {
             encoding,
             interceptors: None,
             idempotent: method.is_some_and(Method::is_idempotent),
-            stays: Stays::default(),
         }
     }
 
@@ -199,16 +178,6 @@ impl UnaryCall {
     /// Returns the deadline.
     pub fn deadline(&self) -> Instant {
         self.deadline
-    }
-
-    /// Sets whether the next attempt waits for a silent server, because the call has no other one.
-    pub fn set_stays(&self, stays: bool) {
-        self.stays.0.store(stays, Ordering::Relaxed);
-    }
-
-    /// Returns whether the next attempt should end if its server is silent and there is another one.
-    pub(crate) fn can_move(&self) -> bool {
-        self.idempotent && !self.stays.0.load(Ordering::Relaxed)
     }
 
     /// Returns whether the method is idempotent, so that a call that may have run can be retried.
@@ -262,7 +231,6 @@ impl StreamingCall {
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
             idempotent: method.is_some_and(Method::is_idempotent),
-            stays: false,
             has_single_response: false,
             keeps_request: false,
             attempts: FailedAttempts::default(),
@@ -323,11 +291,6 @@ impl StreamingCall {
         self.keeps_request && self.idempotent
     }
 
-    /// See [`UnaryCall::set_stays`].
-    pub fn set_stays(&mut self, stays: bool) {
-        self.stays = stays;
-    }
-
     /// Returns the number of attempts so far.
     pub fn attempt_count(&self) -> u32 {
         self.attempt_count
@@ -363,21 +326,26 @@ impl StreamingCall {
         self.last_error = Some(error.clone());
     }
 
-    /// Prepares a call whose stream had started to be sent again. Its failed attempts are forgotten if the last one has
-    /// delivered an item, or has outlasted the time for starting a stream.
-    pub(crate) fn restart(&mut self, has_progress: bool) {
-        let now = Instant::now();
-        if has_progress || now >= self.start_deadline {
-            self.attempts = FailedAttempts::default();
-            self.failed_at.clear();
-        }
-        self.start_deadline =
-            self.deadline.unwrap_or(now + TIMEOUT_MAX).min(now + self.response_timeout.min(TIMEOUT_MAX));
+    /// Returns a copy for an attempt beside the current one, whose server is silent. Returns `None` if the call has no
+    /// attempts left.
+    pub(crate) fn beside(&self) -> Option<Self> {
+        let mut call = self.clone();
+        // The silent server has not failed the call, and can take it on a new connection.
+        call.failed_at.pop();
+        call.attempts.record(Executed::Maybe);
+        call.attempts.permit(Verdict::Retry).then_some(call)
     }
 
-    /// Returns whether a client that is connected to a single server may send the call again after `error`.
-    pub(crate) fn may_retry(&self, error: &RpcError) -> bool {
-        self.attempts.may_retry(error, self.is_repeatable())
+    /// Returns a new call with the same deadline and metadata. This call must not have been made.
+    pub(crate) fn again(&self) -> Self {
+        let now = Instant::now();
+        let start_deadline = now + self.response_timeout.min(TIMEOUT_MAX);
+        Self {
+            timeline: Timeline::new(now),
+            messages: CountedMessages::default(),
+            start_deadline: self.deadline.map_or(start_deadline, |deadline| deadline.min(start_deadline)),
+            ..self.clone()
+        }
     }
 
     /// Returns the time until the deadline in milliseconds, as sent in the request header, or `None` if the deadline

@@ -23,6 +23,7 @@ macro_rules! by_carrier {
     };
 }
 
+mod counter;
 mod errors;
 pub(crate) mod frames;
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::{
 
 use tokio::sync::Notify;
 
+use super::counter::Counter;
 use crate::{ErrorKind, Executed, RpcError, sys::uptime};
 
 /// The state of a network path.
@@ -28,7 +29,9 @@ pub(crate) struct Path {
     smoothed_rtt_us: AtomicU32,
     min_rtt_us: AtomicU32,
     /// The number of packets received from the peer.
-    heard: AtomicU32,
+    heard: Counter,
+    /// How often the data of streams has been sent or received. Pings and acknowledgements do not count.
+    traffic: Counter,
     /// The number of packets sent to the peer.
     sent: AtomicU32,
     /// The number of stream bytes sent, without retransmissions.
@@ -75,7 +78,13 @@ impl Path {
 
     /// Records a received packet. May only be called by the endpoint's task.
     pub(crate) fn record_received(&self) {
-        self.heard.store(self.heard.load(Ordering::Relaxed).wrapping_add(1), Ordering::Relaxed);
+        self.heard.increment();
+    }
+
+    /// Records that the data of a stream was received. May only be called by the endpoint's task.
+    #[inline]
+    pub(crate) fn record_traffic(&self) {
+        self.traffic.increment();
     }
 
     /// Records that a packet was sent or received at `time` by the endpoint's clock. May only be called by the
@@ -131,7 +140,28 @@ impl Path {
 
     /// Returns the number of packets received. Wraps around.
     pub(crate) fn heard(&self) -> u32 {
-        self.heard.load(Ordering::Relaxed)
+        self.heard.get()
+    }
+
+    /// Waits until [`Path::heard`] differs from `heard`. See [`Counter::changed_from`].
+    pub(crate) async fn heard_after(&self, heard: u32) {
+        self.heard.changed_from(heard).await;
+    }
+
+    /// Returns a number that changes when the data of a stream is sent or received.
+    pub(crate) fn traffic(&self) -> u32 {
+        self.traffic.get()
+    }
+
+    /// Waits until [`Path::traffic`] differs from `traffic`. See [`Counter::changed_from`].
+    pub(crate) async fn traffic_after(&self, traffic: u32) {
+        self.traffic.changed_from(traffic).await;
+    }
+
+    /// Returns the idle timeout on which both ends have agreed, if it is known.
+    pub(crate) fn idle_timeout(&self) -> Option<Duration> {
+        let milliseconds = self.idle_timeout_ms.load(Ordering::Relaxed);
+        (milliseconds > 0).then(|| Duration::from_millis(milliseconds.into()))
     }
 
     /// Records a sent packet. May only be called by the endpoint's task.
@@ -142,6 +172,7 @@ impl Path {
     /// Adds to the number of stream bytes sent, without retransmissions. May only be called by the endpoint's task.
     pub(crate) fn record_stream_bytes(&self, bytes: usize) {
         self.stream_bytes.store(self.stream_bytes.load(Ordering::Relaxed).wrapping_add(bytes), Ordering::Relaxed);
+        self.traffic.increment();
     }
 
     /// Returns the number of stream bytes sent, which wraps around. If the flow-control window is full, it grows only

@@ -5,7 +5,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use super::{Channel, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     RpcError,
-    call::{Encode, Response, StreamingCall, UnaryCall},
+    call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Next, Success},
 };
 
@@ -37,8 +37,12 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         streams
     }
 
-    fn should_retry(&self, call: &StreamingCall, error: &RpcError) -> bool {
-        self.channel.should_retry(call, error)
+    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
+        self.channel.may_repeat(call, error, verdict)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.channel.is_closed()
     }
 
     fn is_available(&self, call: &StreamingCall) -> bool {

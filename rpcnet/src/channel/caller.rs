@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 use super::{
     Channel, RawResponseStream, StreamingCallResult,
     intercepted::{intercept_response, intercept_responses},
-    resume::Resumer,
+    resume::{Resumer, TypedPosition},
     streaming::{bidirectional, client_streaming, server_streaming},
 };
 use crate::{
@@ -122,15 +122,14 @@ impl<C: Channel> Caller<C> {
         let caller = self.clone();
         async move {
             let (call, first) = caller.typed_call::<S, METHOD>(&arguments)?;
-            let (waiting, mut started) = (WaitingCall::streaming(&call), None);
-            let (channel, name, slot) = (&caller.channel, S::DESCRIPTOR.full_name().into(), &mut started);
-            let start = move |call| server_streaming(channel, name, { slot }.insert(call), first);
-            let responses = intercept_responses(channel, call, start).await;
+            let waiting = WaitingCall::streaming(&call);
+            let name = S::DESCRIPTOR.full_name();
+            let position = TypedPosition { names: S::DESCRIPTOR.arguments(), arguments, advance };
+            let resumer = Box::new(Resumer::new(caller.channel.clone(), name.into(), call.clone(), position));
+            let start = |call| server_streaming(&caller.channel, name.into(), call, first);
+            let responses = intercept_responses(&caller.channel, call, start).await;
             let responses = waiting.end_with(responses).await;
-            let responses = caller.typed_stream::<S, METHOD>(responses)?;
-            // Interceptors can respond without making the call.
-            let Some(call) = started else { return Ok(responses) };
-            Ok(responses.with_resume(Box::new(Resumer::new(caller.channel, S::DESCRIPTOR, call, arguments, advance))))
+            Ok(caller.typed_stream::<S, METHOD>(responses)?.with_resume(resumer))
         }
     }
 

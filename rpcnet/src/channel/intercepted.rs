@@ -17,7 +17,7 @@ use tokio::time::{sleep_until, timeout_at};
 use super::{Channel, RawResponseStream, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     Executed, RpcError,
-    call::{Encode, Phase, Response, StreamingCall, UnaryCall, debug_fields, expired_in_interceptor},
+    call::{Encode, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
 };
@@ -67,8 +67,12 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         self.channel.streaming(call, first).await
     }
 
-    fn should_retry(&self, call: &StreamingCall, error: &RpcError) -> bool {
-        self.channel.should_retry(call, error)
+    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
+        self.channel.may_repeat(call, error, verdict)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.channel.is_closed()
     }
 
     fn is_available(&self, call: &StreamingCall) -> bool {

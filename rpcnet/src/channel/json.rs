@@ -1,12 +1,17 @@
 //! Calls with JSON text instead of typed values.
 
-use std::{sync::Once, time::Duration};
+use std::{
+    sync::{Arc, Once},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
 use super::{
     Caller, Channel, ResponseStream,
     intercepted::{intercept_response, intercept_responses},
+    json_position::{JsonArguments, ResumeOptions},
+    resume::Resumer,
     streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
 };
 use crate::{
@@ -63,6 +68,8 @@ use crate::{
 pub struct JsonClient<C> {
     caller: Caller<C>,
     convert_error: fn(RpcError) -> CallError<String>,
+    is_idempotent: bool,
+    resume: Option<Arc<ResumeOptions>>,
 }
 
 /// A stream of JSON texts.
@@ -71,7 +78,7 @@ pub type JsonStream = ResponseStream<String, String>;
 impl<C: Channel> JsonClient<C> {
     /// Creates a client that makes its calls over `channel`, such as a [`Client`](crate::Client).
     pub fn new(channel: C) -> Self {
-        Self { caller: Caller::new(channel), convert_error: json_error }
+        Self { caller: Caller::new(channel), convert_error: json_error, is_idempotent: false, resume: None }
     }
 
     /// Returns a client that reports the handler's errors as [`CallError::Rpc`], which keeps their
@@ -92,19 +99,34 @@ impl<C: Channel> JsonClient<C> {
     /// Timeouts that are set in the trait do not apply.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { caller: self.caller.with_timeout(timeout), ..*self }
+        Self { caller: self.caller.with_timeout(timeout), ..self.clone() }
     }
 
     /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {
-        Self { caller: self.caller.with_metadata(metadata), ..*self }
+        Self { caller: self.caller.with_metadata(metadata), ..self.clone() }
     }
 
     /// Returns a client that stores the metadata of each response in `metadata`.
     #[must_use]
     pub fn with_response_metadata(&self, metadata: &CapturedMetadata) -> Self {
-        Self { caller: self.caller.with_response_metadata(metadata), ..*self }
+        Self { caller: self.caller.with_response_metadata(metadata), ..self.clone() }
+    }
+
+    /// Returns a client for methods that are `idempotent`, or are not (default: not). It retries their calls like a typed
+    /// client.
+    #[must_use]
+    pub fn with_idempotent(&self, is_idempotent: bool) -> Self {
+        Self { is_idempotent, ..self.clone() }
+    }
+
+    /// Returns a client for methods with the option [`resume`](macro@crate::service#resumable-streams), which names
+    /// `argument`, and optionally a `cursor`. It resumes their streams like a typed client.
+    #[must_use]
+    pub fn with_resume(&self, argument: &str, cursor: Option<&str>) -> Self {
+        let options = ResumeOptions { argument: argument.to_owned(), cursor: cursor.map(str::to_owned) };
+        Self { is_idempotent: true, resume: Some(Arc::new(options)), ..self.clone() }
     }
 
     /// Calls a unary method, such as `Greeting.greet`, and returns its value.
@@ -120,7 +142,8 @@ impl<C: Channel> JsonClient<C> {
     pub async fn unary(&self, method: &str, arguments: impl Into<String>) -> Result<String, CallError<String>> {
         let timeout = self.caller.timeout.unwrap_or_else(|| self.caller.channel.default_timeout());
         CapturedMetadata::store(&self.caller.response_metadata, None);
-        let call = UnaryCall::new(Callee::named(method, Encoding::Json), timeout, self.caller.metadata.clone());
+        let mut call = UnaryCall::new(Callee::named(method, Encoding::Json), timeout, self.caller.metadata.clone());
+        call.idempotent = self.is_idempotent;
         let response = self.caller.channel.unary(&call, Raw(arguments.into().into())).await.and_then(|response| {
             CapturedMetadata::store(&self.caller.response_metadata, response.metadata.as_deref());
             response.into_result()
@@ -143,10 +166,19 @@ impl<C: Channel> JsonClient<C> {
         method: &str,
         arguments: impl Into<String>,
     ) -> Result<JsonStream, CallError<String>> {
-        let arguments = arguments.into().into_bytes();
-        let start = |call| server_streaming(&self.caller.channel, method.to_owned().into(), call, arguments);
-        let items = intercept_responses(&self.caller.channel, self.streaming_call(method), start).await;
-        ResponseStream::new(items, response_text, 0, self.convert_error)
+        let channel = &self.caller.channel;
+        let arguments = arguments.into();
+        let call = self.streaming_call(method);
+        let position = self.resume.as_ref().and_then(|options| JsonArguments::new(&arguments, options));
+        let resumer = position.map(|at| Resumer::new(channel.clone(), method.to_owned().into(), call.clone(), at));
+        let resumer = resumer.map(Box::new);
+        let start = |call| server_streaming(channel, method.to_owned().into(), call, arguments.into_bytes());
+        let items = intercept_responses(channel, call, start).await;
+        let items = ResponseStream::new(items, response_text, 0, self.convert_error)?;
+        Ok(match resumer {
+            Some(resumer) => items.with_resume(resumer),
+            None => items,
+        })
     }
 
     /// Calls a method that takes a stream of requests, and returns its value.
@@ -194,7 +226,9 @@ impl<C: Channel> JsonClient<C> {
     }
 
     fn streaming_call(&self, method: &str) -> StreamingCall {
-        self.caller.streaming_call(Callee::named(method, Encoding::Json))
+        let mut call = self.caller.streaming_call(Callee::named(method, Encoding::Json));
+        call.idempotent = self.is_idempotent;
+        call
     }
 }
 

@@ -5,9 +5,13 @@
 
 mod attempts;
 mod caller;
+#[cfg(feature = "json")]
+mod encoded;
 mod intercepted;
 #[cfg(feature = "json")]
 mod json;
+#[cfg(feature = "json")]
+mod json_position;
 mod pump;
 mod receiver;
 mod responses;
@@ -19,9 +23,13 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
+#[cfg(feature = "json")]
+pub use encoded::{NextRequest, call_encoded_stream};
 pub use intercepted::InterceptedChannel;
 #[cfg(feature = "json")]
 pub use json::{JsonClient, JsonStream};
+#[cfg(feature = "json")]
+pub use json_position::JsonPosition;
 use pump::{RequestError, pump};
 pub use receiver::{ResponseReceiver, StreamObserver};
 pub(crate) use receiver::{ResponseSource, StreamConnection};
@@ -30,7 +38,7 @@ pub use sink::RequestSink;
 
 use crate::{
     RpcError,
-    call::{Encode, Response, StreamingCall, UnaryCall},
+    call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
 };
 
@@ -55,10 +63,17 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
         first: Option<&[u8]>,
     ) -> impl Future<Output = Result<(RequestSink, ResponseReceiver), RpcError>> + Send;
 
-    /// Returns whether to retry a streaming call that has failed with `error` before its response started.
+    /// Returns whether the channel can follow `verdict` for a streaming call that has failed with `error` before its
+    /// response started.
     #[doc(hidden)]
-    fn should_retry(&self, call: &StreamingCall, error: &RpcError) -> bool {
-        let _ = (call, error);
+    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
+        let _ = (call, error, verdict);
+        false
+    }
+
+    /// Returns whether all further calls will fail.
+    #[doc(hidden)]
+    fn is_closed(&self) -> bool {
         false
     }
 

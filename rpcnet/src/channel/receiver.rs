@@ -7,7 +7,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 
 use crate::{
     RpcError,
@@ -19,6 +18,7 @@ use crate::{
     codec::{Body, BodyBuilder},
     interceptors::Attempt,
     proto::{Fields, FrameKind, FrameReader, HEADER_BYTES, Piece, ProtocolError, ResponseHead, Status, read_started},
+    session::calling::Health,
 };
 
 /// The source of a call's response frames. Dropping it stops the responses.
@@ -39,8 +39,7 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// Prevents new calls on the connection. Calls in flight continue.
     fn drain(&self);
 
-    /// Returns a future that waits until the connection accepts no new calls, and returns the reason.
-    fn drained(&self) -> BoxFuture<'static, RpcError>;
+    fn health(&self) -> &Arc<Health>;
 
     /// Closes the connection.
     fn close(&self, error: &RpcError);
@@ -51,12 +50,6 @@ pub(crate) trait StreamConnection: Send + Sync {
 
     /// Sets the memory of the incomplete message. Fails if the peer may not use as much.
     fn reserve(&mut self, bytes: usize) -> Result<(), RpcError>;
-
-    /// Records that the response has begun, so that the call cannot move any more.
-    fn on_started(&mut self);
-
-    /// Returns an error when the call should stop waiting for a silent server.
-    fn poll_abandoned(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError>;
 }
 
 /// The next part of a response.
@@ -158,10 +151,10 @@ impl ResponseReceiver {
         CalledServer { name, addr, timeline: call.timeline.clone() }
     }
 
-    /// See [`StreamConnection::drained`]. Returns `None` for an in-process call.
-    pub(super) fn drained(&self) -> Option<BoxFuture<'static, RpcError>> {
+    /// Returns the health of the connection, or `None` for an in-process call.
+    pub(super) fn health(&self) -> Option<Arc<Health>> {
         let ResponseSource::Stream { connection, .. } = &self.source else { return None };
-        Some(connection.drained())
+        Some(Arc::clone(connection.health()))
     }
 
     /// Returns the next event. Must not be called again after [`ResponseEvent::End`] or an error.
@@ -255,9 +248,6 @@ impl ResponseReceiver {
         match piece.kind {
             FrameKind::Started if self.end.is_none() && !self.has_started => {
                 self.has_started = true;
-                if let ResponseSource::Stream { connection, .. } = &mut self.source {
-                    connection.on_started();
-                }
                 let fields = read_started(piece.payload).map_err(|error| self.source.protocol_error(error))?;
                 Ok(Some(ResponseEvent::Started(fields)))
             }
@@ -290,10 +280,7 @@ impl ResponseReceiver {
 impl ResponseSource {
     fn poll_chunk(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         match self {
-            Self::Stream { stream, connection } => match stream.poll_receive(cx) {
-                Poll::Pending => connection.poll_abandoned(cx).map(Err),
-                received => received.map_err(|error| connection.explain(error)),
-            },
+            Self::Stream { stream, connection } => stream.poll_receive(cx).map_err(|error| connection.explain(error)),
             Self::InProcess(handler) => Queue::poll_next(&handler.responses, cx).map(Option::transpose),
         }
     }

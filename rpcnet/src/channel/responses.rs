@@ -139,11 +139,6 @@ impl RawResponseStream {
         self
     }
 
-    /// Takes over the call of `next`. The interceptors of this stream continue.
-    pub(super) fn continue_with(&mut self, next: Self) {
-        (self.server, self.active) = (next.server, next.active);
-    }
-
     /// Adds the method and the server to an error.
     fn in_call(&self, error: RpcError) -> RpcError {
         let error = error.in_call(self.method.clone());
@@ -186,7 +181,7 @@ impl RawResponseStream {
     }
 
     /// Returns the next item without copying it.
-    fn poll_body(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
+    pub(super) fn poll_body(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
         let was_active = self.active.is_some();
         let item = self.poll_item(cx);
         self.intercept(item, was_active, cx)
@@ -210,7 +205,7 @@ impl RawResponseStream {
         Poll::Ready(result.err().map(|error| Err(self.in_call(error))))
     }
 
-    pub(super) fn poll_item(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
+    fn poll_item(&mut self, cx: &mut task::Context<'_>) -> PolledItem {
         loop {
             let Some(active) = &mut self.active else {
                 return Poll::Ready(None);
@@ -292,8 +287,9 @@ impl fmt::Debug for RawResponseStream {
 ///
 /// # Resuming
 ///
-/// If the method has the option [`resume`](macro@crate::service#resumable-streams), a lost connection or a server that
-/// shuts down does not end the stream. It continues on another connection, after the last item that it has returned.
+/// If the method has the option [`resume`](macro@crate::service#resumable-streams), the stream lasts until its deadline,
+/// a permanent error or the closing of its client. After a lost connection or an outage of any length, it continues
+/// with a new call, after the last item that it has returned.
 ///
 /// # Loops
 ///
@@ -343,7 +339,7 @@ impl<T, E> ResponseStream<T, E> {
         Self { resume: Some(Mutex::new(resume)), ..self }
     }
 
-    /// Returns how often the stream has continued on another connection.
+    /// Returns how often the stream has continued with a new call.
     pub fn resumptions(&self) -> u32 {
         self.resumptions
     }
@@ -367,9 +363,7 @@ impl<T, E> ResponseStream<T, E> {
             self.resumptions = self.resumptions.saturating_add(1);
             self.lists = ReceivedLists::default();
         });
-        let has_ended = matches!(item, Poll::Ready(None | Some(Err(_))));
-        let item = self.raw.intercept(item, true, cx);
-        if has_ended || matches!(item, Poll::Ready(None | Some(Err(_)))) {
+        if matches!(item, Poll::Ready(None | Some(Err(_)))) {
             self.resume = None;
         }
         item

@@ -1,24 +1,31 @@
 //! Continues a stream of responses on another connection.
 //!
-//! The client keeps the arguments, and updates one of them for each item that the caller receives. Servers keep no
-//! state, and see an ordinary call. The interceptors of the call see one stream, and interceptors of attempts see each
-//! part.
+//! The client keeps the arguments, and updates one of them for each item that the caller receives. Each resumption is an
+//! ordinary call, for servers and for interceptors.
 
 use std::{
-    mem,
+    borrow::Cow,
+    future::pending,
     task::{self, Poll, ready},
     time::Duration,
 };
 
 use futures::future::BoxFuture;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     Channel, RawResponseStream,
+    intercepted::intercept_responses,
     responses::{Active, PolledItem},
-    streaming::server_streaming,
+    streaming::{AVAILABILITY_CHECK_INTERVAL, server_streaming},
 };
-use crate::{ErrorKind, Executed, Method, RpcError, call::StreamingCall, codec::Arguments, proto::Encoding};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    call::{StreamingCall, deadline_exceeded, retry::resumes},
+    client::Backoff,
+    codec::Arguments,
+    proto::Encoding,
+};
 
 /// An argument that counts the items of a stream.
 #[diagnostic::on_unimplemented(
@@ -72,12 +79,40 @@ impl<F: Clone> ResumeCursor<F> for Option<F> {
     }
 }
 
+/// The arguments of a resumable stream with items of the type `T`.
+pub(super) trait Position<T>: Send {
+    /// Records that the caller has received `item`. Returns `false` if the arguments cannot express the next position.
+    fn advance(&mut self, item: &T) -> bool;
+
+    /// Returns the request with which the stream continues.
+    fn request(&self) -> Result<Vec<u8>, RpcError>;
+}
+
+/// The arguments of a generated client.
+pub(super) struct TypedPosition<A, T> {
+    pub(super) names: &'static [&'static str],
+    pub(super) arguments: A,
+    pub(super) advance: fn(&mut A, &T) -> bool,
+}
+
+impl<A: Arguments, T> Position<T> for TypedPosition<A, T> {
+    fn advance(&mut self, item: &T) -> bool {
+        (self.advance)(&mut self.arguments, item)
+    }
+
+    fn request(&self) -> Result<Vec<u8>, RpcError> {
+        let mut request = Vec::new();
+        self.arguments.encode(self.names, Encoding::MessagePack, &mut request)?;
+        Ok(request)
+    }
+}
+
 /// A [`Resumer`] for items of the type `T`.
 pub(super) trait Resume<T>: Send {
     /// Records that the caller has received `item`.
     fn advance(&mut self, item: &T);
 
-    /// Returns the next item of `stream`, whose call it replaces if necessary. Calls `on_resumed` in that case.
+    /// Returns the next item of `stream`, which it replaces if necessary. Calls `on_resumed` in that case.
     fn poll_item(
         &mut self,
         stream: &mut RawResponseStream,
@@ -86,87 +121,117 @@ pub(super) trait Resume<T>: Send {
     ) -> PolledItem;
 }
 
-/// The state for sending a call again.
-pub(super) struct Resumer<C, A, T> {
+/// The state for making the next call of a stream.
+pub(super) struct Resumer<C, P> {
     channel: C,
-    method: &'static Method,
+    method: Cow<'static, str>,
+    /// The first call, before interceptors have seen it.
     call: StreamingCall,
-    arguments: A,
-    /// Updates the arguments for an item. Returns `false` if they cannot express the next position.
-    advance: fn(&mut A, &T) -> bool,
-    has_position: bool,
-    /// Whether the current attempt has delivered an item.
-    has_progress: bool,
+    /// `None` if the arguments cannot express the position.
+    position: Option<P>,
+    backoff: Backoff,
+    /// When the latest call has started.
+    called_at: Instant,
     step: Step,
 }
 
 enum Step {
     /// The stream has not had to wait for an item yet.
     Reading,
-    /// The future returns the reason to move once the server is leaving and another one is available.
-    Watching(BoxFuture<'static, RpcError>),
-    /// The next attempt is starting. If the previous one is alive, it is paused, and continues if the start fails.
-    Starting(BoxFuture<'static, Result<(RawResponseStream, StreamingCall), RpcError>>, Option<Box<Active>>),
+    /// The future completes when the server is leaving or overdue, and another one is available.
+    Watching(BoxFuture<'static, ()>),
+    /// The next call is starting. If the previous one is alive, it is paused, and continues if the start fails.
+    Starting(BoxFuture<'static, Result<RawResponseStream, RpcError>>, Option<Box<Active>>),
 }
 
-impl<C: Channel, A: Arguments, T> Resumer<C, A, T> {
-    pub(super) fn new(
-        channel: C,
-        method: &'static Method,
-        call: StreamingCall,
-        arguments: A,
-        advance: fn(&mut A, &T) -> bool,
-    ) -> Self {
-        Self { channel, method, call, arguments, advance, has_position: true, has_progress: false, step: Step::Reading }
+impl<C: Channel, P> Resumer<C, P> {
+    pub(super) fn new(channel: C, method: Cow<'static, str>, call: StreamingCall, position: P) -> Self {
+        let backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+        Self {
+            channel,
+            method,
+            call,
+            position: Some(position),
+            backoff,
+            called_at: Instant::now(),
+            step: Step::Reading,
+        }
     }
 
-    /// Starts the next attempt, if the channel permits it. `reason` is the problem of the current one.
-    fn restart(&mut self, stream: &mut RawResponseStream, reason: &RpcError) -> bool {
-        let (mut call, mut request) = (self.call.clone(), Vec::new());
-        let is_draining = reason.kind() == ErrorKind::Draining;
-        // For the channel, this is a lost attempt of an idempotent call. Moving from a draining server is no retry.
-        let failure = match is_draining {
-            true => reason.clone().with_executed(Executed::No),
-            false if reason.kind() == ErrorKind::Connection => reason.clone().with_executed(Executed::Maybe),
-            false => RpcError::new(ErrorKind::Connection, Executed::Maybe, "the stream was cut off")
-                .with_source(reason.clone()),
+    /// Makes the next call after `error`, or returns the error with which the stream ends.
+    fn resume<T>(&mut self, stream: &mut RawResponseStream, error: RpcError, may_resume: bool) -> Result<(), RpcError>
+    where
+        P: Position<T>,
+    {
+        let error = error.with_executed(Executed::Yes);
+        let Some(request) = self.request().filter(|_| may_resume && !self.channel.is_closed()) else {
+            return Err(error);
         };
-        call.restart(self.has_progress);
-        call.record_error(&failure);
-        let is_permitted = self.has_position
-            && self.arguments.encode(self.method.arguments(), Encoding::MessagePack, &mut request).is_ok()
-            && (is_draining || self.channel.should_retry(&call, &failure));
-        if is_permitted {
-            let (channel, method) = (self.channel.clone(), self.method.full_name());
-            tracing::debug!(method, %reason, "resuming a stream");
-            let start = async move { Ok((server_streaming(&channel, method.into(), &mut call, request).await?, call)) };
-            self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));
+        if self.call.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(match error.kind() {
+                ErrorKind::DeadlineExceeded => error,
+                _ => deadline_exceeded(Executed::Yes).with_source(error).in_call(self.method.clone()),
+            });
         }
-        is_permitted
+        self.backoff.on_lost(self.called_at.elapsed());
+        let pause = self.backoff.next(Duration::ZERO, rand::random()).idle;
+        tracing::debug!(method = &*self.method, reason = %error, ?pause, "resuming a stream");
+        self.start(stream, request, pause);
+        Ok(())
+    }
+
+    fn request<T>(&self) -> Option<Vec<u8>>
+    where
+        P: Position<T>,
+    {
+        self.position.as_ref()?.request().ok()
+    }
+
+    fn start(&mut self, stream: &mut RawResponseStream, request: Vec<u8>, pause: Duration) {
+        let after_pause = Instant::now() + pause;
+        let call_at = self.call.deadline.map_or(after_pause, |deadline| deadline.min(after_pause));
+        let channel = self.channel.clone();
+        let method = self.method.clone();
+        let first_call = self.call.clone();
+        let start = async move {
+            if !pause.is_zero() {
+                sleep_until(call_at).await;
+            }
+            let start = |call| server_streaming(&channel, method, call, request);
+            intercept_responses(&channel, first_call.again(), start).await
+        };
+        self.called_at = call_at;
+        self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));
     }
 
     /// Watches the server of `stream`, beginning after `pause`.
-    fn watch(&mut self, stream: &RawResponseStream, pause: Option<Duration>) {
-        let drained = stream.active.as_ref().and_then(|active| active.receiver.drained());
-        let (channel, call) = (self.channel.clone(), self.call.clone());
+    fn watch(&mut self, stream: &RawResponseStream, pause: Duration) {
+        let health = stream.active.as_ref().and_then(|active| active.receiver.health());
+        let channel = self.channel.clone();
+        let call = self.call.clone();
         self.step = Step::Watching(Box::pin(async move {
-            let Some(drained) = drained else { return std::future::pending().await };
-            let reason = drained.await;
-            if let Some(pause) = pause {
+            let Some(health) = health else { return pending().await };
+            if !pause.is_zero() {
                 sleep(pause).await;
             }
-            while !channel.is_available(&call) {
-                sleep(CHECK_INTERVAL).await;
+            loop {
+                tokio::select! {
+                    () = health.closed() => {}
+                    () = health.overdue() => {}
+                }
+                if channel.is_available(&call) {
+                    return;
+                }
+                sleep(AVAILABILITY_CHECK_INTERVAL).await;
             }
-            reason
         }));
     }
 }
 
-impl<C: Channel, A: Arguments, T> Resume<T> for Resumer<C, A, T> {
+impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
     fn advance(&mut self, item: &T) {
-        self.has_position &= (self.advance)(&mut self.arguments, item);
-        self.has_progress = true;
+        self.position.take_if(|position| !position.advance(item));
+        self.backoff.reset();
     }
 
     fn poll_item(
@@ -177,33 +242,40 @@ impl<C: Channel, A: Arguments, T> Resume<T> for Resumer<C, A, T> {
     ) -> PolledItem {
         loop {
             if let Step::Starting(start, paused) = &mut self.step {
-                match (ready!(start.as_mut().poll(cx)), mem::take(paused)) {
-                    (Ok((next, call)), _) => {
-                        stream.continue_with(next);
-                        (self.call, self.has_progress, self.step) = (call, false, Step::Reading);
+                match (ready!(start.as_mut().poll(cx)), paused.take()) {
+                    (Ok(next), _) => {
+                        *stream = next;
+                        self.step = Step::Reading;
                         on_resumed();
                     }
                     (Err(_), Some(paused)) => {
                         stream.active = Some(*paused);
-                        self.watch(stream, Some(MOVE_AGAIN_AFTER));
+                        self.watch(stream, MOVE_AGAIN_AFTER);
                     }
-                    (Err(error), None) => return Poll::Ready(Some(Err(error.with_executed(Executed::Yes)))),
+                    (Err(error), None) => {
+                        // A call that has not started in time is repeated, until the deadline of the stream.
+                        let may_resume = resumes(&error) || error.kind() == ErrorKind::DeadlineExceeded;
+                        self.resume(stream, error, may_resume)?;
+                        continue;
+                    }
                 }
             }
-            match (stream.poll_item(cx), &mut self.step) {
-                (Poll::Ready(Some(Err(error))), _) if is_lost(&error) => {
-                    if !self.restart(stream, &error) {
-                        return Poll::Ready(Some(Err(error)));
-                    }
+            match (stream.poll_body(cx), &mut self.step) {
+                (Poll::Ready(Some(Err(error))), _) => {
+                    let may_resume = resumes(&error);
+                    self.resume(stream, error, may_resume)?;
                 }
+                // The call has ended, and its interceptors have not finished.
+                (Poll::Pending, _) if stream.active.is_none() => return Poll::Pending,
                 (Poll::Pending, Step::Watching(leaving)) => {
-                    let reason = ready!(leaving.as_mut().poll(cx));
-                    if !self.restart(stream, &reason) {
-                        self.watch(stream, Some(MOVE_AGAIN_AFTER));
+                    ready!(leaving.as_mut().poll(cx));
+                    match self.request() {
+                        Some(request) => self.start(stream, request, Duration::ZERO),
+                        None => self.step = Step::Watching(Box::pin(pending())),
                     }
                 }
                 (Poll::Pending, _) => {
-                    self.watch(stream, None);
+                    self.watch(stream, Duration::ZERO);
                     // The receiver may have asked to yield to other tasks, so it is not polled again in this turn.
                     cx.waker().wake_by_ref();
                     return Poll::Pending;
@@ -214,14 +286,9 @@ impl<C: Channel, A: Arguments, T> Resume<T> for Resumer<C, A, T> {
     }
 }
 
-/// Returns whether the connection or the server has ended a stream, and not its handler or its caller.
-fn is_lost(error: &RpcError) -> bool {
-    matches!(error.kind(), ErrorKind::Connection | ErrorKind::Stream | ErrorKind::Truncated)
-        && !error.is_by_interceptor()
-}
-
-/// How often a stream whose server is leaving checks for another one. It continues meanwhile.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The range of the pauses between calls that fail. The first new call has no pause.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The pause after a failed attempt to leave a server that still sends items.
 const MOVE_AGAIN_AFTER: Duration = Duration::from_secs(1);

@@ -1,23 +1,26 @@
 //! Streaming calls over any channel.
 
 use std::{
-    borrow::{BorrowMut, Cow},
-    future::poll_fn,
+    borrow::Cow,
+    future::{pending, poll_fn},
     pin::pin,
     sync::Arc,
+    time::Duration,
 };
 
 use bytes::Bytes;
-use tokio::time::{Instant, timeout_at};
+use futures::future::BoxFuture;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
     Channel, RawResponseStream, RequestError, RequestSink, ResponseReceiver, pump,
     responses::{PumpTask, RequestState, collect_response},
 };
 use crate::{
-    ErrorKind, Executed, Requests, RpcError,
-    call::{Phase, StreamingCall, deadline_exceeded},
+    Executed, Requests, RpcError,
+    call::{Phase, StreamingCall, Verdict, deadline_exceeded},
     codec::SentLists,
+    session::calling::Health,
 };
 
 /// Appends an encoded request to a buffer.
@@ -33,29 +36,98 @@ pub(crate) fn put_bytes(message: &impl AsRef<[u8]>, _: &mut SentLists, out: &mut
 pub(crate) async fn server_streaming<C: Channel>(
     channel: &C,
     method: Cow<'static, str>,
-    mut call: impl BorrowMut<StreamingCall>,
+    mut call: StreamingCall,
     request: Vec<u8>,
 ) -> Result<RawResponseStream, RpcError> {
-    let call = call.borrow_mut();
     call.keeps_request = true;
-    let mut retries = 0;
+    start_with_retries(channel, &method, call, &request).await.map_err(|error| error.in_call(method))
+}
+
+#[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
+async fn start_with_retries<C: Channel>(
+    channel: &C,
+    method: &Cow<'static, str>,
+    mut call: StreamingCall,
+    request: &[u8],
+) -> Result<RawResponseStream, RpcError> {
     loop {
         // The channel has already retried the call if possible, so this error is final.
-        let streams = channel.streaming(call, Some(&request)).await;
-        let streams = streams.map_err(|error| call.attempts.final_error(error).in_call(method.clone()))?;
-        let error = match start_server_streaming(method.clone(), call, streams).await {
+        let streams = channel.streaming(&mut call, Some(request)).await;
+        let streams = streams.map_err(|error| call.attempts.final_error(error))?;
+        let health = streams.1.health().filter(|_| call.is_repeatable());
+        let started = {
+            let mut first = pin!(start_server_streaming(method.clone(), &call, streams));
+            let second = tokio::select! {
+                biased;
+                started = &mut first => Err(started),
+                second = second_attempt_due(channel, &call, health) => Ok(second),
+            };
+            match second {
+                Ok(second) => return first_response(first, start_boxed(channel, method, *second, request)).await,
+                Err(started) => started,
+            }
+        };
+        let error = match started {
             Ok(responses) => return Ok(responses),
             Err(error) => error,
         };
         call.record_error(&error);
-        match error.kind() {
-            // The call can be retried: its handler has not run, and the next connection is to another server.
-            ErrorKind::Draining if retries < DRAINING_RETRIES_MAX => retries += 1,
-            _ if channel.should_retry(call, &error) => {}
-            _ => return Err(call.attempts.final_error(error).in_call(method)),
+        let verdict = Verdict::of(&error, call.is_repeatable());
+        if verdict == Verdict::Fail || !channel.may_repeat(&mut call, &error, verdict) {
+            return Err(call.attempts.final_error(error));
         }
     }
 }
+
+#[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
+fn start_boxed<'a, C: Channel>(
+    channel: &'a C,
+    method: &'a Cow<'static, str>,
+    call: StreamingCall,
+    request: &'a [u8],
+) -> BoxFuture<'a, Result<RawResponseStream, RpcError>> {
+    Box::pin(start_with_retries(channel, method, call, request))
+}
+
+/// Waits until the server of an attempt is overdue while another one is available, and returns the call for that one.
+async fn second_attempt_due<C: Channel>(
+    channel: &C,
+    call: &StreamingCall,
+    health: Option<Arc<Health>>,
+) -> Box<StreamingCall> {
+    let Some(health) = health else { return pending().await };
+    loop {
+        health.overdue().await;
+        let Some(second) = call.beside().map(Box::new) else { return pending().await };
+        if channel.is_available(&second) {
+            return second;
+        }
+        sleep(AVAILABILITY_CHECK_INTERVAL).await;
+    }
+}
+
+/// Returns the first response to two attempts of an idempotent call. If one of them fails in a way that another attempt
+/// could mend, waits for the other one.
+pub(crate) async fn first_response<T>(
+    first: impl Future<Output = Result<T, RpcError>>,
+    second: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
+    let mut first = pin!(first);
+    let mut second = pin!(second);
+    let is_final = |result: &Result<T, RpcError>| match result {
+        Ok(_) => true,
+        Err(error) => error.executed() == Executed::Yes && Verdict::of(error, true) == Verdict::Fail,
+    };
+    let result = tokio::select! {
+        biased;
+        result = &mut first => if is_final(&result) { result } else { second.await },
+        result = &mut second => if is_final(&result) { result } else { first.await },
+    };
+    result.map_err(|error| error.at_least(Executed::Maybe))
+}
+
+/// How often a call whose server is leaving or overdue checks for another one. It continues meanwhile.
+pub(super) const AVAILABILITY_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 async fn start_server_streaming(
     method: Cow<'static, str>,
@@ -68,10 +140,6 @@ async fn start_server_streaming(
     let _ = flushed.map_err(|error| receiver.server(call).explain(error))?;
     RawResponseStream::open(method, receiver, RequestState::Sent(sink), RequestError::default(), call).await
 }
-
-/// The maximum number of retries of a call with one request after a draining server has refused it. Calls with a stream
-/// of requests are not retried, because the requests that were taken from the stream are lost.
-const DRAINING_RETRIES_MAX: u32 = 3;
 
 /// Makes a call with a stream of requests and one response. The returned future sends the requests.
 pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(

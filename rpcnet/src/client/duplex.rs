@@ -1,8 +1,11 @@
 //! Clients of connections on which both ends make calls: a client that serves, and its server's client for it.
 
-use std::sync::{Arc, Weak};
+use std::{
+    convert::Infallible,
+    sync::{Arc, Weak},
+};
 
-use super::{Client, ManagedConnection, Shared, State, Upkeep};
+use super::{Client, ManagedConnection, Shared, Status, Upkeep};
 use crate::{
     ClientConfig, Context, ErrorKind, Executed, RpcError,
     call::CallerHandle,
@@ -10,7 +13,7 @@ use crate::{
     config::DEFAULT_TIMEOUT,
     limits::Link,
     session::{
-        calling::{Connection, LateListener, LoadListener},
+        calling::{Connection, Health, LateListener, LoadListener},
         serving::{Duplex, Host, Session},
     },
 };
@@ -46,13 +49,21 @@ impl Services {
     }
 
     /// Starts the serving half of a connection, if the server has accepted the offer.
-    pub(super) fn serve(&self, connection: &Connection) {
+    pub(super) fn serve(&self, connection: &Arc<Connection>) {
         let Some(((carrier, acceptor), identity)) = connection.take_incoming() else { return };
-        let (Self { host, client }, release) = (self.clone(), connection.release());
+        let Self { host, client } = self.clone();
+        let drained = connection.drained();
+        let release = connection.release();
         tokio::spawn(async move {
             let _counted = host.accounts.life.open_connection();
             let session = Session::new(&host, &carrier, identity, Some(Duplex::new(client, true)));
-            session.serve(acceptor, session.end_both(release)).await;
+            let ended = async {
+                tokio::select! {
+                    never = session.go_away_after(drained) => match never {},
+                    code = session.end_both(release) => code,
+                }
+            };
+            session.serve(acceptor, ended).await;
         });
     }
 
@@ -82,13 +93,31 @@ impl Client {
         handle
     }
 
+    /// Uses the connection that the peer has opened.
     pub(crate) fn use_reverse(&self, connection: Arc<Connection>) {
-        self.shared.managed.set(State::Connected(connection));
+        self.shared.managed.set(Status::Ready(connection));
+    }
+
+    /// Makes new calls wait while the peer is silent, until its connection ends or drains.
+    pub(crate) async fn follow_reverse(&self, health: &Health) {
+        let follow = async {
+            let managed = &self.shared.managed;
+            loop {
+                health.silent().await;
+                managed.set(Status::silent(managed.connection()?));
+                health.heard().await;
+                managed.set(Status::Ready(managed.connection()?));
+            }
+        };
+        tokio::select! {
+            () = health.closed() => {}
+            None::<Infallible> = follow => {}
+        }
     }
 
     /// Makes later calls fail, and releases the connection. `reason` is `None` if the connection has ended.
     pub(crate) fn end_reverse(&self, reason: Option<RpcError>) {
-        let reason = reason.or_else(|| self.disconnect_reason().filter(|_| self.shared.managed.current().is_some()));
+        let reason = reason.or_else(|| self.disconnect_reason().filter(|_| self.shared.managed.connection().is_some()));
         let message = "the peer has disconnected, or is shutting down: use another one of `Server::peers`";
         self.shared.close(match reason {
             Some(reason) if reason.kind() != ErrorKind::Draining => reason,
@@ -102,7 +131,7 @@ impl Client {
     pub fn reverse_connection(&self, listener: Arc<dyn LoadListener>) -> Option<Arc<Connection>> {
         let Upkeep::Reverse(load) = &self.shared.upkeep else { return None };
         load.0.store(Some(Arc::new(listener)));
-        self.shared.managed.current()
+        self.shared.managed.connection()
     }
 
     /// Returns whether both are clones of the same client.

@@ -1,5 +1,6 @@
 //! The client: makes calls over a connection, and replaces the connection when it is lost.
 
+mod calls;
 mod certificates;
 mod connect;
 mod duplex;
@@ -8,7 +9,8 @@ mod reconnect;
 
 use std::{
     fmt,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
+    ops::ControlFlow,
     pin::Pin,
     sync::{Arc, Weak},
     time::Duration,
@@ -16,21 +18,25 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use tokio::{task::AbortHandle, time::Instant};
+use tokio::{task::AbortHandle, time::timeout};
 
 use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError, Target,
-    call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, UnaryCall},
-    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
-    proto::Status,
+    call::{Raw, UnaryCall},
+    channel::Channel,
     session::{
-        calling::{Connection, LateListener, tasks_dropped},
+        calling::{Connection, LateListener, LoadReports, tasks_dropped},
         serving::Host,
     },
 };
+pub use connect::Attempts;
+use connect::{Preferred, connect, is_permanent, timed_out};
 use duplex::Services;
-pub use reconnect::{Backoff, ConnectionState, ConnectionWatch};
-use reconnect::{ManagedConnection, ReconnectTask, State, connect_first};
+pub use reconnect::{
+    Backoff, Change, ConnectionState, ConnectionWatch, Established, History, Owner, Pause, State, StateMachine,
+    keep_connected,
+};
+use reconnect::{ManagedConnection, ReconnectTask, Status};
 
 /// A connection to a server, which is replaced when it is lost.
 ///
@@ -54,10 +60,13 @@ use reconnect::{ManagedConnection, ReconnectTask, State, connect_first};
 ///   running, it may be restarting, and calls wait until the [connect
 ///   timeout](crate::ClientConfigBuilder::with_connect_timeout) has passed since the loss. A server that has reached
 ///   its connection limit also refuses connections.
-/// - After that, and after any other failure to connect, calls fail immediately with the error of the last attempt and
-///   [`Executed::No`](crate::Executed::No). They also bring the next attempt forward, to half a second after the
-///   last one. If the server has refused the last attempt, calls wait for the next attempt instead. With
-///   [`with_wait_for_ready`](crate::ClientConfigBuilder::with_wait_for_ready), calls always wait.
+/// - After that, and after any other failure to connect, each call waits for one more attempt, which takes at most 1 s
+///   plus two handshakes. It then fails with the error of that attempt and [`Executed::No`](crate::Executed::No). With
+///   [`with_wait_for_ready`](crate::ClientConfigBuilder::with_wait_for_ready), calls wait until their deadline.
+///
+/// A server that stops answering may only be busy or paused. Its calls continue until the [silence
+/// timeout](crate::ClientConfigBuilder::with_silence_timeout). New calls wait until it answers, or until another
+/// connection is open.
 ///
 /// A server that [shuts down](crate::Server::shutdown) notifies its clients first. Calls in flight end on the old
 /// connection, and new calls use the next one.
@@ -98,7 +107,7 @@ enum Upkeep {
 
 impl Shared {
     fn close(&self, reason: RpcError) {
-        self.managed.set(State::Closed(reason));
+        self.managed.set(Status::Closed(reason));
         if let Upkeep::Reconnect(task) = &self.upkeep {
             task.abort();
         }
@@ -146,19 +155,57 @@ impl Client {
 
     /// Connects to a server, and offers it the services of `host`.
     pub(crate) async fn open(target: Target, config: ClientConfig, host: Option<Arc<Host>>) -> Result<Self, RpcError> {
-        let (connection, handshake) = connect_first(&target, &Services::config(host.as_deref(), &config)).await?;
-        let remote = (connection.remote_addr(), connection.carrier());
-        let managed = Arc::new(ManagedConnection::new(remote, config.wait_for_ready()));
-        managed.set(State::Connected(Arc::clone(&connection)));
+        if !config.wait_for_ready() {
+            let offered = Services::config(host.as_deref(), &config);
+            let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic).await?;
+            return Ok(Self::start(target, config, host, Some(first)));
+        }
+        // The server may not have started yet.
+        let limit = config.settings().connect_timeout;
+        let mut last_error = timed_out(&target, limit);
+        let client = Self::start(target, config, host, None);
+        let on_failure = |error: &RpcError| {
+            last_error = error.clone();
+            if is_permanent(error) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let connected = timeout(limit, client.shared.managed.connected(on_failure)).await;
+        connected.map_err(|_| last_error)??;
+        Ok(client)
+    }
+
+    /// Creates a client that keeps itself connected, and offers the services of `host`.
+    pub(crate) fn start(
+        target: Target,
+        config: ClientConfig,
+        host: Option<Arc<Host>>,
+        first: Option<Established>,
+    ) -> Self {
+        let nowhere = (SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), Carrier::Quic);
+        let managed = Arc::new(ManagedConnection::new(nowhere, config.wait_for_ready()));
+        if let Some(first) = &first {
+            managed.set(Status::Ready(Arc::clone(&first.connection)));
+        }
         let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
-            let (timeout, message_bytes_max) = (config.timeout(), config.message_bytes_max());
+            let timeout = config.timeout();
+            let message_bytes_max = config.message_bytes_max();
             let server_address = target.server_name().into();
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
-            let task = ReconnectTask::new(Arc::clone(&managed), target, config, handshake, services);
-            let upkeep = Upkeep::Reconnect(tokio::spawn(task.run(connection)).abort_handle());
+            let task = ReconnectTask::new(Arc::clone(&managed), target, config, services);
+            let upkeep = Upkeep::Reconnect(tokio::spawn(task.run(first)).abort_handle());
             Shared { managed, timeout, message_bytes_max, server_address, upkeep }
         });
-        Ok(Self { shared })
+        Self { shared }
+    }
+
+    /// Waits for a connection without a time limit, and passes the error of each failed attempt to `on_failure`. Returns
+    /// `None` if the client is closed.
+    #[doc(hidden)]
+    pub async fn wait_for_connection(&self, mut on_failure: impl FnMut(&RpcError)) -> Option<Arc<Connection>> {
+        let on_failure = |error: &RpcError| {
+            on_failure(error);
+            ControlFlow::Continue(())
+        };
+        self.shared.managed.connected(on_failure).await.ok()
     }
 
     /// Calls the method `name` with raw bytes and returns the raw response.
@@ -247,19 +294,17 @@ impl Client {
     /// connection was lost.
     #[doc(alias = "closed")]
     pub fn permanent_close_reason(&self) -> Option<RpcError> {
-        match self.shared.managed.state() {
-            State::Closed(reason) => Some(reason),
-            State::Connected(_) | State::Connecting(_) | State::BackingOff(_) | State::Idle(_) => None,
+        match self.shared.managed.status() {
+            Status::Closed(reason) => Some(reason),
+            Status::Connecting(_) | Status::Ready(_) | Status::Silent(..) | Status::Down(_) => None,
         }
     }
 
     /// Returns the reason why the client has no connection at the moment, or `None` if it has one.
     pub(crate) fn disconnect_reason(&self) -> Option<RpcError> {
-        match self.shared.managed.state() {
-            State::Connected(connection) => connection.close_reason(),
-            State::Connecting(reason) | State::BackingOff(reason) | State::Idle(reason) | State::Closed(reason) => {
-                Some(reason)
-            }
+        match self.shared.managed.status() {
+            Status::Ready(connection) | Status::Silent(connection, _) => connection.close_reason(),
+            Status::Connecting(reason) | Status::Down(reason) | Status::Closed(reason) => Some(reason),
         }
     }
 
@@ -270,141 +315,13 @@ impl Client {
 
     /// Returns the state of the connection.
     pub fn connection_state(&self) -> ConnectionState {
-        (&self.shared.managed.state()).into()
+        (&self.shared.managed.status()).into()
     }
 
     /// Returns an observer of the connection's state.
     pub fn watch_connection(&self) -> ConnectionWatch {
         ConnectionWatch::new(Arc::clone(&self.shared.managed))
     }
-}
-
-impl Sealed for Client {}
-
-impl Channel for Client {
-    async fn unary(&self, call: &UnaryCall, mut request: impl Encode + Send) -> Result<Response, RpcError> {
-        // If the call does not have to wait for a connection, its start time is used as the current time, which saves
-        // reading the clock.
-        let (mut connection, mut now) = match self.shared.managed.current() {
-            Some(connection) => (connection, Some(call.started_at())),
-            None => {
-                call.timeline.enter(Phase::Connection);
-                let next = self.shared.managed.get(call.deadline).await;
-                (next.map_err(|error| call.timeline.explain(error, None))?, None)
-            }
-        };
-        let mut attempts = FailedAttempts::default();
-        loop {
-            let error = match attempt(&connection, call, &mut request, now.take()).await {
-                Ok(Response {
-                    status: status @ (Status::Draining | Status::Expired | Status::DeadlineExceeded),
-                    message,
-                    ..
-                }) => RpcError::from_status(status, message.into_bytes()),
-                Ok(response) => return attempts.final_response(response),
-                Err(error) if error.is_by_interceptor() => {
-                    return Err(call.timeline.explain(attempts.final_error(error), Some(connection.remote_addr())));
-                }
-                Err(error) => error,
-            };
-            if matches!(error.kind(), ErrorKind::Connection | ErrorKind::Draining) {
-                // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
-                connection.drain();
-            }
-            attempts.record(error.executed());
-            if error.kind() == ErrorKind::DeadlineExceeded
-                || connection.is_open()
-                || !attempts.may_retry(&error, call.idempotent)
-            {
-                return Err(call.timeline.explain(attempts.final_error(error), Some(connection.remote_addr())));
-            }
-            call.timeline.end_attempt();
-            call.timeline.enter(Phase::Connection);
-            let next = self.shared.managed.replacement(connection, call.deadline).await;
-            connection = next.map_err(|error| call.timeline.explain(attempts.final_error(error), None))?;
-        }
-    }
-
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let managed = &self.shared.managed;
-        let mut connection = match managed.current() {
-            Some(connection) => connection,
-            None => {
-                call.timeline.enter(Phase::Connection);
-                managed.get(call.start_deadline).await.map_err(|error| call.timeline.explain(error, None))?
-            }
-        };
-        loop {
-            let started = async {
-                let permit = match connection.try_acquire_stream() {
-                    Some(permit) => permit,
-                    None => {
-                        call.timeline.enter(Phase::Permit);
-                        connection.acquire_stream(call.start_deadline).await?
-                    }
-                };
-                connection.start_streaming(permit, call, first).await
-            };
-            match started.await {
-                // Nothing was sent, so the call can be made over the next connection.
-                Err(error) if error.executed() == Executed::No && !connection.is_open() => {
-                    call.timeline.enter(Phase::Connection);
-                    let next = managed.replacement(connection, call.start_deadline).await;
-                    connection = next.map_err(|error| call.timeline.explain(error, None))?;
-                }
-                started => {
-                    return started.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
-                }
-            }
-        }
-    }
-
-    fn should_retry(&self, call: &StreamingCall, error: &RpcError) -> bool {
-        error.kind() == ErrorKind::Connection && !error.is_by_interceptor() && call.may_retry(error)
-    }
-
-    fn is_available(&self, _: &StreamingCall) -> bool {
-        let Some(connection) = self.shared.managed.current() else {
-            self.shared.managed.request();
-            return false;
-        };
-        connection.is_open()
-    }
-
-    fn default_timeout(&self) -> Duration {
-        self.shared.timeout
-    }
-
-    fn server_address(&self) -> Option<&Arc<str>> {
-        Some(&self.shared.server_address)
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        self.shared.message_bytes_max
-    }
-}
-
-/// Makes one attempt of a call over `connection`.
-async fn attempt(
-    connection: &Arc<Connection>,
-    call: &UnaryCall,
-    request: &mut (impl Encode + Send),
-    now: Option<Instant>,
-) -> Result<Response, RpcError> {
-    let (permit, now) = match connection.try_acquire() {
-        Some(permit) => (permit, now),
-        None => {
-            call.timeline.enter(Phase::Permit);
-            (connection.acquire(call.deadline).await?, None)
-        }
-    };
-    let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
-    let response = connection.send(permit, call, request, now, None).await?;
-    response.await
 }
 
 impl fmt::Debug for Client {

@@ -155,7 +155,7 @@ impl<'de> Cursor<'de> {
     }
 
     /// Returns a copy of the unread part of the message.
-    pub(super) fn into_vec(self) -> Vec<u8> {
+    pub(crate) fn into_vec(self) -> Vec<u8> {
         let mut unread = Vec::with_capacity(self.bytes_left());
         unread.extend_from_slice(self.current);
         self.rest.iter().for_each(|piece| unread.extend_from_slice(piece));

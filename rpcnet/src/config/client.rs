@@ -14,8 +14,8 @@ use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
-use crate::carrier::tls;
-use crate::carrier::{path::PING_INTERVAL, quic::SharedEndpoint};
+use crate::carrier::{quic::SharedEndpoint, tls};
+use crate::session::calling::{KEEP_ALIVE_INTERVAL, Probing};
 
 /// A validated client configuration.
 ///
@@ -48,10 +48,7 @@ pub(crate) struct ClientSettings {
     pub(crate) is_without_tls: bool,
     /// The number of lanes (QUIC streams that carry small calls), or `None` to choose it based on the round-trip time.
     pub(crate) lanes: Option<usize>,
-    /// The interval of liveness probes while calls are in flight.
-    pub(crate) probe_interval: Option<Duration>,
-    /// Whether calls in flight wait for a silent server, which may only be paused.
-    pub(crate) waits_for_silent_server: bool,
+    pub(crate) probing: Probing,
     pub(crate) connection: ConnectionSettings,
     /// The socket that connections share if the bind address has a fixed port.
     pub(crate) endpoint: Arc<SharedEndpoint>,
@@ -342,10 +339,10 @@ impl ClientConfigBuilder {
         ///
         /// By default, calls wait for the result of the first attempt to reconnect. If the server refuses the
         /// connection, it may be restarting, so calls continue to wait until the [connect
-        /// timeout](Self::with_connect_timeout) has passed. After that, calls fail immediately with
-        /// [`Executed::No`](crate::Executed::No), so that callers can use another server, and waiting calls do not
-        /// accumulate. Enable waiting if there is only one server. [`Client::connect`](crate::Client::connect) then
-        /// also waits for the server, up to the connect timeout.
+        /// timeout](Self::with_connect_timeout) has passed. After that, each call waits for one more attempt, at most
+        /// 1 s plus two handshakes. It then fails with [`Executed::No`](crate::Executed::No), so that callers can use
+        /// another server, and waiting calls do not accumulate. Enable waiting if there is only one server.
+        /// [`Client::connect`](crate::Client::connect) then also waits for the server, up to the connect timeout.
         pub fn with_wait_for_ready(wait: bool) => wait_for_ready = wait;
 
         /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls
@@ -355,9 +352,8 @@ impl ClientConfigBuilder {
         /// interval or 200 ms, whichever is longer. A server that is slow to respond still acknowledges packets. New
         /// calls use a new connection.
         ///
-        /// - **By default**, the interval is 100 ms, and calls in flight wait another 12 s, because the server may only
-        ///   be paused. Calls of `idempotent` methods move earlier if a new connection or another worker is available,
-        ///   unless their response has begun.
+        /// - **By default**, the interval grows from 100 ms to the keep-alive interval while no call or item passes, and
+        ///   calls in flight wait for a silent server: see [`with_silence_timeout`](Self::with_silence_timeout).
         /// - **After a call of this method**, the client closes the connection to a silent server at once.
         ///
         /// When the connection closes, calls in flight fail with [`Executed::Maybe`](crate::Executed::Maybe), or are
@@ -367,8 +363,7 @@ impl ClientConfigBuilder {
         /// port (ICMP "port unreachable"), and the server does not respond within two probe timeouts.
         ///
         /// Takes a `Duration` from 1 ms to 24 h, or `None` to probe only at the [keep-alive
-        /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction. Consider a
-        /// longer interval if tens of thousands of clients make long calls or keep streams open.
+        /// interval](Self::with_keep_alive_interval). A probe costs one small packet in each direction.
         pub fn with_in_flight_probe_interval(interval: impl Into<Option<Duration>>)
             => probe_interval = Some(interval.into());
 
@@ -415,7 +410,12 @@ impl ClientConfigBuilder {
         }
         // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
         // also shorter than the usual UDP timeout of firewalls.
-        let connection = self.connection.check(Some(ConnectionSettings::default().idle_timeout / 3))?;
+        let follows_server = self.connection.timeout.is_none();
+        let mut connection = self.connection.check(Some(KEEP_ALIVE_INTERVAL))?;
+        if follows_server {
+            // The shorter timeout of the two ends applies.
+            connection.idle_timeout = *limits::TIMEOUT.end();
+        }
         let sources = Sources { peer, identity: self.identity, trusted: self.trusted };
         let certificates = CurrentCertificates::new(sources.load()?, connection.certificate_reload_interval);
         Ok(ClientConfig(Arc::new(ClientSettings {
@@ -433,8 +433,10 @@ impl ClientConfigBuilder {
             #[cfg(feature = "websocket")]
             web: self.web.check()?,
             is_without_tls: self.is_without_tls,
-            probe_interval: self.probe_interval.unwrap_or(Some(PING_INTERVAL)),
-            waits_for_silent_server: self.probe_interval.is_none(),
+            probing: match self.probe_interval {
+                Some(interval) => Probing::Strict { interval },
+                None => Probing::Adaptive { keep_alive: connection.keep_alive_interval },
+            },
             lanes: self.lanes,
             connection,
             endpoint: Arc::default(),

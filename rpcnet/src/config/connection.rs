@@ -40,8 +40,17 @@ pub(crate) struct ConnectionDraft {
     pub(crate) settings: ConnectionSettings,
     /// The interval of keep-alive packets. `None` selects the default, and `Some(None)` disables keep-alive.
     pub(crate) keep_alive_interval: Option<Option<Duration>>,
+    /// The idle timeout, if the user has set it.
+    pub(crate) timeout: Option<Timeout>,
     /// The maximum age of a connection. `None` selects the default, and `Some(None)` disables the limit.
     pub(crate) age_max: Option<Option<Duration>>,
+}
+
+/// The time after which a connection without received packets is closed, by the method that has set it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Timeout {
+    Idle(Duration),
+    Silence(Duration),
 }
 
 /// Validated connection settings. For the MTU and the windows, `None` selects the default. Other optional settings are
@@ -49,6 +58,8 @@ pub(crate) struct ConnectionDraft {
 #[derive(Debug, Clone)]
 pub(crate) struct ConnectionSettings {
     pub(crate) idle_timeout: Duration,
+    /// How long running calls stay with a silent peer before they also start elsewhere.
+    pub(crate) tolerated_silence: Duration,
     pub(crate) keep_alive_interval: Option<Duration>,
     /// Whether the user has neither set the keep-alive interval nor disabled it.
     pub(crate) has_default_keep_alive: bool,
@@ -79,6 +90,7 @@ impl Default for ConnectionSettings {
     fn default() -> Self {
         Self {
             idle_timeout: Duration::from_secs(30),
+            tolerated_silence: Duration::ZERO,
             keep_alive_interval: None,
             has_default_keep_alive: true,
             max_mtu: None,
@@ -102,8 +114,19 @@ impl ConnectionDraft {
     /// Validates all settings. `keep_alive_default` is the keep-alive interval that applies if the user has not set
     /// one.
     pub(crate) fn check(self, keep_alive_default: Option<Duration>) -> Result<ConnectionSettings, ConfigError> {
-        let Self { mut settings, keep_alive_interval, age_max } = self;
-        in_range("with_idle_timeout", settings.idle_timeout, limits::TIMEOUT)?;
+        let Self { mut settings, keep_alive_interval, timeout, age_max } = self;
+        match timeout {
+            Some(Timeout::Idle(timeout)) => {
+                in_range("with_idle_timeout", timeout, limits::TIMEOUT)?;
+                settings.idle_timeout = timeout;
+            }
+            Some(Timeout::Silence(timeout)) => {
+                in_range("with_silence_timeout", timeout, limits::TIMEOUT)?;
+                settings.idle_timeout = timeout;
+                settings.tolerated_silence = timeout;
+            }
+            None => {}
+        }
         optional_in_range("with_max_mtu", settings.max_mtu, limits::MTU)?;
         in_range("with_busy_polling", settings.busy_polling, limits::BUSY_POLLING)?;
         optional_in_range("with_connection_window_size", settings.connection_window_bytes, limits::WINDOW_BYTES)?;
@@ -170,13 +193,27 @@ const STREAMS_DEFAULT: u32 = 1024;
 macro_rules! connection_setters {
     () => {
         setters! {
-            /// Sets the time after which a connection without received packets is closed (default: 30 s).
+            /// Sets how long a peer may be silent, for example because it computes or is in a tunnel (default: 30 s for
+            /// servers, and the server's value for clients).
             ///
-            /// Must be between 1 ms and 24 h. The shorter value of the two peers applies. Clients send [keep-alive
-            /// packets](Self::with_keep_alive_interval), so the server disconnects unreachable clients, but not idle
-            /// ones.
+            /// Must be between 1 ms and 24 h. A connection on which nothing has arrived for this time is closed. If
+            /// both peers set it, the shorter value applies. Until then, new calls avoid a silent peer, and running
+            /// calls wait for it.
+            ///
+            /// Without this setting, a running `idempotent` call also starts on another worker or connection within
+            /// two seconds of silence, and a resumable stream moves there. With it, the calls of this end stay where
+            /// they are, so that expensive work is not done twice.
+            pub fn with_silence_timeout(timeout: Duration)
+                => connection.timeout = Some(crate::config::Timeout::Silence(timeout));
+
+            /// Sets the same timeout as [`with_silence_timeout`](Self::with_silence_timeout), but lets running calls
+            /// leave a silent peer as by default.
+            ///
+            /// Clients send [keep-alive packets](Self::with_keep_alive_interval), so the server disconnects unreachable
+            /// clients, but not idle ones.
             #[doc(alias = "with_max_idle_timeout")]
-            pub fn with_idle_timeout(timeout: Duration) => connection.settings.idle_timeout = timeout;
+            pub fn with_idle_timeout(timeout: Duration)
+                => connection.timeout = Some(crate::config::Timeout::Idle(timeout));
 
             /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500, or 16000 on
             /// loopback).

@@ -42,7 +42,7 @@ pub use server::{ServerConfig, ServerConfigBuilder};
 
 pub(crate) use certificates::{CurrentCertificates, Trust};
 pub(crate) use client::ClientSettings;
-pub(crate) use connection::ConnectionSettings;
+pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
 #[cfg(feature = "tcp")]
 pub(crate) use listeners::ListenAddr;

@@ -9,7 +9,7 @@ use tokio::{
 
 use super::{Server, ServerMonitor, ServerShared};
 use crate::{
-    Client, ClientConfig, ErrorKind, PeerIdentity, RpcError, Target,
+    Client, ClientConfig, PeerIdentity, RpcError, Target,
     carrier::{self, Connected},
     limits::{Accounts, Link, Share},
     proto::CloseCode,
@@ -27,7 +27,8 @@ pub struct Peer {
     ///
     /// It belongs to one connection, and does not keep it open. When that ends, the client is
     /// [closed](Client::permanent_close_reason), and a peer that reconnects is another `Peer`. [`Client::close`] makes
-    /// the peer reconnect. The default timeout of calls is 30 s.
+    /// the peer reconnect. The default timeout of calls is 30 s. A silent peer stays listed until the [silence
+    /// timeout](crate::ServerConfigBuilder::with_silence_timeout), and its calls wait for it.
     pub client: Client,
     /// The verified names of the peer, as in [`Context::peer_identity`](crate::Context::peer_identity).
     pub identity: Option<PeerIdentity>,
@@ -137,6 +138,12 @@ impl ServerMonitor {
         receiver.await.unwrap_or_else(|_| Err(Client::server_stopped()))
     }
 
+    /// Like [`ServerMonitor::connect`], but connects in the background. Must be called on an IO thread.
+    #[doc(hidden)]
+    pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
+        Client::start(target, config, Some(Arc::clone(&self.shared.host)), None)
+    }
+
     /// Runs a task until the server stops, on a thread that handlers do not keep busy.
     #[doc(hidden)]
     pub fn spawn_on_io_thread(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -192,31 +199,44 @@ impl<'a> Reverse<'a> {
             Ok(Err(_)) => return CloseCode::Done,
             Err(_) => return refuse(CloseCode::HelloTimeout, "it has offered to serve, but sends no hello frame"),
         };
-        let (drained, release) = (connection.drained(), connection.release());
+        let drained = connection.drained();
+        let release = connection.release();
+        let health = Arc::clone(connection.health());
         self.peer.client.use_reverse(connection);
         server.peers.connected.send_modify(|peers| {
             let key = peers.last_key_value().map_or(0, |(last, _)| last + 1);
             peers.insert(*self.key.insert(key), self.peer.clone());
         });
         let listed = async {
-            let reason = drained.await;
-            if reason.kind() != ErrorKind::Draining {
-                // A peer that was silent for a while does not know that it gets no more calls on this connection.
-                session.send_go_away();
+            let client = self.peer.client.clone();
+            let replaced = async {
+                // The peer's next connection is listed soon, and a broadcast must not reach it on both.
+                session.replaced().await;
+                self.unlist();
+                pending().await
+            };
+            tokio::select! {
+                () = client.follow_reverse(&health) => {}
+                () = replaced => {}
             }
-            self.end(Some(reason));
-            pending().await
+            let reason = drained.await;
+            self.end(Some(reason.clone()));
+            reason
         };
         tokio::select! {
-            never = listed => never,
+            never = session.go_away_after(listed) => match never {},
             code = session.end_both(release) => code,
         }
     }
 
-    fn end(&mut self, reason: Option<RpcError>) {
+    fn unlist(&mut self) {
         if let Some(key) = self.key.take() {
             self.server.peers.connected.send_modify(|peers| drop(peers.remove(&key)));
         }
+    }
+
+    fn end(&mut self, reason: Option<RpcError>) {
+        self.unlist();
         self.peer.client.end_reverse(reason);
     }
 }

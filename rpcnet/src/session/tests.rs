@@ -213,13 +213,15 @@ async fn cancellation_and_deadline_stop_the_handler() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn call_on_a_dead_path_fails_as_maybe_executed() {
+async fn call_on_a_dead_path_waits_until_the_connection_ends() {
     let (caller, served) = connect().await;
-    let (call, start) = (caller.call("wait", "", TIMEOUT), Instant::now());
+    let call = caller.call("wait", "", TIMEOUT);
     settle().await;
     memory::cut(&served.carrier);
+    tokio::time::sleep(60 * SECOND).await;
+    assert!(caller.0.health().is_silent() && caller.0.is_open());
+    caller.0.close(&carrier::Path::expired_error());
     assert_eq!(failure(call).await, (ErrorKind::Connection, Executed::Maybe));
-    assert!((12 * SECOND..14 * SECOND).contains(&start.elapsed()), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -272,8 +272,6 @@ async fn first_call_after_an_outage_succeeds() {
     disconnected(&client).await;
     let config = development().with_bind_addr(addr).build().expect("valid");
     let _again = Server::builder(config).service(common::probe().0).start().await.expect("the port is free");
-    // After this pause, calls no longer fail immediately, but the client has not yet tried to reconnect by itself.
-    tokio::time::sleep(2 * min).await;
     ProbeClient::new(client).echo("at once".into()).await.expect("a response");
 }
 

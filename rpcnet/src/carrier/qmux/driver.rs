@@ -5,7 +5,7 @@
 
 use std::{
     future::{Future, poll_fn},
-    io,
+    io, mem,
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, ready},
@@ -41,6 +41,7 @@ pub(crate) struct Driver {
     started_at: Instant,
     timers: Timers,
     in_flight: InFlight,
+    stream_bytes_received: u64,
 }
 
 impl Driver {
@@ -57,6 +58,7 @@ impl Driver {
             started_at: now,
             timers,
             in_flight: InFlight::new(now),
+            stream_bytes_received: 0,
         }
     }
 
@@ -122,11 +124,11 @@ impl Driver {
 
     fn on_received(&mut self, bytes: usize, now: Instant) {
         let needs_sign_of_life = self.timers.on_received(bytes, now);
-        let (peer, pongs, unread) = self.shared.with(|mux| {
+        let (peer, pongs, unread, stream_bytes) = self.shared.with(|mux| {
             if needs_sign_of_life {
                 let _ = mux.ping();
             }
-            (mux.peer, mux.pongs, mux.unread())
+            (mux.peer, mux.pongs, mux.unread(), mux.stream_bytes_received())
         });
         if let Some(peer) = peer.filter(|peer| peer.idle_timeout_ms > 0) {
             self.timers.idle_timeout = self.timers.idle_timeout.min(Duration::from_millis(peer.idle_timeout_ms));
@@ -134,6 +136,9 @@ impl Driver {
         // This also restarts the path's timeout. Data that has waited during a pause must not make it expire.
         self.path.set_idle_timeout(self.timers.idle_timeout);
         self.path.record_received();
+        if mem::replace(&mut self.stream_bytes_received, stream_bytes) != stream_bytes {
+            self.path.record_traffic();
+        }
         self.path.record_activity(now - self.started_at);
         if let Some(rtt) = self.in_flight.on_answered(pongs, now) {
             self.path.record_round_trip(rtt);

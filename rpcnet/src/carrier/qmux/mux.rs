@@ -77,6 +77,11 @@ impl Mux {
         self.has_work && !self.is_writing || self.end.is_some()
     }
 
+    /// Returns the number of bytes that have arrived on all streams.
+    pub(super) fn stream_bytes_received(&self) -> u64 {
+        self.received.used
+    }
+
     /// Returns the number of received bytes that wait in memory.
     pub(super) fn unread(&self) -> usize {
         self.unread + self.records.buffered()

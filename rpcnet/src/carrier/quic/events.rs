@@ -156,6 +156,11 @@ impl Subscriber for Recorder {
         record.path.record_stream_bytes(progress.bytes);
     }
 
+    #[inline]
+    fn on_rx_stream_progress(&mut self, record: &mut Record, _: &Meta, _: &events::RxStreamProgress) {
+        record.path.record_traffic();
+    }
+
     fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {
         let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr) else { return };
         match (record.handshake, closed.error) {

@@ -10,7 +10,7 @@ use std::{fmt::Write as _, net::SocketAddr, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::certificates::watch_certificates;
+use super::{Established, History, certificates::watch_certificates};
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, Target,
     carrier::{
@@ -22,14 +22,11 @@ use crate::{
     target::Route,
 };
 use happy_eyeballs::connect_to_first;
+pub use hedged::Attempts;
 pub(super) use hedged::{ATTEMPT_INTERVAL, connect_hedged};
 
 impl Connection {
     /// Connects to `target`. `listener` receives reports about the server's load.
-    ///
-    /// To reconnect to a server that may be restarting, pass the duration of the last handshake as `handshake`. A
-    /// second attempt then follows the first one, whose packet may have reached the old process. The duration of the
-    /// new handshake is returned with the connection.
     ///
     /// # Errors
     ///
@@ -38,25 +35,22 @@ impl Connection {
         target: &Target,
         config: &ClientConfig,
         listener: Arc<dyn LoadListener>,
-        handshake: Option<Duration>,
-    ) -> Result<(Arc<Self>, Duration), RpcError> {
-        let load_reports = LoadReports::new(listener);
-        match handshake {
-            Some(handshake) => connect_hedged(target, config, &load_reports, handshake, 2).await,
-            None => connect(target, config, &load_reports).await,
-        }
+        history: History,
+        attempts: Attempts,
+    ) -> Result<Established, RpcError> {
+        connect_hedged(target, config, &LoadReports::new(listener), history, attempts).await
     }
 }
 
-/// Connects to the first address of `target` that responds. Returns the connection, and the total duration, including
-/// name resolution.
+/// Connects to the first address of `target` that responds.
 pub(super) async fn connect(
     target: &Target,
     config: &ClientConfig,
     load_reports: &LoadReports,
-) -> Result<(Arc<Connection>, Duration), RpcError> {
+    preferred: Preferred,
+) -> Result<Established, RpcError> {
     let (limit, started) = (config.settings().connect_timeout, Instant::now());
-    let attempt = Attempt { target, config, load_reports, race: Mutex::default() };
+    let attempt = Attempt { target, config, load_reports, preferred, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
     let is_silent = connected.is_err() && failures.is_empty();
@@ -74,7 +68,7 @@ pub(super) async fn connect(
         };
         error.with_executed(Executed::No)
     })?;
-    Ok((connection, started.elapsed()))
+    Ok(Established { connection, handshake: started.elapsed() })
 }
 
 /// Returns whether another attempt to connect would fail with the same error, also on another carrier.
@@ -97,12 +91,13 @@ struct Attempt<'a> {
     target: &'a Target,
     config: &'a ClientConfig,
     load_reports: &'a LoadReports,
+    #[cfg_attr(not(feature = "tcp"), expect(dead_code, reason = "QUIC is the only carrier"))]
+    preferred: Preferred,
     race: Mutex<RaceFailures>,
 }
 
 /// The carrier that gets a head start in a race between QUIC and TCP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(dead_code)]
 pub(crate) enum Preferred {
     Quic,
     Tcp,
@@ -141,7 +136,7 @@ impl Attempt<'_> {
             if *route != Route::Any {
                 return stream.await;
             } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
-                let connected = fallback::race(Preferred::Quic, quic, stream, &self.race).await;
+                let connected = fallback::race(self.preferred, quic, stream, &self.race).await;
                 return connected.inspect(|first| self.log_fallback(first));
             }
         }

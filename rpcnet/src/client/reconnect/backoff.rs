@@ -50,8 +50,13 @@ impl Backoff {
     /// and closes them immediately therefore does not reset the backoff.
     pub fn on_lost(&mut self, lifetime: Duration) {
         if lifetime >= self.idle() {
-            self.attempts = 0;
+            self.reset();
         }
+    }
+
+    /// Lets the next attempt start without a pause.
+    pub fn reset(&mut self) {
+        self.attempts = 0;
     }
 
     fn idle(&self) -> Duration {

@@ -1,13 +1,14 @@
-//! The current connection of a client.
+//! The current connection of a client, and the calls that wait for one.
 
 use std::{
     net::SocketAddr,
+    ops::ControlFlow,
     pin::pin,
-    ptr,
     sync::{
         Arc, Weak,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use arc_swap::ArcSwapOption;
@@ -17,45 +18,73 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-use crate::{Carrier, ErrorKind, Executed, RpcError, lifecycle::CountGuard, session::calling::Connection};
+use super::machine::{Admission, State};
+use crate::{
+    Carrier, ErrorKind, Executed, RpcError,
+    lifecycle::CountGuard,
+    session::calling::{Connection, silent_error},
+};
 
 /// A connection that is replaced when it is lost. Shared by a client and its reconnect task.
 pub(in crate::client) struct ManagedConnection {
-    /// The current connection, which calls can load without a lock. `None` unless the state is [`State::Connected`].
+    /// The connection for new calls, which they can load without a lock. `None` unless the status is [`Status::Ready`].
     current: ArcSwapOption<Connection>,
-    /// The state of the connection. Calls only read it if there is no current connection.
-    state: watch::Sender<State>,
+    /// Calls only read this if there is no current connection.
+    status: watch::Sender<Status>,
+    /// The last failed attempt to connect.
+    failure: watch::Sender<Option<Failure>>,
     /// Notified by calls that find no current connection, and by observers that wait for one.
     demand: Notify,
     /// The number of calls that wait for a connection.
     waiting: AtomicUsize,
-    /// Whether calls wait during the backoff instead of failing.
     wait_for_ready: bool,
     remote: Mutex<(SocketAddr, Carrier)>,
+    /// The duration of the last handshake.
+    handshake: Mutex<Duration>,
     /// The current connection, and earlier ones that still have calls in flight.
     open: Mutex<Vec<Weak<Connection>>>,
 }
 
+/// A [`State`] with its connection, and the reason why that takes no new calls.
 #[derive(Clone)]
-pub(in crate::client) enum State {
-    Connected(Arc<Connection>),
-    /// The connection was lost and calls wait for the next one.
+pub(in crate::client) enum Status {
     Connecting(RpcError),
-    /// The last attempt has failed. Calls fail until the next attempt succeeds.
-    BackingOff(RpcError),
-    /// The server has refused the last attempt. The next attempt starts after a pause, or as soon as a call needs the
-    /// connection. The call waits for the result, because a server that refuses connections responds quickly.
-    Idle(RpcError),
-    /// The client was closed, or its runtime was shut down.
+    Ready(Arc<Connection>),
+    Silent(Arc<Connection>, RpcError),
+    Down(RpcError),
     Closed(RpcError),
 }
 
-impl State {
-    /// Returns the reason why there is no connection, or `None` if there is one.
-    pub(in crate::client) fn error(&self) -> Option<&RpcError> {
+/// A failed attempt to connect.
+pub(super) struct Failure {
+    pub(super) error: RpcError,
+    pub(super) attempted_at: Instant,
+    /// The earliest start of the next attempt.
+    pub(super) retry_at: Instant,
+}
+
+impl Status {
+    pub(in crate::client) fn silent(connection: Arc<Connection>) -> Self {
+        Self::Silent(connection, silent_error())
+    }
+
+    fn state(&self) -> State {
         match self {
-            Self::Connected(_) => None,
-            Self::Connecting(error) | Self::BackingOff(error) | Self::Idle(error) | Self::Closed(error) => Some(error),
+            Self::Connecting(_) => State::Connecting,
+            Self::Ready(_) => State::Ready,
+            Self::Silent(..) => State::Silent,
+            Self::Down(_) => State::Down,
+            Self::Closed(_) => State::Closed,
+        }
+    }
+
+    /// Returns the connection for a new call, or the reason why there is none.
+    fn for_call(&self) -> Result<Arc<Connection>, RpcError> {
+        match self {
+            Self::Ready(connection) => Ok(Arc::clone(connection)),
+            Self::Connecting(error) | Self::Silent(_, error) | Self::Down(error) | Self::Closed(error) => {
+                Err(error.clone().with_executed(Executed::No))
+            }
         }
     }
 }
@@ -66,9 +95,11 @@ impl ManagedConnection {
         let reason = RpcError::new(ErrorKind::Connection, Executed::No, "the peer's hello has not arrived");
         Self {
             remote: Mutex::new(remote),
+            handshake: Mutex::default(),
             open: Mutex::default(),
             current: ArcSwapOption::empty(),
-            state: watch::Sender::new(State::Connecting(reason)),
+            status: watch::Sender::new(Status::Connecting(reason)),
+            failure: watch::Sender::new(None),
             demand: Notify::new(),
             waiting: AtomicUsize::new(0),
             wait_for_ready,
@@ -80,62 +111,96 @@ impl ManagedConnection {
         self.open.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Returns the current connection, if there is one.
+    /// Returns the connection for new calls, if there is one.
     pub(in crate::client) fn current(&self) -> Option<Arc<Connection>> {
         self.current.load_full()
     }
 
-    /// Returns the current connection, or waits for the next one.
+    /// Returns the connection, even if it is silent.
+    pub(in crate::client) fn connection(&self) -> Option<Arc<Connection>> {
+        match &*self.status.borrow() {
+            Status::Ready(connection) | Status::Silent(connection, _) => Some(Arc::clone(connection)),
+            Status::Connecting(_) | Status::Down(_) | Status::Closed(_) => None,
+        }
+    }
+
+    /// Waits for a connection that accepts a new call.
     ///
     /// # Errors
     ///
     /// Returns an error if the server can't be reached, or if the deadline has passed. In both cases, the call was not
     /// sent.
     pub(in crate::client) async fn get(&self, deadline: Instant) -> Result<Arc<Connection>, RpcError> {
-        match self.current() {
-            Some(connection) => Ok(connection),
-            None => self.wait_for(deadline, |_| true).await,
+        let _waiting = CountGuard::begin(&self.waiting);
+        self.request();
+        let mut status = self.status.subscribe();
+        let admission = |status: &Status| match status {
+            // The task has not noticed yet that the connection is lost.
+            Status::Ready(connection) if !connection.is_open() => Admission::Wait,
+            _ => status.state().admission(self.wait_for_ready),
+        };
+        if admission(&status.borrow()) == Admission::Try {
+            return self.try_once(deadline).await;
+        }
+        match timeout_at(deadline, status.wait_for(|status| admission(status) != Admission::Wait)).await {
+            Ok(Ok(status)) => status.for_call(),
+            // The sender lives as long as `self`, so the timeout is the only possible cause.
+            Ok(Err(_)) | Err(_) => Err(self.deadline_exceeded()),
         }
     }
 
-    /// Waits for the connection that replaces `lost`.
-    ///
-    /// Releases `lost` first, because a server that shuts down waits until its clients have closed their connections.
-    pub(in crate::client) async fn replacement(
-        &self,
-        lost: Arc<Connection>,
-        deadline: Instant,
-    ) -> Result<Arc<Connection>, RpcError> {
-        // The weak reference keeps the memory of the old connection allocated, so that the next one cannot have the
-        // same address.
-        let previous = Arc::downgrade(&lost);
-        drop(lost);
-        self.wait_for(deadline, |connection| !ptr::eq(Arc::as_ptr(connection), previous.as_ptr())).await
+    /// Waits for an attempt to connect that starts after this call, because the server may be back.
+    async fn try_once(&self, deadline: Instant) -> Result<Arc<Connection>, RpcError> {
+        let start = Instant::now();
+        let limit = deadline.min(start + TRY_TIME + 2 * *self.handshake.lock());
+        let mut statuses = self.status.subscribe();
+        let mut failures = self.failure.subscribe();
+        let is_hopeless = |failure: &Failure| failure.attempted_at >= start || failure.retry_at >= limit;
+        let tried = async {
+            tokio::select! {
+                _ = statuses.wait_for(|status| status.state() != State::Down) => {}
+                _ = failures.wait_for(|failure| failure.as_ref().is_some_and(is_hopeless)) => {}
+            }
+        };
+        let _ = timeout_at(limit, tried).await;
+        // The status follows the record of a failure, so the record has the latest error.
+        let latest = self.failure.borrow().as_ref().map(|failure| failure.error.clone());
+        match (self.status(), latest) {
+            (Status::Down(_), Some(error)) => Err(error),
+            (status, _) => status.for_call(),
+        }
     }
 
-    async fn wait_for(
+    /// Waits for a connection without a time limit, and passes the error of each failed attempt to `on_failure`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the client is closed, or if `on_failure` breaks.
+    pub(in crate::client) async fn connected(
         &self,
-        deadline: Instant,
-        is_wanted: impl Fn(&Arc<Connection>) -> bool,
+        mut on_failure: impl FnMut(&RpcError) -> ControlFlow<()>,
     ) -> Result<Arc<Connection>, RpcError> {
         let _waiting = CountGuard::begin(&self.waiting);
         self.request();
-        let mut state = self.state.subscribe();
-        let decided = state.wait_for(|state| match state {
-            State::Connected(connection) => is_wanted(connection),
-            State::Connecting(_) | State::Idle(_) => false,
-            State::BackingOff(_) => !self.wait_for_ready,
-            State::Closed(_) => true,
-        });
-        let decided = match timeout_at(deadline, decided).await {
-            Ok(Ok(state)) => state.clone(),
-            // The sender lives as long as `self`, so the timeout is the only possible cause.
-            Ok(Err(_)) | Err(_) => return Err(self.deadline_exceeded()),
-        };
-        match decided {
-            State::Connected(connection) => Ok(connection),
-            State::Connecting(error) | State::BackingOff(error) | State::Idle(error) | State::Closed(error) => {
-                Err(error.with_executed(Executed::No))
+        let mut statuses = self.status.subscribe();
+        let mut failures = self.failure.subscribe();
+        failures.mark_changed();
+        loop {
+            let status = statuses.borrow_and_update().clone();
+            match status {
+                Status::Ready(connection) if connection.is_open() => return Ok(connection),
+                Status::Closed(reason) => return Err(reason),
+                // A reference would keep a draining connection open.
+                status => drop(status),
+            }
+            tokio::select! {
+                biased;
+                _ = statuses.changed() => continue,
+                _ = failures.changed() => {}
+            }
+            let error = failures.borrow_and_update().as_ref().map(|failure| failure.error.clone());
+            if let Some(error) = error.filter(|error| on_failure(error).is_break()) {
+                return Err(error);
             }
         }
     }
@@ -155,9 +220,9 @@ impl ManagedConnection {
     /// Returns the error of a call whose deadline has passed while it waited for a connection.
     fn deadline_exceeded(&self) -> RpcError {
         let message = "deadline exceeded while waiting for a connection";
-        let message = match self.state.borrow().error() {
-            None => message.into(),
-            Some(error) => format!("{message}: {error}"),
+        let message = match self.status().for_call() {
+            Ok(_) => message.into(),
+            Err(error) => format!("{message}: {error}"),
         };
         RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message)
     }
@@ -169,42 +234,53 @@ impl ManagedConnection {
         }
     }
 
-    /// Changes the state, unless it is [`State::Closed`].
-    pub(in crate::client) fn set(&self, next: State) {
-        if let State::Connected(connection) = &next {
+    pub(super) fn record_handshake(&self, handshake: Duration) {
+        *self.handshake.lock() = handshake;
+    }
+
+    pub(super) fn record_failure(&self, failure: Failure) {
+        self.failure.send_replace(Some(failure));
+    }
+
+    /// Changes the status, unless it is [`Status::Closed`].
+    pub(in crate::client) fn set(&self, next: Status) {
+        if let Status::Ready(connection) = &next {
             *self.remote.lock() = (connection.remote_addr(), connection.carrier());
+            self.failure.send_replace(None);
+            let connection = Arc::downgrade(connection);
             let mut open = self.open.lock();
-            open.retain(|earlier| earlier.strong_count() > 0);
-            open.push(Arc::downgrade(connection));
+            open.retain(|earlier| earlier.strong_count() > 0 && !earlier.ptr_eq(&connection));
+            open.push(connection);
         }
-        self.state.send_if_modified(|state| {
-            if matches!(state, State::Closed(_)) {
+        self.status.send_if_modified(|status| {
+            if matches!(status, Status::Closed(_)) {
                 return false;
             }
-            // `current` is changed while the state is locked, so that both change in the same order.
-            self.current.store(match &next {
-                State::Connected(connection) => Some(Arc::clone(connection)),
-                State::Connecting(_) | State::BackingOff(_) | State::Idle(_) | State::Closed(_) => None,
-            });
+            // `current` is changed while the status is locked, so that both change in the same order.
+            self.current.store(next.for_call().ok());
             // These changes notify no observers, because no call waits for them and the public state stays the same.
-            let is_relevant = !matches!(
-                (&*state, &next),
-                (State::Connecting(_), State::Connecting(_)) | (State::BackingOff(_), State::Idle(_))
-            );
-            *state = next;
+            let is_relevant = match (&*status, &next) {
+                (Status::Connecting(_), Status::Connecting(_)) => false,
+                (Status::Ready(before), Status::Ready(now)) => !Arc::ptr_eq(before, now),
+                _ => true,
+            };
+            *status = next;
             is_relevant
         });
     }
 
-    pub(in crate::client) fn state(&self) -> State {
-        self.state.borrow().clone()
+    pub(in crate::client) fn status(&self) -> Status {
+        self.status.borrow().clone()
     }
 
-    pub(in crate::client) fn subscribe(&self) -> watch::Receiver<State> {
-        self.state.subscribe()
+    pub(in crate::client) fn subscribe(&self) -> watch::Receiver<Status> {
+        self.status.subscribe()
     }
 
     pub(in crate::client) fn remote(&self) -> (SocketAddr, Carrier) {
         *self.remote.lock()
     }
 }
+
+/// How long a call waits for a server that was down, without the handshakes: twice the longest pause between attempts.
+const TRY_TIME: Duration = Duration::from_secs(1);

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use tokio::sync::watch;
 
-use super::{ManagedConnection, State};
+use super::{ManagedConnection, Status};
 use crate::RpcError;
 
 /// The state of a [`Client`](crate::Client)'s connection.
@@ -13,7 +13,7 @@ use crate::RpcError;
 pub enum ConnectionState {
     /// The client is connected.
     Connected,
-    /// The connection was lost for this reason. The client is reconnecting, and calls wait.
+    /// The connection was lost for this reason, or is silent. The client is reconnecting, and calls wait.
     Reconnecting(RpcError),
     /// The client is not connected, for this reason. It keeps trying to reconnect, or waits for the next call if
     /// [keep-alive](crate::ClientConfigBuilder::with_keep_alive_interval) is disabled.
@@ -34,13 +34,13 @@ impl ConnectionState {
     }
 }
 
-impl From<&State> for ConnectionState {
-    fn from(state: &State) -> Self {
+impl From<&Status> for ConnectionState {
+    fn from(state: &Status) -> Self {
         match state {
-            State::Connected(_) => Self::Connected,
-            State::Connecting(error) => Self::Reconnecting(error.clone()),
-            State::BackingOff(error) | State::Idle(error) => Self::Disconnected(error.clone()),
-            State::Closed(error) => Self::Closed(error.clone()),
+            Status::Ready(_) => Self::Connected,
+            Status::Connecting(error) | Status::Silent(_, error) => Self::Reconnecting(error.clone()),
+            Status::Down(error) => Self::Disconnected(error.clone()),
+            Status::Closed(error) => Self::Closed(error.clone()),
         }
     }
 }
@@ -49,7 +49,7 @@ impl From<&State> for ConnectionState {
 pub struct ConnectionWatch {
     /// The client's connection. Dropping the client closes it, even while this reference exists.
     managed: Arc<ManagedConnection>,
-    state: watch::Receiver<State>,
+    state: watch::Receiver<Status>,
 }
 
 impl ConnectionWatch {
@@ -72,7 +72,7 @@ impl ConnectionWatch {
     pub async fn changed(&mut self) -> Option<ConnectionState> {
         // The state is read before `has_changed` is called. In the reverse order, a client that is closed between the
         // two steps would never be reported as `Closed`.
-        let is_closed = matches!(*self.state.borrow(), State::Closed(_));
+        let is_closed = matches!(*self.state.borrow(), Status::Closed(_));
         if is_closed && !self.state.has_changed().ok()? {
             return None;
         }
@@ -91,15 +91,15 @@ impl ConnectionWatch {
     pub async fn wait_until_connected(&mut self) -> bool {
         let managed = &self.managed;
         let decided = self.state.wait_for(|state| match state {
-            State::Connected(_) | State::Closed(_) => true,
-            State::Connecting(_) => {
+            Status::Ready(_) | Status::Closed(_) => true,
+            Status::Connecting(_) => {
                 managed.request();
                 false
             }
-            State::BackingOff(_) | State::Idle(_) => false,
+            Status::Silent(..) | Status::Down(_) => false,
         });
         let decided = decided.await;
-        decided.is_ok_and(|state| matches!(*state, State::Connected(_)))
+        decided.is_ok_and(|state| matches!(*state, Status::Ready(_)))
     }
 }
 

@@ -37,6 +37,7 @@ macro_rules! section {
             ("bind_addr", |builder, value| Ok(builder.with_bind_addr(value.string()?))),
             ("max_message_size", |builder, value| Ok(builder.with_max_message_size(value.bytes()?))),
             ("idle_timeout", |builder, value| Ok(builder.with_idle_timeout(value.duration()?))),
+            ("silence_timeout", |builder, value| Ok(builder.with_silence_timeout(value.duration()?))),
             ("keep_alive_interval", |builder, value| Ok(builder.with_keep_alive_interval(value.optional_duration()?))),
             ("max_mtu", |builder, value| Ok(builder.with_max_mtu(value.parse()?))),
             ("busy_polling", |builder, value| Ok(builder.with_busy_polling(value.duration()?))),

@@ -24,11 +24,7 @@ impl Connection {
         self.check_request_size(message.len())?;
         Ok(ResponseFuture::large(async move {
             let _permit = permit;
-            tokio::select! {
-                biased;
-                response = self.call_large(call, fields, message) => response,
-                error = self.shared.silence.abandoned(), if call.can_move() => Err(error),
-            }
+            self.call_large(call, fields, message).await
         }))
     }
 

@@ -1,143 +1,148 @@
-//! Detects a dead network path while calls are in flight.
+//! Probes the peer of a connection, and records in its [`Health`] whether it is silent.
 //!
-//! QUIC closes a connection after the idle timeout, which is too long for callers. Its probes for unacknowledged
-//! packets notice a dead path earlier. QUIC sends no probes if all requests were acknowledged and only responses are
-//! missing, so this module sends pings while calls are in flight.
+//! A paused process, a long computation and a dead path look the same. So silence ends no connection: only the idle
+//! timeout does, unless the user has chosen [`Probing::Strict`].
 //!
-//! QUIC also sends no probes while there is new data to send, because each packet restarts the probe timer (RFC 9002,
-//! section 6.2.1). Therefore a path also counts as dead after several pings without any received packet. The silence is
-//! measured in pings instead of time, because the clock continues while this process is paused.
-//!
-//! A paused server is as silent as a dead path. So by default, the connection only stops accepting calls at first, and
-//! the calls in flight wait ([`Silence`]).
+//! Silence is counted in steps instead of being read from the clock, which continues while this process is paused.
 
-use std::{
-    future::pending,
-    mem,
-    sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
+use std::{future::pending, time::Duration};
+
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::{
+    health::{Health, Hearing},
+    probing::{GRACE, KEEP_ALIVE_INTERVAL, Probing, Usage},
 };
+use crate::{ErrorKind, Executed, RpcError, carrier::path::PING_INTERVAL};
 
-use parking_lot::Mutex;
-use tokio::{sync::Semaphore, time::sleep};
-
-use crate::{
-    ErrorKind, Executed, RpcError,
-    carrier::{Path, path::PING_INTERVAL},
-    session::calling::permits::CallPermits,
-};
-
-/// The state of a connection whose calls wait for a silent server.
-#[derive(Debug)]
-pub(super) struct Silence {
-    /// The number of packets that had been received when the server was last found to be silent.
-    heard: Mutex<Option<u32>>,
-    /// Whether another connection can take the idempotent calls.
-    has_substitute: AtomicBool,
-    /// A semaphore without permits, which is closed when the idempotent calls should stop waiting.
-    abandoned: Semaphore,
+/// The task that watches one peer.
+pub(super) struct Liveness<'a, P> {
+    pub(super) health: &'a Health,
+    pub(super) probing: Probing,
+    pub(super) ping: P,
 }
 
-impl Silence {
-    pub(super) fn new() -> Self {
-        Self { heard: Mutex::new(None), has_substitute: AtomicBool::new(false), abandoned: Semaphore::new(0) }
-    }
-
-    /// Like [`watch_liveness`], but closes only the permits when the server becomes silent. Returns if the silence
-    /// lasts for [`PAUSE_MAX`]. Calls `abandon` with the error for the idempotent calls, while they can move.
-    pub(super) async fn watch(
-        &self,
-        permits: &CallPermits,
-        path: &Path,
-        interval: Option<Duration>,
-        ping: impl Fn(),
-        abandon: impl Fn(&RpcError),
-    ) -> RpcError {
+impl<P: Fn()> Liveness<'_, P> {
+    /// Calls `on_overdue` each time that the peer becomes overdue. Returns only if the probing is strict, with the
+    /// error for the calls in flight.
+    pub(super) async fn watch(&self, on_overdue: impl Fn()) -> RpcError {
         loop {
-            let error = watch_liveness(permits, path, interval, &ping).await;
-            *self.heard.lock() = Some(path.heard());
-            permits.close_with(error.clone());
-            let mut waited = Duration::ZERO;
-            while self.lasts(path) {
-                if waited >= PAUSE_MAX {
-                    return error;
-                }
-                if self.has_substitute.load(Ordering::Relaxed) {
-                    self.abandoned.close();
-                    abandon(&error);
-                }
-                ping();
-                sleep(GRACE).await;
-                waited += GRACE;
+            let heard = tokio::select! {
+                heard = self.unanswered_probe() => heard,
+                heard = self.unacknowledged_packets() => heard,
+            };
+            match self.probing {
+                Probing::Adaptive { .. } => self.sit_out_silence(heard, &on_overdue).await,
+                Probing::Strict { .. } if self.health.permits.is_in_use() => return connection_lost(),
+                Probing::Strict { .. } => {}
             }
         }
     }
 
-    /// Returns whether the server was found to be silent, and has sent no packet since then.
-    pub(super) fn lasts(&self, path: &Path) -> bool {
-        *self.heard.lock() == Some(path.heard())
-    }
-
-    pub(super) fn set_substitute(&self) {
-        self.has_substitute.store(true, Ordering::Relaxed);
-    }
-
-    /// Waits until the idempotent calls should move, and returns their error.
-    pub(super) async fn abandoned(&self) -> RpcError {
-        let _ = self.abandoned.acquire().await;
-        connection_lost()
-    }
-}
-
-/// Runs until the path is dead, and returns the error for the calls in flight.
-///
-/// The path is dead if three consecutive probes were not acknowledged, and no packet was acknowledged in the grace
-/// period after them. It is also dead if no packet has arrived during several pings (see [`silence_max`]). A server
-/// that responds slowly still acknowledges packets.
-pub(super) async fn watch_liveness(
-    permits: &CallPermits,
-    path: &Path,
-    interval: Option<Duration>,
-    ping: impl Fn(),
-) -> RpcError {
-    loop {
-        permits.wait_in_use().await;
-        let (mut heard, mut silence) = (path.heard(), Duration::ZERO);
-        while permits.is_in_use() {
-            let next_ping = async {
+    /// Probes the peer whenever that is due. Returns the count of received packets when a probe is unanswered.
+    async fn unanswered_probe(&self) -> u32 {
+        let path = &self.health.path;
+        let mut traffic = path.traffic();
+        let mut quiet_since = Instant::now();
+        loop {
+            let heard = path.heard();
+            let started = Instant::now();
+            // A busy connection wakes this task only here, and not for each packet.
+            sleep(self.shortest_interval()).await;
+            if path.traffic() != traffic {
+                traffic = path.traffic();
+                quiet_since = Instant::now();
+            }
+            if path.heard() != heard {
+                continue;
+            }
+            let interval = self.interval(started.saturating_duration_since(quiet_since));
+            let is_backed_off = interval.is_none() || interval > self.interval(Duration::ZERO);
+            let due = async {
                 match interval {
-                    Some(interval) => sleep(interval).await,
+                    Some(interval) => sleep_until(started + interval).await,
                     None => pending().await,
                 }
             };
             tokio::select! {
-                () = next_ping => {
-                    let is_silent = mem::replace(&mut heard, path.heard()) == heard;
-                    // Without the limit, a path with a long ping interval would count as dead after a single one.
-                    silence = if is_silent { silence + interval.unwrap_or_default().min(PING_INTERVAL) } else { Duration::ZERO };
-                    if silence >= silence_max(path) {
-                        return connection_lost();
-                    }
-                    ping();
-                }
-                () = path.unanswered() => {
-                    // The first packet after a long silence can take an additional round trip. The wait is also at
-                    // least as long as the ping interval, so that a longer interval tolerates a server process that is
-                    // paused for longer.
-                    sleep(GRACE.max(2 * path.smoothed_rtt()).max(interval.unwrap_or_default())).await;
-                    if path.is_unanswered() && permits.is_in_use() {
-                        return connection_lost();
-                    }
-                }
+                biased;
+                () = path.heard_after(heard) => continue,
+                () = path.traffic_after(traffic), if is_backed_off || !self.health.permits.is_in_use() => continue,
+                () = self.health.probe_requested.notified() => {}
+                () = due => {}
+            }
+            if !self.is_answered(heard).await {
+                return heard;
             }
         }
     }
-}
 
-/// Returns the duration of silence after which the path counts as dead: three probe timeouts, each twice as long as the
-/// previous one, plus [`GRACE`].
-fn silence_max(path: &Path) -> Duration {
-    7 * path.probe_timeout() + GRACE
+    fn shortest_interval(&self) -> Duration {
+        match self.probing {
+            Probing::Strict { interval: Some(interval) } => interval.min(PING_INTERVAL),
+            Probing::Strict { interval: None } | Probing::Adaptive { .. } => PING_INTERVAL,
+        }
+    }
+
+    /// Returns the time until the next probe, if no call or item has passed for the time `quiet`.
+    fn interval(&self, quiet: Duration) -> Option<Duration> {
+        let path = &self.health.path;
+        let usage = if self.health.permits.is_in_use() { Usage::InUse { quiet } } else { Usage::Idle };
+        let interval = self.probing.interval(usage, path.smoothed_rtt())?;
+        let Probing::Adaptive { keep_alive } = self.probing else { return Some(interval) };
+        // Keep-alive packets that are due anyway get the time to arrive, and make the probe unnecessary.
+        let interval = if Some(interval) == keep_alive { interval + path.probe_timeout() } else { interval };
+        let tolerance = self.health.tolerance();
+        Some(if tolerance.is_zero() { interval } else { interval.min(tolerance / PROBES_PER_TOLERANCE) })
+    }
+
+    /// Probes the peer until a packet arrives after the count `heard`, or the peer counts as silent.
+    async fn is_answered(&self, heard: u32) -> bool {
+        let path = &self.health.path;
+        let mut left = self.probing.silent_after(path.probe_timeout());
+        while !left.is_zero() && path.heard() == heard {
+            (self.ping)();
+            let step = path.probe_timeout().max(PING_INTERVAL).min(left);
+            let _ = timeout(step, path.heard_after(heard)).await;
+            left -= step;
+        }
+        path.heard() != heard
+    }
+
+    /// Returns the count of received packets when QUIC's own probes for unacknowledged data have failed.
+    async fn unacknowledged_packets(&self) -> u32 {
+        let path = &self.health.path;
+        loop {
+            path.unanswered().await;
+            let heard = path.heard();
+            // The first packet after a long silence can take an additional round trip.
+            sleep(self.probing.grace().max(2 * path.smoothed_rtt())).await;
+            if path.is_unanswered() && path.heard() == heard {
+                return heard;
+            }
+        }
+    }
+
+    /// Reports the peer as silent until a packet arrives after the count `heard`.
+    async fn sit_out_silence(&self, heard: u32, on_overdue: impl Fn()) {
+        let path = &self.health.path;
+        let mut silence = self.probing.silent_after(path.probe_timeout());
+        self.health.set(Hearing::Silent);
+        while path.heard() == heard {
+            if silence >= self.health.tolerance() && !self.health.is_overdue() {
+                self.health.set(Hearing::Overdue);
+                on_overdue();
+            }
+            (self.ping)();
+            let step = (silence / PROBES_PER_DOUBLING).clamp(GRACE, KEEP_ALIVE_INTERVAL);
+            tokio::select! {
+                () = path.heard_after(heard) => {}
+                () = self.health.probe_requested.notified() => {}
+                () = sleep(step) => silence += step,
+            }
+        }
+        self.health.set(Hearing::Heard);
+    }
 }
 
 fn connection_lost() -> RpcError {
@@ -145,169 +150,163 @@ fn connection_lost() -> RpcError {
     RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
 }
 
-/// How long calls in flight wait for a silent server by default. This outlasts a pause of 10 s, as the migration of a
-/// virtual machine or a debugger can cause.
-const PAUSE_MAX: Duration = Duration::from_secs(12);
+/// A peer is probed at least this often in the time for which it may be silent.
+const PROBES_PER_TOLERANCE: u32 = 3;
 
-/// The minimum time to wait for a packet after the third probe timeout. It is longer than most delays caused by
-/// schedulers and route changes, so that these do not count as a dead path.
-const GRACE: Duration = Duration::from_millis(200);
+/// A silent peer is probed about this often while the duration of its silence doubles.
+const PROBES_PER_DOUBLING: u32 = 8;
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::Cell, sync::Arc};
-
-    use tokio::time::Instant;
+    use std::{cell::Cell, pin::pin, sync::Arc};
 
     use super::*;
+    use crate::{carrier::Path, session::calling::CallPermits};
 
-    const INTERVAL: Duration = Duration::from_millis(100);
+    const DEFAULT: Probing = Probing::Adaptive { keep_alive: Some(KEEP_ALIVE_INTERVAL) };
     const RTT: Duration = Duration::from_millis(1);
+    const MINUTE: Duration = Duration::from_secs(60);
 
-    #[tokio::test(start_paused = true)]
-    async fn detects_a_dead_path_while_a_call_is_in_flight() {
-        let (permits, path) = (CallPermits::new(1), Path::default());
-        let _call = permits.try_acquire();
+    /// A peer that answers pings at once, unless it is paused.
+    struct Peer {
+        health: Health,
+        is_paused: Cell<bool>,
+        pings: Cell<u32>,
+        times_overdue: Cell<u32>,
+    }
+
+    impl Peer {
+        fn new(path: Path, tolerance: Duration) -> Self {
+            path.record(0, RTT, RTT);
+            let health = Health::new(Arc::new(CallPermits::new(1)), Arc::new(path), tolerance);
+            Self { health, is_paused: Cell::new(false), pings: Cell::new(0), times_overdue: Cell::new(0) }
+        }
+
+        fn paused() -> Self {
+            let peer = Self::new(Path::default(), Duration::ZERO);
+            peer.is_paused.set(true);
+            peer
+        }
+
+        async fn watch(&self, probing: Probing) -> RpcError {
+            let ping = || {
+                self.pings.set(self.pings.get() + 1);
+                if !self.is_paused.get() {
+                    self.health.path.record_received();
+                }
+            };
+            let liveness = Liveness { health: &self.health, probing, ping };
+            liveness.watch(|| self.times_overdue.set(self.times_overdue.get() + 1)).await
+        }
+    }
+
+    /// Returns how long `event` takes while `watching` runs.
+    async fn time_until(event: impl Future<Output = ()>, watching: impl Future<Output = RpcError>) -> Duration {
         let start = Instant::now();
-        path.record(3, RTT, RTT);
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {});
-        let error = tokio::time::timeout(Duration::from_secs(60), watching).await.expect("the path is dead");
-        assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
-        assert_eq!(start.elapsed().as_millis(), GRACE.as_millis());
+        tokio::select! {
+            error = watching => panic!("the connection has ended: {error}"),
+            ended = timeout(10 * MINUTE, event) => ended.expect("the event happens"),
+        }
+        start.elapsed()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_longer_ping_interval_tolerates_longer_silence() {
-        let (permits, path) = (CallPermits::new(1), Path::default());
-        let _call = permits.try_acquire();
-        path.record(3, RTT, RTT);
-        let watching = watch_liveness(&permits, &path, Some(Duration::from_secs(5)), || {});
-        tokio::pin!(watching);
-        assert!(tokio::time::timeout(Duration::from_secs(4), &mut watching).await.is_err());
-        let error = tokio::time::timeout(Duration::from_secs(60), watching).await.expect("the path is dead");
-        assert_eq!(error.kind(), ErrorKind::Connection);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn sends_pings_only_while_a_call_is_in_flight() {
-        let (permits, path, pings) = (CallPermits::new(1), Path::default(), Cell::new(0));
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {
-            path.record_received();
-            pings.set(pings.get() + 1);
-        });
-        tokio::pin!(watching);
-        let minute = Duration::from_secs(60);
-        assert!(tokio::time::timeout(minute, &mut watching).await.is_err());
-        assert_eq!(pings.get(), 0, "no call is in flight");
-        let call = permits.try_acquire();
-        assert!(tokio::time::timeout(Duration::from_millis(1050), &mut watching).await.is_err());
-        assert_eq!(pings.get(), 10);
-        drop(call);
-        assert!(tokio::time::timeout(minute, &mut watching).await.is_err());
-        assert_eq!(pings.get(), 11, "one ping was already scheduled");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn sends_pings_for_streaming_calls() {
-        let (permits, path, pings) = (Arc::new(CallPermits::new(1)), Path::default(), Cell::new(0));
-        let _stream = permits.begin_stream();
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {
-            path.record_received();
-            pings.set(pings.get() + 1);
-        });
-        tokio::pin!(watching);
-        assert!(tokio::time::timeout(Duration::from_millis(1050), &mut watching).await.is_err());
-        assert_eq!(pings.get(), 10);
-        path.record(3, RTT, RTT);
-        let start = Instant::now();
-        let error = tokio::time::timeout(Duration::from_secs(60), &mut watching).await.expect("the path is dead");
-        assert_eq!((error.kind(), start.elapsed()), (ErrorKind::Connection, GRACE));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn detects_a_silent_path_without_probe_timeouts() {
-        let (permits, path) = (CallPermits::new(1), Path::default());
-        path.record(0, RTT, RTT);
-        let _call = permits.try_acquire();
-        let start = Instant::now();
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {});
-        let error = tokio::time::timeout(Duration::from_secs(60), watching).await.expect("the path is dead");
-        assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
-        // The expected time is 7 * 26.5 ms + 200 ms, rounded up to the next ping.
-        assert_eq!(start.elapsed().as_millis(), 400);
+    async fn silence_is_noticed_quickly_and_ends_with_the_next_packet() {
+        let peer = Peer::paused();
+        let _call = peer.health.permits.try_acquire();
+        let mut watching = pin!(peer.watch(DEFAULT));
+        // One interval, seven probe timeouts of 26.5 ms, and the grace period.
+        assert_eq!(time_until(peer.health.overdue(), &mut watching).await.as_millis(), 486);
+        time_until(sleep(5 * MINUTE), &mut watching).await;
+        assert!(peer.health.is_open() && peer.health.is_silent());
+        assert_eq!(peer.times_overdue.get(), 1);
+        peer.health.path.record_received();
+        assert_eq!(time_until(peer.health.heard(), &mut watching).await, Duration::ZERO);
+        assert!(!peer.health.is_overdue());
     }
 
     #[cfg(feature = "tcp")]
     #[tokio::test(start_paused = true)]
     async fn leaves_a_byte_stream_time_for_retransmissions() {
-        let (permits, path) = (CallPermits::new(1), Path::of_byte_stream());
-        path.record_round_trip(RTT);
-        let (_call, start) = (permits.try_acquire(), Instant::now());
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || {});
-        tokio::time::timeout(Duration::from_secs(60), watching).await.expect("the path is dead");
-        assert_eq!(start.elapsed().as_millis(), 1600);
+        let peer = Peer::new(Path::of_byte_stream(), Duration::ZERO);
+        peer.is_paused.set(true);
+        let _call = peer.health.permits.try_acquire();
+        assert_eq!(time_until(peer.health.silent(), peer.watch(DEFAULT)).await.as_millis(), 1700);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn sends_a_ping_before_a_path_counts_as_dead() {
-        let (permits, path) = (CallPermits::new(1), Path::default());
-        let _call = permits.try_acquire();
-        let watching = watch_liveness(&permits, &path, Some(Duration::from_secs(10)), || path.record_received());
-        assert!(tokio::time::timeout(Duration::from_secs(60), watching).await.is_err());
+    async fn peer_is_not_overdue_within_the_tolerance() {
+        let peer = Peer::paused();
+        peer.health.set_tolerance(MINUTE);
+        let _call = peer.health.permits.try_acquire();
+        let mut watching = pin!(peer.watch(DEFAULT));
+        assert!(time_until(peer.health.silent(), &mut watching).await < Duration::from_secs(1));
+        assert!((59..70).contains(&time_until(peer.health.overdue(), &mut watching).await.as_secs()));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn ignores_a_dead_path_without_calls_in_flight() {
-        let (permits, path) = (CallPermits::new(1), Path::default());
-        path.record(3, RTT, RTT);
-        let watching = watch_liveness(&permits, &path, Some(INTERVAL), || path.record_received());
-        tokio::pin!(watching);
-        assert!(tokio::time::timeout(Duration::from_secs(60), &mut watching).await.is_err());
-        let _call = permits.try_acquire();
-        assert!(tokio::time::timeout(GRACE / 2, &mut watching).await.is_err(), "the grace period has not passed");
-        path.record(0, RTT, RTT);
-        assert!(tokio::time::timeout(Duration::from_secs(60), &mut watching).await.is_err(), "the path works again");
+    async fn probes_of_a_quiet_stream_back_off_until_an_item_passes() {
+        let peer = Peer::new(Path::default(), Duration::ZERO);
+        let _stream = peer.health.permits.begin_stream();
+        let mut watching = pin!(peer.watch(DEFAULT));
+        time_until(sleep(MINUTE), &mut watching).await;
+        assert!((10..15).contains(&peer.pings.replace(0)));
+        time_until(sleep(MINUTE), &mut watching).await;
+        assert_eq!(peer.pings.get(), 6);
+        peer.is_paused.set(true);
+        peer.health.path.record_traffic();
+        assert_eq!(time_until(peer.health.silent(), &mut watching).await.as_millis(), 486);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn calls_in_flight_outlast_a_pause_of_ten_seconds_by_default() {
-        let (permits, path, silence, is_paused) =
-            (CallPermits::new(1), Path::default(), Silence::new(), Cell::new(true));
-        let _call = permits.try_acquire();
-        let watching = silence.watch(
-            &permits,
-            &path,
-            Some(INTERVAL),
-            || {
-                if !is_paused.get() {
-                    path.record_received();
-                }
-            },
-            |_| unreachable!("there is no other connection"),
-        );
-        tokio::pin!(watching);
-        assert!(tokio::time::timeout(Duration::from_secs(10), &mut watching).await.is_err());
-        assert!(permits.is_closed() && silence.lasts(&path));
-        assert_eq!(permits.close_reason().kind(), ErrorKind::Connection);
-        is_paused.set(false);
-        assert!(tokio::time::timeout(Duration::from_secs(60), &mut watching).await.is_err());
-        assert!(!silence.lasts(&path));
-        is_paused.set(true);
-        let error = tokio::time::timeout(Duration::from_secs(13), watching).await.expect("the path is dead");
-        assert_eq!(error.executed(), Executed::Maybe);
+    async fn idle_connection_is_not_probed_while_keep_alive_packets_arrive() {
+        let peer = Peer::paused();
+        let keep_alive = async {
+            for _ in 0..10 {
+                sleep(KEEP_ALIVE_INTERVAL).await;
+                peer.health.path.record_received();
+            }
+        };
+        let mut watching = pin!(peer.watch(DEFAULT));
+        time_until(keep_alive, &mut watching).await;
+        assert_eq!(peer.pings.get(), 0);
+        assert_eq!(time_until(peer.health.silent(), &mut watching).await.as_secs(), 10);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idempotent_calls_move_from_a_replaced_connection_that_becomes_silent_later() {
-        let (permits, path, silence, has_moved) =
-            (CallPermits::new(1), Path::default(), Silence::new(), Cell::new(false));
-        let (_call, start) = (permits.try_acquire(), Instant::now());
-        permits.close();
-        silence.set_substitute();
-        tokio::select! {
-            _ = silence.watch(&permits, &path, Some(INTERVAL), || {}, |_| has_moved.set(true)) => panic!("it waits"),
-            error = silence.abandoned() => assert_eq!(error.kind(), ErrorKind::Connection),
+    async fn peer_that_sends_anything_is_not_silent() {
+        let peer = Peer::paused();
+        let _call = peer.health.permits.try_acquire();
+        peer.health.path.record(3, RTT, RTT);
+        let trickle = async {
+            for _ in 0..1000 {
+                sleep(GRACE / 2).await;
+                peer.health.path.record_received();
+            }
+        };
+        time_until(trickle, peer.watch(DEFAULT)).await;
+        assert_eq!(peer.times_overdue.get(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn strict_probing_fails_calls_after_its_interval() {
+        for (interval, expected) in [(None, GRACE), (Some(PING_INTERVAL), GRACE), (Some(MINUTE), MINUTE)] {
+            let peer = Peer::paused();
+            let _call = peer.health.permits.try_acquire();
+            peer.health.path.record(3, RTT, RTT);
+            let start = Instant::now();
+            let error = peer.watch(Probing::Strict { interval }).await;
+            assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+            assert_eq!(start.elapsed(), expected);
         }
-        assert!(has_moved.get() && start.elapsed() < Duration::from_secs(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn strict_probing_ignores_a_connection_without_calls() {
+        let peer = Peer::paused();
+        peer.health.path.record(3, RTT, RTT);
+        time_until(sleep(MINUTE), peer.watch(Probing::Strict { interval: Some(PING_INTERVAL) })).await;
+        assert_eq!(peer.pings.get(), 0);
+        assert!(!peer.health.is_silent());
     }
 }

@@ -2,14 +2,16 @@
 //!
 //! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
-//! [`liveness`] of the peer. [`duplex`] has the rules for a peer that makes calls, too.
+//! [`liveness`] of the peer, which [`health`] reports. [`duplex`] has the rules for a peer that makes calls, too.
 
 mod duplex;
+mod health;
 mod lane;
 mod large;
 mod liveness;
 mod load_reports;
 mod permits;
+mod probing;
 mod responses;
 mod stream_permits;
 mod streaming;
@@ -27,12 +29,15 @@ use tokio::{
 };
 
 pub(crate) use duplex::Direction;
+pub use health::Health;
+pub(crate) use health::silent_error;
 pub use lane::ResponseFuture;
 pub(crate) use lane::tasks_dropped;
 pub use load_reports::LoadListener;
 pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
+pub(crate) use probing::{KEEP_ALIVE_INTERVAL, Probing};
 pub use streaming::StreamPermit;
 pub(crate) use tasks::CallingSettings;
 
@@ -46,7 +51,6 @@ use crate::{
 };
 use duplex::Duplex;
 use lane::LanePool;
-use liveness::Silence;
 use responses::WaitingStreams;
 use stream_permits::StreamPermits;
 
@@ -74,7 +78,7 @@ struct Shared {
     carrier: Arc<carrier::Connection>,
     permits: Arc<CallPermits>,
     lanes: LanePool,
-    silence: Silence,
+    health: Arc<Health>,
     load_reports: LoadReports,
     response_bytes_max: usize,
     /// The compression of large messages that both sides support.
@@ -154,15 +158,9 @@ impl Connection {
         self.shared.permits.close();
     }
 
-    /// Returns whether the server acknowledges no packets, while calls in flight wait for it.
-    pub fn is_silent(&self) -> bool {
-        self.shared.silence.lasts(self.shared.carrier.path())
-    }
-
-    /// Records that other connections can take over. If the server is silent, the calls that can move then fail as if
-    /// the connection were lost, so that they are sent again.
-    pub fn set_substitute(&self) {
-        self.shared.silence.set_substitute();
+    /// Returns whether the peer is heard.
+    pub fn health(&self) -> &Arc<Health> {
+        &self.shared.health
     }
 
     /// Closes the connection. Calls in flight fail with `reason`.

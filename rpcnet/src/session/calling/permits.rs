@@ -4,11 +4,11 @@ use std::{
     mem,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicUsize, Ordering, fence},
+        atomic::{AtomicUsize, Ordering},
     },
 };
 
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 
 use crate::{ErrorKind, Executed, RpcError};
 
@@ -22,9 +22,6 @@ pub(crate) struct CallPermits {
     /// The number of further permits that only callbacks can take, and how many of them are in use.
     reserve: usize,
     borrowed: AtomicUsize,
-    /// `false` while [`CallPermits::wait_in_use`] waits, so that the next call notifies it.
-    skips_notification: AtomicBool,
-    call_started: Notify,
     /// The number of open streaming calls. They hold no permit.
     streams: AtomicUsize,
     /// A semaphore without permits. It is closed together with `permits`, to wake [`CallPermits::closed`].
@@ -59,8 +56,6 @@ impl CallPermits {
             max_calls,
             reserve: all - max_calls,
             borrowed: AtomicUsize::new(0),
-            skips_notification: AtomicBool::new(true),
-            call_started: Notify::new(),
             streams: AtomicUsize::new(0),
             closed: Semaphore::new(0),
             reason: OnceLock::new(),
@@ -78,40 +73,25 @@ impl CallPermits {
     /// A cancelled caller loses its place in the queue.
     pub(crate) async fn acquire(&self) -> Result<CallPermit<'_>, RpcError> {
         self.permits.acquire().await.map_err(|_| self.close_reason())?.forget();
-        Ok(self.issue())
+        Ok(CallPermit(self))
     }
 
     /// Returns a permit if one is free.
     pub(crate) fn try_acquire(&self) -> Option<CallPermit<'_>> {
         self.permits.try_acquire().ok()?.forget();
-        Some(self.issue())
+        Some(CallPermit(self))
     }
 
     /// Returns a permit of the reserve if one is free.
     pub(crate) fn try_borrow(&self) -> Option<CallPermit<'_>> {
         let take = |borrowed| (borrowed < self.reserve && !self.is_closed()).then_some(borrowed + 1);
-        self.borrowed.try_update(Ordering::SeqCst, Ordering::SeqCst, take).ok().map(|_| self.issue())
+        self.borrowed.try_update(Ordering::SeqCst, Ordering::SeqCst, take).ok().map(|_| CallPermit(self))
     }
 
     /// Counts a streaming call as in flight.
     pub(crate) fn begin_stream(self: &Arc<Self>) -> OpenStream {
         self.streams.fetch_add(1, Ordering::SeqCst);
-        self.notify_observer();
         OpenStream(Arc::clone(self))
-    }
-
-    fn issue(&self) -> CallPermit<'_> {
-        self.notify_observer();
-        CallPermit(self)
-    }
-
-    fn notify_observer(&self) {
-        // The fence orders the change of the permits before the check of the flag. It pairs with the fence in
-        // `wait_in_use`.
-        fence(Ordering::SeqCst);
-        if !self.skips_notification.load(Ordering::SeqCst) && !self.skips_notification.swap(true, Ordering::SeqCst) {
-            self.call_started.notify_one();
-        }
     }
 
     /// Releases the permits of call ids that are free again. The reserve is filled first.
@@ -156,20 +136,6 @@ impl CallPermits {
     /// Returns whether any unary call is in flight.
     fn has_calls(&self) -> bool {
         self.permits.available_permits() < self.max_calls || self.borrowed.load(Ordering::SeqCst) > 0
-    }
-
-    /// Waits until a call is in flight. Only one task may wait.
-    pub(crate) async fn wait_in_use(&self) {
-        // The flag is cleared before the check, so that a call that starts at the same time is either seen by the check
-        // or sends a notification.
-        self.skips_notification.store(false, Ordering::SeqCst);
-        fence(Ordering::SeqCst);
-        while !self.is_in_use() {
-            self.call_started.notified().await;
-            self.skips_notification.store(false, Ordering::SeqCst);
-            fence(Ordering::SeqCst);
-        }
-        self.skips_notification.store(true, Ordering::SeqCst);
     }
 
     /// Waits until the permits are closed.

@@ -193,14 +193,8 @@ mod tests {
         let permits = Arc::new(CallPermits::new(1));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request = LaneRequest {
-            method_id: 1,
-            timers,
-            time_left_ms: 60_000,
-            is_idempotent: false,
-            fields: &Fields::default(),
-            message: &[],
-        };
+        let request =
+            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
         let permit = permits.try_acquire().expect("it is open");
         let _call = lane.submit(permit, &request, Waker::noop()).expect("it is open");
         lane.exchange(&mut Exchange::default(), &Context::from_waker(Waker::noop())).expect("no responses");

@@ -1,16 +1,10 @@
 //! Starts streaming calls.
 
-use std::{
-    net::SocketAddr,
-    pin::Pin,
-    sync::Arc,
-    task::{self, Poll},
-};
+use std::{net::SocketAddr, sync::Arc};
 
-use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::{Connection, duplex::ResponseMemory, permits::OpenStream, stream_head};
+use super::{Connection, Health, duplex::ResponseMemory, permits::OpenStream, stream_head};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent},
@@ -104,12 +98,8 @@ impl Connection {
             put_message(&mut head, first);
         }
         let packets_sent = self.shared.carrier.path().sent();
-        let abandoned = (call.is_repeatable() && !call.stays).then(|| -> Abandoned {
-            let shared = Arc::clone(&self.shared);
-            Box::pin(async move { shared.silence.abandoned().await })
-        });
         let memory = ResponseMemory::new(self.shared.share.as_ref());
-        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, abandoned, memory, _permit: permit };
+        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, memory, _permit: permit };
         let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
@@ -133,13 +123,9 @@ struct StreamGuard {
     connection: Arc<Connection>,
     /// The value of [`Path::sent`](crate::carrier::Path::sent) when the stream was opened.
     packets_sent: u32,
-    /// `None` unless the call can still move to another connection.
-    abandoned: Option<Abandoned>,
     memory: ResponseMemory,
     _permit: StreamPermit,
 }
-
-type Abandoned = Pin<Box<dyn Future<Output = RpcError> + Send + Sync>>;
 
 impl StreamConnection for StreamGuard {
     fn remote_addr(&self) -> SocketAddr {
@@ -150,8 +136,8 @@ impl StreamConnection for StreamGuard {
         self.connection.drain();
     }
 
-    fn drained(&self) -> BoxFuture<'static, RpcError> {
-        Box::pin(self.connection.drained())
+    fn health(&self) -> &Arc<Health> {
+        self.connection.health()
     }
 
     fn close(&self, error: &RpcError) {
@@ -164,17 +150,5 @@ impl StreamConnection for StreamGuard {
 
     fn reserve(&mut self, bytes: usize) -> Result<(), RpcError> {
         self.memory.resize(bytes)
-    }
-
-    fn on_started(&mut self) {
-        self.abandoned = None;
-    }
-
-    fn poll_abandoned(&mut self, cx: &mut task::Context<'_>) -> Poll<RpcError> {
-        let polled = self.abandoned.as_mut().map_or(Poll::Pending, |abandoned| abandoned.as_mut().poll(cx));
-        if polled.is_ready() {
-            self.abandoned = None;
-        }
-        polled
     }
 }

@@ -7,16 +7,16 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore};
 
 use super::{
-    CallPermits, Connection, LoadReports, Shared,
+    CallPermits, Connection, Health, KEEP_ALIVE_INTERVAL, LoadReports, Probing, Shared,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
-    liveness::{Silence, watch_liveness},
+    liveness::Liveness,
     responses::WaitingStreams,
     stream_permits::StreamPermits,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{self, Connected, FrameReceiver, SendStream, path::PING_INTERVAL},
+    carrier::{self, Connected, FrameReceiver, SendStream},
     config::{ClientSettings, ServerConfig},
     limits::Link,
     proto::{
@@ -31,25 +31,31 @@ pub(crate) struct CallingSettings {
     message_bytes_max: usize,
     compression: Compression,
     lanes: Option<usize>,
-    probe_interval: Option<Duration>,
-    waits_for_silent_server: bool,
+    probing: Probing,
+    tolerated_silence: Duration,
 }
 
 impl CallingSettings {
     pub(crate) fn of_client(settings: &ClientSettings, direction: Direction) -> Self {
-        let ClientSettings { message_bytes_max, lanes, probe_interval, waits_for_silent_server, .. } = *settings;
-        let compression = settings.connection.compression;
-        Self { direction, message_bytes_max, compression, lanes, probe_interval, waits_for_silent_server }
+        Self {
+            direction,
+            message_bytes_max: settings.message_bytes_max,
+            compression: settings.connection.compression,
+            lanes: settings.lanes,
+            probing: settings.probing,
+            tolerated_silence: settings.connection.tolerated_silence,
+        }
     }
 
     pub(crate) fn of_server(config: &ServerConfig, direction: Direction) -> Self {
+        let connection = &config.settings().connection;
         Self {
             direction,
             message_bytes_max: config.settings().limits.message_bytes_max,
-            compression: config.settings().connection.compression,
+            compression: connection.compression,
             lanes: None,
-            probe_interval: Some(PING_INTERVAL),
-            waits_for_silent_server: true,
+            probing: Probing::Adaptive { keep_alive: connection.keep_alive_interval.or(Some(KEEP_ALIVE_INTERVAL)) },
+            tolerated_silence: connection.tolerated_silence,
         }
     }
 }
@@ -85,11 +91,12 @@ impl Connection {
         // The futures are boxed, because the task would otherwise store them twice.
         let watch = Box::pin(watch(Arc::clone(&permits)));
         let stream_permits = StreamPermits::new(carrier.streams_max());
+        let health = Health::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
         let shared = Arc::new(Shared {
             carrier,
             permits,
             lanes: LanePool::new(lane),
-            silence: Silence::new(),
+            health: Arc::new(health),
             load_reports: load_reports.clone(),
             response_bytes_max: settings.message_bytes_max,
             compression: hello.common_compression(settings.compression),
@@ -99,7 +106,7 @@ impl Connection {
         });
         shared.spawn_lane(driver, &runtime);
         let (task, lanes, lane_runtime) = (Arc::clone(&shared), settings.lanes, runtime.clone());
-        let (probe_interval, waits) = (settings.probe_interval, settings.waits_for_silent_server);
+        let probing = settings.probing;
         #[cfg(feature = "metrics")]
         let counted = (
             crate::metrics::CLIENT_CONNECTIONS.count(&[]),
@@ -107,7 +114,7 @@ impl Connection {
         );
         tokio::spawn(async move {
             let error = tokio::select! {
-                error = task.dead_path(probe_interval, waits) => error,
+                error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
                 error = task.accept_responses(&mut acceptor) => error,
                 error = read_control(&mut control, &task.permits) => error,
@@ -214,14 +221,10 @@ impl Shared {
         pending().await
     }
 
-    /// Waits until the path is dead. If `waits_for_silent_server`, the calls in flight outlast a pause of the server.
-    async fn dead_path(&self, probe_interval: Option<Duration>, waits_for_silent_server: bool) -> RpcError {
-        let (path, ping) = (self.carrier.path(), || self.carrier.ping());
-        let abandon = |error: &RpcError| self.lanes.iter().for_each(|lane| lane.abandon_idempotent(error));
-        match waits_for_silent_server {
-            true => self.silence.watch(&self.permits, path, probe_interval, ping, abandon).await,
-            false => watch_liveness(&self.permits, path, probe_interval, ping).await,
-        }
+    /// Probes the peer. Returns if its silence ends the connection.
+    async fn watch_liveness(&self, probing: Probing) -> RpcError {
+        let liveness = Liveness { health: &self.health, probing, ping: || self.carrier.ping() };
+        liveness.watch(|| self.lanes.iter().for_each(Lane::wake_callers)).await
     }
 
     /// Closes the connection. Calls in flight fail with `error`.

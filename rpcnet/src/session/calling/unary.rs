@@ -27,7 +27,7 @@ impl Connection {
     /// time.
     ///
     /// The current task must be the first to poll the returned future. At `wake_at`, the task is woken if there is no
-    /// response yet (see [`ResponseFuture::wait_until`]).
+    /// response yet (see [`ResponseFuture::unless_late`]).
     ///
     /// The request is not changed. The reference is mutable because a shared reference would be `Send` only if the
     /// request were `Sync`.
@@ -157,10 +157,9 @@ impl Connection {
             return self.submit_large(permit, call, fields, scratch.freeze());
         }
         self.check_request_size(scratch.bytes.len())?;
-        let (method_id, deadline, is_idempotent) = (call.method_id, call.deadline, call.can_move());
-        let timers = Timers { deadline, wake_at };
-        let request =
-            LaneRequest { method_id, timers, time_left_ms, is_idempotent, fields: &fields, message: &scratch.bytes };
+        let method_id = call.method_id;
+        let timers = Timers { deadline: call.deadline, wake_at };
+        let request = LaneRequest { method_id, timers, time_left_ms, fields: &fields, message: &scratch.bytes };
         let call = self.shared.lanes.pick().submit(permit, &request, waker)?;
         if call.is_concurrent() {
             self.shared.lanes.record_overlap();

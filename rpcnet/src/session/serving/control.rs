@@ -80,7 +80,7 @@ async fn go_away_due(session: &Session) -> Option<Instant> {
             Phase::Draining { until } => until,
             _ => None,
         },
-        () = session.drain.replaced.notified() => None,
+        () = session.replaced() => None,
         () = session.carrier.worn_out() => None,
     }
 }

@@ -20,7 +20,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::{
-    sync::Notify,
+    sync::SetOnce,
     time::{sleep, timeout},
 };
 
@@ -45,8 +45,8 @@ pub(super) struct Drain {
     pub(super) used_response_stream: AtomicBool,
     /// Whether the lanes must end. No calls are in flight then.
     pub(super) ends_lanes: AtomicBool,
-    /// Notified when the client should replace this connection, for example because of its age.
-    pub(super) replaced: Notify,
+    /// Set when the client should replace this connection, for example because of its age.
+    replaced: SetOnce<()>,
 }
 
 /// A guard that registers a lane or a call with its own stream.
@@ -95,7 +95,12 @@ impl Session {
 
     /// Asks the client to use another connection.
     pub(crate) fn send_go_away(&self) {
-        self.drain.replaced.notify_one();
+        let _ = self.drain.replaced.set(());
+    }
+
+    /// Waits until the client is asked to use another connection, although this server is not shutting down.
+    pub(crate) async fn replaced(&self) {
+        self.drain.replaced.wait().await;
     }
 
     /// Asks the client to use another connection, and waits until this one can be closed.

@@ -3,12 +3,12 @@
 //! Such a connection closes when both directions are done. A calling half that is done ends its control stream, which
 //! ends the peer's serving half. That end then drains its own calling half, and closes the connection.
 
-use std::future::pending;
+use std::{convert::Infallible, future::pending};
 
 use tokio::sync::SetOnce;
 
 use super::Session;
-use crate::{call::CallerHandle, limits::Resource, proto::CloseCode};
+use crate::{ErrorKind, RpcError, call::CallerHandle, limits::Resource, proto::CloseCode};
 
 /// The steps of a session whose end may make calls, too.
 pub(crate) struct Duplex {
@@ -44,6 +44,15 @@ impl Session {
         let Some(duplex) = &self.duplex else { return false };
         duplex.greeted.wait().await;
         self.duplex().is_some()
+    }
+
+    /// Tells the peer to make no more calls if this end has retired the connection. `drained` waits until the calling half
+    /// accepts no more calls, and returns the reason.
+    pub(crate) async fn go_away_after(&self, drained: impl Future<Output = RpcError>) -> Infallible {
+        if drained.await.kind() != ErrorKind::Draining {
+            self.send_go_away();
+        }
+        pending().await
     }
 
     /// Waits until both directions are done. `release` drains this end's calling half, and waits until it is done.

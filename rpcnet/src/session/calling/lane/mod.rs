@@ -71,7 +71,6 @@ pub(crate) struct LaneRequest<'a> {
     pub(crate) method_id: u64,
     pub(crate) timers: Timers,
     pub(crate) time_left_ms: u32,
-    pub(crate) is_idempotent: bool,
     pub(crate) fields: &'a Fields,
     pub(crate) message: &'a [u8],
 }
@@ -107,9 +106,6 @@ impl Lane {
         head.put(state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
         let id = state_ref.pending.insert(waker, request.timers, at);
-        if request.is_idempotent {
-            state_ref.pending.mark_idempotent(id);
-        }
         let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
             // The driver has to set an earlier timer, even while it waits for the carrier.
             state_ref.driver_woken = true;
@@ -186,25 +182,18 @@ impl Lane {
 
     /// Ends the calls whose deadline has passed, for callers that can't rely on the driver's timer.
     fn expire(&self, now: Instant) {
-        self.end_calls(|state, wakers| state.expire(now, wakers));
-    }
-
-    /// Ends the idempotent calls with `error`.
-    pub(crate) fn abandon_idempotent(&self, error: &RpcError) {
-        self.end_calls(|state, wakers| {
-            let (taken, out) = (state.out.taken(), &mut state.out);
-            state.pending.abandon_idempotent(error, taken, wakers, |id, left| left.apply(id, out));
-        });
-    }
-
-    fn end_calls(&self, end: impl FnOnce(&mut State, &mut Vec<Waker>)) {
         let mut wakers = Vec::new();
         self.update(|state| {
-            end(state, &mut wakers);
-            state.compact();
+            state.expire(now, &mut wakers);
             // The driver is woken because there may be cancel frames to send.
             wakers.extend(state.wake_driver());
         });
+        wakers.into_iter().for_each(Waker::wake);
+    }
+
+    /// Wakes all callers that wait for a response, so that they notice that the peer is overdue.
+    pub(crate) fn wake_callers(&self) {
+        let wakers = self.state.lock().pending.wakers();
         wakers.into_iter().for_each(Waker::wake);
     }
 
@@ -413,14 +402,7 @@ mod tests {
 
     fn call<'a>(lane: &'a Lane, message: &[u8]) -> PendingCall<'a> {
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request = LaneRequest {
-            method_id: 1,
-            timers,
-            time_left_ms: 60_000,
-            is_idempotent: false,
-            fields: &Fields::default(),
-            message,
-        };
+        let request = LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message };
         let permit = lane.permits.try_acquire().expect("it is open");
         lane.submit(permit, &request, Waker::noop()).expect("it is open")
     }
@@ -616,14 +598,8 @@ mod tests {
         // This simulates the state while `close` is running: the reason is set, but the permits are still open.
         lane.state.lock().close_reason = Some(tasks_dropped());
         let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let request = LaneRequest {
-            method_id: 1,
-            timers,
-            time_left_ms: 60_000,
-            is_idempotent: false,
-            fields: &Fields::default(),
-            message: &[],
-        };
+        let request =
+            LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
         let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");
         assert!(error.executed() == Executed::No && lane.permits.is_closed());
     }

@@ -36,7 +36,6 @@ struct Slot {
     caller: CallerState,
     /// Whether the server has not responded yet.
     is_outstanding: bool,
-    is_idempotent: bool,
     /// The id of the stream on which the response is being received, if it has its own.
     stream: Option<u64>,
     timers: Timers,
@@ -86,14 +85,8 @@ impl Pending {
 
     /// Adds a call with the id [`Pending::next_id`].
     pub(crate) fn insert(&mut self, waker: &Waker, timers: Timers, position: u64) -> u32 {
-        let slot = Slot {
-            caller: CallerState::Waiting(waker.clone()),
-            is_outstanding: true,
-            is_idempotent: false,
-            stream: None,
-            timers,
-            position,
-        };
+        let slot =
+            Slot { caller: CallerState::Waiting(waker.clone()), is_outstanding: true, stream: None, timers, position };
         self.earliest = Some(self.earliest.map_or(timers.due(), |earliest| earliest.min(timers.due())));
         match self.free.pop() {
             Some(id) => {
@@ -107,27 +100,13 @@ impl Pending {
         }
     }
 
-    /// Records that the call may be sent again.
-    pub(crate) fn mark_idempotent(&mut self, id: u32) {
-        self.slots[id as usize].is_idempotent = true;
-    }
-
-    /// Ends the idempotent calls with `error`, as if their deadline had passed. Frames before the position `taken`
-    /// were passed to the carrier, at least in part.
-    pub(crate) fn abandon_idempotent(
-        &mut self,
-        error: &RpcError,
-        taken: u64,
-        wakers: &mut Vec<Waker>,
-        mut abandoned: impl FnMut(u32, CancelAction),
-    ) {
-        for (id, slot) in self.slots.iter_mut().enumerate() {
-            if slot.is_idempotent && matches!(slot.caller, CallerState::Waiting(_)) {
-                let (executed, left) = slot.give_up(taken);
-                wakers.extend(slot.caller.complete(Err(error.clone().with_executed(executed))));
-                abandoned(id as u32, left);
-            }
-        }
+    /// Returns the wakers of the callers that wait.
+    pub(crate) fn wakers(&self) -> Vec<Waker> {
+        let waker = |slot: &Slot| match &slot.caller {
+            CallerState::Waiting(waker) => Some(waker.clone()),
+            CallerState::Done(_) | CallerState::Gone => None,
+        };
+        self.slots.iter().filter_map(waker).collect()
     }
 
     /// Returns the response of a call if it has arrived, and ends the call.

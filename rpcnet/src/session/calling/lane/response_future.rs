@@ -1,16 +1,16 @@
 //! The future that waits for the response to a call.
 
 use std::{
-    future::{Future, poll_fn},
+    future::{Future, pending, poll_fn},
     mem,
     pin::Pin,
     task::{self, Poll, ready},
 };
 
-use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{PendingCall, Timers};
-use crate::{RpcError, call::Response, interceptors::Attempt};
+use crate::{RpcError, call::Response, interceptors::Attempt, session::calling::Health};
 
 /// The future of a response. Dropping it cancels the call.
 #[doc(hidden)]
@@ -66,24 +66,48 @@ impl<'a> ResponseFuture<'a> {
         Self(State::Intercepted(Box::new(self.0), attempt))
     }
 
-    /// Waits for the response until `wake_at`, and returns `None` if it has not arrived by then. The call continues.
+    /// Waits for the response. Returns `None` if the peer is overdue first, or `wake_at` passes. The call continues.
     ///
-    /// `wake_at` must be the same value with which the call was sent. This method uses the lane's timer, because a
+    /// `wake_at` must be the same value with which the call was sent. The lane wakes the caller in both cases, because a
     /// timer for each call would cost as much as the rest of the call.
-    pub async fn wait_until(&mut self, wake_at: Instant) -> Option<Result<Response, RpcError>> {
+    pub async fn unless_late(
+        &mut self,
+        health: &Health,
+        wake_at: Option<Instant>,
+    ) -> Option<Result<Response, RpcError>> {
         if self.0.is_large() {
-            return timeout_at(wake_at, self).await.ok();
+            return Box::pin(self.unless_late_with_timer(health, wake_at)).await;
         }
         poll_fn(|cx| {
             let was_submitted = matches!(self.0, State::Submitted(_));
+            let is_due = || !was_submitted && wake_at.is_some_and(|wake_at| Instant::now() >= wake_at);
             match Pin::new(&mut *self).poll(cx) {
                 Poll::Ready(response) => Poll::Ready(Some(response)),
-                // The task was woken without a response, most likely by the timer.
-                Poll::Pending if !was_submitted && Instant::now() >= wake_at => Poll::Ready(None),
+                Poll::Pending if health.is_overdue() || is_due() => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             }
         })
         .await
+    }
+
+    /// Like [`ResponseFuture::unless_late`], for any `wake_at`.
+    pub async fn unless_late_with_timer(
+        &mut self,
+        health: &Health,
+        wake_at: Option<Instant>,
+    ) -> Option<Result<Response, RpcError>> {
+        let due = async {
+            match wake_at {
+                Some(wake_at) => sleep_until(wake_at).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            response = self => Some(response),
+            () = health.overdue() => None,
+            () = due => None,
+        }
     }
 }
 

@@ -1,0 +1,131 @@
+//! The retry table of docs/FAILURES.md, which all clients use. This module does no I/O.
+
+use crate::{ErrorClass, ErrorKind, Executed, RpcError};
+
+/// How a call continues after a failed attempt.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The request has reached no handler. It goes to another connection, and the attempt is not counted.
+    Resend,
+    /// The call goes to another connection if it has attempts left, and a cluster's retry budget allows it.
+    Retry,
+    /// The caller gets the error.
+    Fail,
+}
+
+/// What an error says about further calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// The connection or the server was lost.
+    Lost,
+    /// The certificates of this connection are not trusted.
+    Untrusted,
+    /// This server speaks another protocol, or has violated it.
+    Protocol,
+    /// This server lacks the method.
+    MissingMethod,
+    /// The message could not be decoded. A server with another version may be able to.
+    Undecodable,
+    /// This server cannot take the call now.
+    Busy,
+    /// No server can take the call now.
+    NotNow,
+    /// The call itself is the cause, or an interceptor of the client.
+    Permanent,
+}
+
+impl Cause {
+    fn of(error: &RpcError) -> Self {
+        match error.kind() {
+            _ if error.is_by_interceptor() => Self::Permanent,
+            ErrorKind::Connection | ErrorKind::Draining | ErrorKind::Io | ErrorKind::Stream | ErrorKind::Truncated => {
+                Self::Lost
+            }
+            ErrorKind::Tls => Self::Untrusted,
+            ErrorKind::Protocol => Self::Protocol,
+            ErrorKind::UnknownMethod => Self::MissingMethod,
+            ErrorKind::Serialization => Self::Undecodable,
+            ErrorKind::Overloaded => Self::Busy,
+            ErrorKind::Application if error.class() == Some(ErrorClass::Unavailable) => Self::Busy,
+            ErrorKind::ResourceExhausted | ErrorKind::NoWorker => Self::NotNow,
+            _ => Self::Permanent,
+        }
+    }
+}
+
+impl Verdict {
+    /// Decides how a call continues after an attempt has failed with `error`.
+    pub fn of(error: &RpcError, is_idempotent: bool) -> Self {
+        match (Cause::of(error), error.executed()) {
+            (Cause::Lost | Cause::Untrusted | Cause::MissingMethod, Executed::No) => Self::Resend,
+            (Cause::Protocol | Cause::Undecodable | Cause::Busy, Executed::No) => Self::Retry,
+            (Cause::Lost | Cause::Untrusted | Cause::Protocol, Executed::Maybe) if is_idempotent => Self::Retry,
+            (Cause::Busy, _) if is_idempotent => Self::Retry,
+            _ => Self::Fail,
+        }
+    }
+}
+
+/// Returns whether a resumable stream makes a new call after `error`.
+pub(crate) fn resumes(error: &RpcError) -> bool {
+    matches!(Cause::of(error), Cause::Lost | Cause::Busy | Cause::NotNow)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+    use crate::lifecycle_cases::cases;
+
+    fn error_of(case: &Value) -> RpcError {
+        let kind = match case["kind"].as_str().expect("a name") {
+            "APPLICATION" => ErrorKind::Application,
+            "CANCELLED" => ErrorKind::Cancelled,
+            "CONFIGURATION" => ErrorKind::Configuration,
+            "CONNECTION" => ErrorKind::Connection,
+            "DEADLINE_EXCEEDED" => ErrorKind::DeadlineExceeded,
+            "DRAINING" => ErrorKind::Draining,
+            "INTERNAL" => ErrorKind::Internal,
+            "IO" => ErrorKind::Io,
+            "MESSAGE_TOO_LARGE" => ErrorKind::MessageTooLarge,
+            "NO_WORKER" => ErrorKind::NoWorker,
+            "OVERLOADED" => ErrorKind::Overloaded,
+            "PERMISSION_DENIED" => ErrorKind::PermissionDenied,
+            "PROTOCOL" => ErrorKind::Protocol,
+            "RESOURCE_EXHAUSTED" => ErrorKind::ResourceExhausted,
+            "SERIALIZATION" => ErrorKind::Serialization,
+            "STREAM" => ErrorKind::Stream,
+            "TLS" => ErrorKind::Tls,
+            "TRUNCATED" => ErrorKind::Truncated,
+            "UNAUTHENTICATED" => ErrorKind::Unauthenticated,
+            "UNKNOWN_METHOD" => ErrorKind::UnknownMethod,
+            other => panic!("unknown kind {other}"),
+        };
+        let executed = match case["executed"].as_str() {
+            Some("no") => Executed::No,
+            Some("maybe") => Executed::Maybe,
+            Some("yes") => Executed::Yes,
+            other => panic!("unknown value {other:?}"),
+        };
+        let error = RpcError::new(kind, executed, "test");
+        match case["class"].as_str() {
+            Some("unavailable") => error.with_class(ErrorClass::Unavailable),
+            Some("internal") => error.with_class(ErrorClass::Internal),
+            Some(other) => panic!("unknown class {other}"),
+            None => error,
+        }
+    }
+
+    #[test]
+    fn table_matches_the_shared_cases() {
+        for case in cases("retries") {
+            let error = error_of(&case);
+            let verdict = |is_idempotent| format!("{:?}", Verdict::of(&error, is_idempotent)).to_lowercase();
+            assert_eq!(case["plain"], verdict(false), "{case}");
+            assert_eq!(case["idempotent"], verdict(true), "{case}");
+            assert_eq!(case["resumes"], resumes(&error), "{case}");
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Sends the calls of a [`Client`], and repeats them on its next connection.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::{Client, Status};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    call::{Encode, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict},
+    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
+    proto::{self, Encoding},
+    session::calling::{Connection, ResponseFuture},
+};
+
+impl Sealed for Client {}
+
+impl Channel for Client {
+    fn unary(
+        &self,
+        call: &UnaryCall,
+        request: impl Encode + Send,
+    ) -> impl Future<Output = Result<Response, RpcError>> + Send {
+        self.send_unary(call, request, FailedAttempts::default())
+    }
+
+    async fn streaming(
+        &self,
+        call: &mut StreamingCall,
+        first: Option<&[u8]>,
+    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
+        let managed = &self.shared.managed;
+        let mut current = managed.current();
+        loop {
+            let connection = match current.take() {
+                Some(connection) => connection,
+                None => {
+                    call.timeline.enter(Phase::Connection);
+                    managed.get(call.start_deadline).await.map_err(|error| call.timeline.explain(error, None))?
+                }
+            };
+            let started = async {
+                let permit = match connection.try_acquire_stream() {
+                    Some(permit) => permit,
+                    None => {
+                        call.timeline.enter(Phase::Permit);
+                        connection.acquire_stream(call.start_deadline).await?
+                    }
+                };
+                connection.start_streaming(permit, call, first).await
+            };
+            match started.await {
+                // No request has been read yet, so this applies to any kind of call.
+                Err(error) if !connection.is_open() && call.attempts.permit(Verdict::of(&error, false)) => {}
+                started => {
+                    return started.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
+                }
+            }
+        }
+    }
+
+    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
+        ends_connection(error) && call.attempts.permit(verdict)
+    }
+
+    fn is_closed(&self) -> bool {
+        matches!(self.shared.managed.status(), Status::Closed(_))
+    }
+
+    fn is_available(&self, _: &StreamingCall) -> bool {
+        let Some(connection) = self.shared.managed.current() else {
+            self.shared.managed.request();
+            return false;
+        };
+        connection.is_open() && !connection.health().is_silent()
+    }
+
+    fn default_timeout(&self) -> Duration {
+        self.shared.timeout
+    }
+
+    fn server_address(&self) -> Option<&Arc<str>> {
+        Some(&self.shared.server_address)
+    }
+
+    fn response_bytes_max(&self) -> usize {
+        self.shared.message_bytes_max
+    }
+}
+
+impl Client {
+    async fn send_unary(
+        &self,
+        call: &UnaryCall,
+        mut request: impl Encode + Send,
+        mut attempts: FailedAttempts,
+    ) -> Result<Response, RpcError> {
+        let managed = &self.shared.managed;
+        let mut current = managed.current();
+        // If the call does not have to wait, its start time is used as the current time, which saves reading the clock.
+        let mut now = (current.is_some() && attempts.is_empty()).then(|| call.started_at());
+        loop {
+            let connection = match current.take() {
+                Some(connection) => connection,
+                None => {
+                    call.timeline.enter(Phase::Connection);
+                    let next = managed.get(call.deadline).await;
+                    next.map_err(|error| call.timeline.explain(attempts.final_error(error), None))?
+                }
+            };
+            let result = match send(&connection, call, &mut request, now.take()).await {
+                Ok(mut sent) if call.idempotent => match sent.unless_late(connection.health(), None).await {
+                    Some(result) => result,
+                    None => match self.race(call, &mut request, &connection, sent, attempts).await {
+                        Race::NotNeeded(result) => result,
+                        Race::Ended(result) => return result,
+                    },
+                },
+                Ok(sent) => sent.await,
+                Err(error) => Err(error),
+            };
+            let error = match &result {
+                Ok(response) if response.is_ok() => return result,
+                Ok(response) => response.error(),
+                Err(error) => Some(error.clone()),
+            };
+            let Some(error) = error else { return result };
+            if ends_connection(&error) {
+                // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
+                connection.drain();
+            }
+            if connection.is_open() || !attempts.permit(Verdict::of(&error, call.idempotent)) {
+                let result = with_refusals_as_errors(result).map_err(|error| attempts.final_error(error));
+                let result = result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
+                return attempts.final_response(result?);
+            }
+            attempts.record(error.executed());
+            call.timeline.end_attempt();
+        }
+    }
+
+    /// Waits for the response of an overdue server to an idempotent call. If a new connection replaces the silent one,
+    /// the call also starts there.
+    fn race<'a>(
+        &'a self,
+        call: &'a UnaryCall,
+        request: &'a mut (dyn Encode + Send),
+        connection: &'a Connection,
+        mut first: ResponseFuture<'a>,
+        mut attempts: FailedAttempts,
+    ) -> BoxFuture<'a, Race> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                result = &mut first => return Race::NotNeeded(result),
+                () = self.replacement_of(connection) => {}
+            }
+            if !attempts.permit(Verdict::Retry) {
+                return Race::NotNeeded(first.await);
+            }
+            attempts.record(Executed::Maybe);
+            call.timeline.end_attempt();
+            let first = async { with_refusals_as_errors(first.await) };
+            let result = first_response(first, self.send_unary(call, Borrowed(request), attempts)).await;
+            Race::Ended(result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr()))))
+        })
+    }
+
+    /// Waits until `connection` is overdue, and another one is ready.
+    async fn replacement_of(&self, connection: &Connection) {
+        let health = connection.health();
+        health.closed().await;
+        loop {
+            health.overdue().await;
+            if self.wait_for_connection(|_| {}).await.is_none() {
+                return std::future::pending().await;
+            }
+            if health.is_overdue() {
+                return;
+            }
+        }
+    }
+}
+
+/// The outcome of [`Client::race`].
+enum Race {
+    /// The first attempt has ended with this result, and there was no second one.
+    NotNeeded(Result<Response, RpcError>),
+    /// The call has this result.
+    Ended(Result<Response, RpcError>),
+}
+
+/// The request of a call that is in progress.
+struct Borrowed<'a>(&'a mut (dyn Encode + Send));
+
+impl Encode for Borrowed<'_> {
+    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        self.0.encode(encoding, out)
+    }
+
+    fn large(&self) -> Option<Bytes> {
+        self.0.large()
+    }
+}
+
+/// Sends one attempt of a call over `connection`.
+async fn send<'a>(
+    connection: &'a Arc<Connection>,
+    call: &'a UnaryCall,
+    request: &mut (impl Encode + Send),
+    now: Option<Instant>,
+) -> Result<ResponseFuture<'a>, RpcError> {
+    let (permit, now) = match connection.try_acquire() {
+        Some(permit) => (permit, now),
+        None => {
+            call.timeline.enter(Phase::Permit);
+            (connection.acquire(call.deadline).await?, None)
+        }
+    };
+    let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
+    connection.send(permit, call, request, now, None).await
+}
+
+/// Returns whether the connection of a call that has failed with `error` takes no more calls.
+fn ends_connection(error: &RpcError) -> bool {
+    matches!(error.kind(), ErrorKind::Connection | ErrorKind::Draining) && !error.is_by_interceptor()
+}
+
+/// Converts the responses to which the client adds details of its own into errors.
+fn with_refusals_as_errors(result: Result<Response, RpcError>) -> Result<Response, RpcError> {
+    use proto::Status::{DeadlineExceeded, Draining, Expired};
+    match result? {
+        Response { status: status @ (Draining | Expired | DeadlineExceeded), message, .. } => {
+            Err(RpcError::from_status(status, message.into_bytes()))
+        }
+        response => Ok(response),
+    }
+}

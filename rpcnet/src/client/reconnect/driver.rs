@@ -1,0 +1,167 @@
+//! The loop that keeps a client connected to one server: a `Client`, or a cluster client for one of its workers.
+
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+
+use tokio::time::{Instant, timeout};
+
+use super::{
+    backoff::Pause,
+    machine::{Event, State, StateMachine},
+};
+use crate::{
+    Carrier, RpcError,
+    client::connect::Preferred,
+    session::calling::{Connection, silent_error},
+};
+
+/// A new connection.
+#[doc(hidden)]
+pub struct Established {
+    pub connection: Arc<Connection>,
+    /// The time that connecting has taken, including name resolution.
+    pub handshake: Duration,
+}
+
+/// What earlier connections to a server tell about the next attempt.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct History {
+    /// The duration of the last handshake.
+    pub(in crate::client) handshake: Option<Duration>,
+    /// The number of consecutive QUIC connections that have become silent, and were not heard again.
+    silent_over_quic: u32,
+}
+
+impl History {
+    /// Returns whether there has been a connection.
+    pub fn has_connected(&self) -> bool {
+        self.handshake.is_some()
+    }
+
+    /// Returns the carrier that gets a head start. Some firewalls pass a QUIC handshake, and drop the rest of the flow.
+    pub(in crate::client) fn preferred(&self) -> Preferred {
+        if self.silent_over_quic >= SILENT_OVER_QUIC_MAX { Preferred::Tcp } else { Preferred::Quic }
+    }
+}
+
+/// A change that [`keep_connected`] reports.
+#[doc(hidden)]
+pub enum Change {
+    /// Calls use this new connection. The owner keeps it open.
+    Connected(Arc<Connection>),
+    /// The connection is silent.
+    Silent(Arc<Connection>),
+    /// The silent connection answers again.
+    Heard(Arc<Connection>),
+    /// The connection has ended, or drains. The outage starts when the owner has handled this change.
+    Lost(RpcError),
+    /// An attempt has failed, and has left the client in `state`. The next one starts at `retry_at` at the earliest.
+    Failed { error: RpcError, state: State, retry_at: Instant },
+}
+
+/// The part of a client that opens connections, and passes them to its calls.
+#[doc(hidden)]
+pub trait Owner: Send {
+    /// Waits before an attempt.
+    fn pause(&mut self, pause: Pause, history: History) -> impl Future<Output = ()> + Send;
+
+    /// Makes one attempt.
+    fn dial(&mut self, history: History) -> impl Future<Output = Result<Established, RpcError>> + Send;
+
+    /// Applies a change.
+    fn on_change(&mut self, change: Change) -> impl Future<Output = ()> + Send;
+}
+
+/// Keeps `owner` connected until the future is dropped. `first` is a connection that has already been opened.
+#[doc(hidden)]
+pub async fn keep_connected(owner: impl Owner, machine: StateMachine, first: Option<Established>) -> Infallible {
+    let mut driver = Driver { owner, machine, history: History::default() };
+    let mut next = first;
+    loop {
+        let established = match next {
+            Some(established) => established,
+            // Attempts are boxed, because they are large, and most clients are connected.
+            None => Box::pin(driver.connect()).await,
+        };
+        next = driver.follow(established).await;
+    }
+}
+
+struct Driver<O> {
+    owner: O,
+    machine: StateMachine,
+    history: History,
+}
+
+impl<O: Owner> Driver<O> {
+    /// Makes attempts until one succeeds.
+    async fn connect(&mut self) -> Established {
+        let mut pause = self.machine.pause(Instant::now(), rand::random());
+        loop {
+            self.owner.pause(pause, self.history).await;
+            let error = match self.owner.dial(self.history).await {
+                Ok(established) => return established,
+                Err(error) => error,
+            };
+            pause = self.machine.pause(Instant::now(), rand::random());
+            let event = if error.is_refusal() { Event::Refused } else { Event::Failed };
+            // The failure holds until the next attempt.
+            let retry_at = Instant::now() + pause.wanted;
+            let state = self.machine.on(event, retry_at);
+            self.owner.on_change(Change::Failed { error, state, retry_at }).await;
+        }
+    }
+
+    /// Uses a connection until it is lost. Returns the next one if that was opened while this one was silent.
+    async fn follow(&mut self, Established { connection, handshake }: Established) -> Option<Established> {
+        let health = Arc::clone(connection.health());
+        let carrier = connection.carrier();
+        let mut drained = pin!(connection.drained());
+        // The reference is weak, because a draining connection closes when its last reference is dropped.
+        let current = Arc::downgrade(&connection);
+        self.history.handshake = Some(handshake);
+        self.machine.on(Event::Connected, Instant::now());
+        self.owner.on_change(Change::Connected(connection)).await;
+        let reason = loop {
+            tokio::select! {
+                biased;
+                reason = &mut drained => {
+                    self.history.silent_over_quic = 0;
+                    break reason;
+                }
+                () = health.silent() => {}
+            }
+            let Some(connection) = current.upgrade() else { break silent_error() };
+            self.history.silent_over_quic =
+                if carrier == Carrier::Quic { self.history.silent_over_quic + 1 } else { 0 };
+            self.machine.on(Event::Silent, Instant::now());
+            self.owner.on_change(Change::Silent(Arc::clone(&connection))).await;
+            let next = tokio::select! {
+                biased;
+                reason = &mut drained => break reason,
+                () = health.heard() => None,
+                next = Box::pin(self.connect()) => Some(next),
+            };
+            if let Some(next) = next {
+                // A peer that was paused answers on both connections.
+                health.probe();
+                if timeout(next.handshake.min(LAST_PROBE_TIME_MAX), health.heard()).await.is_err() {
+                    health.retire(silent_error());
+                    return Some(next);
+                }
+            }
+            self.history.silent_over_quic = 0;
+            self.machine.on(Event::Heard, Instant::now());
+            self.owner.on_change(Change::Heard(connection)).await;
+        };
+        self.owner.on_change(Change::Lost(reason)).await;
+        self.machine.on(Event::Lost, Instant::now());
+        None
+    }
+}
+
+/// The number of consecutive silent QUIC connections after which TCP gets the head start.
+const SILENT_OVER_QUIC_MAX: u32 = 2;
+
+/// The longest wait for a silent connection beside a new one. A handshake takes longer if it has outlasted a pause.
+const LAST_PROBE_TIME_MAX: Duration = Duration::from_secs(2);

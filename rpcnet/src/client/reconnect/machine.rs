@@ -1,0 +1,169 @@
+//! The states of a client, as docs/FAILURES.md specifies them. This module does no I/O and reads no clock.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::backoff::{Backoff, Pause};
+
+/// The state of a client for one server.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// There is no connection, and one is expected soon.
+    Connecting,
+    /// There is a connection whose peer answers.
+    Ready,
+    /// There is a connection whose peer does not answer.
+    Silent,
+    /// There is no connection, and attempts have failed.
+    Down,
+    /// The client was closed.
+    Closed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    /// An attempt has succeeded, and its connection is used from now on.
+    Connected,
+    Silent,
+    Heard,
+    /// The connection has ended, or drains.
+    Lost,
+    /// An attempt has failed at once, as it does while a server restarts.
+    Refused,
+    Failed,
+}
+
+/// What a new call does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Admission {
+    Send,
+    /// It waits for another state.
+    Wait,
+    /// It waits for one attempt to connect.
+    Try,
+    Fail,
+}
+
+impl State {
+    pub(super) fn admission(self, waits_for_ready: bool) -> Admission {
+        match self {
+            Self::Ready => Admission::Send,
+            Self::Connecting | Self::Silent => Admission::Wait,
+            Self::Down if waits_for_ready => Admission::Wait,
+            Self::Down => Admission::Try,
+            Self::Closed => Admission::Fail,
+        }
+    }
+}
+
+/// Follows the state of a client, and chooses the pauses between its attempts to connect. Closing a client drops it.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct StateMachine {
+    state: State,
+    backoff: Backoff,
+    /// How long a server may refuse connections before it counts as down.
+    restart_time: Duration,
+    connected_at: Instant,
+    /// When the connection has ended or become silent.
+    outage_start: Instant,
+}
+
+impl StateMachine {
+    /// Creates the state of a client that starts to connect at `now`.
+    pub fn new(backoff: Backoff, restart_time: Duration, now: Instant) -> Self {
+        Self { state: State::Connecting, backoff, restart_time, connected_at: now, outage_start: now }
+    }
+
+    /// Applies an event, and returns the new state.
+    pub(super) fn on(&mut self, event: Event, now: Instant) -> State {
+        self.state = match (self.state, event) {
+            (_, Event::Connected) => {
+                self.connected_at = now;
+                State::Ready
+            }
+            (State::Ready, Event::Silent) => {
+                self.begin_outage(now);
+                State::Silent
+            }
+            (State::Silent, Event::Heard) => State::Ready,
+            (State::Ready | State::Silent, Event::Lost) => {
+                self.begin_outage(now);
+                State::Connecting
+            }
+            (State::Connecting, Event::Refused) if now < self.outage_start + self.restart_time => State::Connecting,
+            (State::Connecting, Event::Refused | Event::Failed) => State::Down,
+            (unchanged, _) => unchanged,
+        };
+        self.state
+    }
+
+    /// Returns the pause before the next attempt. `random` is between 0 and 1.
+    pub(super) fn pause(&mut self, now: Instant, random: f64) -> Pause {
+        self.backoff.next(now.saturating_duration_since(self.outage_start), random)
+    }
+
+    fn begin_outage(&mut self, now: Instant) {
+        self.backoff.on_lost(now.saturating_duration_since(self.connected_at));
+        self.outage_start = now;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+    use crate::lifecycle_cases::{cases, milliseconds, section};
+
+    fn state_of(name: &Value) -> State {
+        let states = [State::Connecting, State::Ready, State::Silent, State::Down, State::Closed];
+        states.into_iter().find(|state| *name == format!("{state:?}").to_lowercase()).expect("a state")
+    }
+
+    #[test]
+    fn states_and_pauses_match_the_shared_cases() {
+        let settings = section("settings");
+        let start = Instant::now();
+        for case in cases("connections") {
+            let backoff =
+                Backoff::new(milliseconds(&settings["backoff_min_ms"]), milliseconds(&settings["backoff_max_ms"]));
+            let mut machine = Some(StateMachine::new(backoff, milliseconds(&settings["connect_timeout_ms"]), start));
+            for step in case["steps"].as_array().expect("a list") {
+                let now = start + milliseconds(&step["at_ms"]);
+                let event = match step["event"].as_str().expect("a name") {
+                    "connected" => Event::Connected,
+                    "silent" => Event::Silent,
+                    "heard" => Event::Heard,
+                    "lost" | "draining" => Event::Lost,
+                    "refused" => Event::Refused,
+                    "failed" => Event::Failed,
+                    "close" => {
+                        machine = None;
+                        Event::Lost
+                    }
+                    "pause" => {
+                        let expected =
+                            Pause { wanted: milliseconds(&step["wanted_ms"]), idle: milliseconds(&step["idle_ms"]) };
+                        let pause = machine.as_mut().map(|machine| machine.pause(now, 1.0));
+                        assert_eq!(pause, Some(expected), "{}: {step}", case["name"]);
+                        continue;
+                    }
+                    other => panic!("unknown event {other}"),
+                };
+                let state = machine.as_mut().map_or(State::Closed, |machine| machine.on(event, now));
+                assert_eq!(state, state_of(&step["state"]), "{}: {step}", case["name"]);
+            }
+        }
+    }
+
+    #[test]
+    fn new_calls_match_the_shared_cases() {
+        for case in cases("new_calls") {
+            let admission = state_of(&case["state"]).admission(case["wait_for_ready"] == true);
+            assert_eq!(case["action"], format!("{admission:?}").to_lowercase(), "{case}");
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The task that opens the connections of a [`Client`](crate::Client).
+
+use std::{any::Any, sync::Arc, time::Duration};
+
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{
+    Backoff, Change, Established, History, ManagedConnection, Owner, Pause, State, StateMachine, Status,
+    keep_connected, managed::Failure,
+};
+use crate::{
+    ClientConfig, ErrorKind, RpcError, Target,
+    client::{
+        connect::{Attempts, connect_hedged},
+        duplex::Services,
+    },
+    log_limit::LogLimit,
+    session::calling::{LoadReports, tasks_dropped},
+};
+
+pub(in crate::client) struct ReconnectTask {
+    managed: Arc<ManagedConnection>,
+    target: Target,
+    config: ClientConfig,
+    services: Option<Services>,
+    /// When the latest attempt has started.
+    attempted_at: Instant,
+    /// Keeps a fixed local port open for the next connection.
+    local_port: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl ReconnectTask {
+    pub(in crate::client) fn new(
+        managed: Arc<ManagedConnection>,
+        target: Target,
+        config: ClientConfig,
+        services: Option<Services>,
+    ) -> Self {
+        Self { managed, target, config, services, attempted_at: Instant::now(), local_port: None }
+    }
+
+    /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops.
+    pub(in crate::client) async fn run(mut self, first: Option<Established>) {
+        let settings = self.config.settings();
+        let (min, max) = settings.reconnect_backoff;
+        let machine = StateMachine::new(Backoff::new(min, max), settings.connect_timeout, Instant::now());
+        let services = self.services.clone();
+        let stopped = async {
+            match services {
+                Some(services) => services.stopped().await,
+                None => std::future::pending().await,
+            }
+        };
+        let reason = tokio::select! {
+            never = keep_connected(&mut self, machine, first) => match never {},
+            reason = stopped => reason,
+        };
+        self.managed.set(Status::Closed(reason));
+    }
+
+    async fn on_lost(&self, reason: RpcError) {
+        // Without keep-alive, idle connections are expected to close.
+        let has_keep_alive = self.config.settings().connection.keep_alive_interval.is_some();
+        if has_keep_alive
+            && reason.kind() != ErrorKind::Draining
+            && let Some(suppressed) = LOG.next_line("connection lost")
+        {
+            let carrier = self.managed.remote().1;
+            tracing::warn!(target = %self.target, %carrier, %reason, suppressed, "connection lost; reconnecting");
+        }
+        // This discards no request that is still needed: waiting calls are counted separately, and observers repeat
+        // their request when the state changes.
+        self.managed.discard_request();
+        self.managed.set(Status::Connecting(reason));
+        if !has_keep_alive && self.services.is_none() {
+            // The next connection is opened when a call needs it. A client that serves cannot know that.
+            self.managed.wait_for_demand().await;
+        }
+    }
+
+    fn on_failed(&self, error: RpcError, state: State, retry_at: Instant) {
+        // A restarting server refuses connections for a short time, and the loss of a silent one is logged anyway.
+        match if state == State::Down { LOG.next_line("reconnecting failed") } else { None } {
+            Some(suppressed) => tracing::warn!(target = %self.target, %error, suppressed, "reconnecting failed"),
+            None => tracing::debug!(target = %self.target, %error, "reconnecting failed"),
+        }
+        self.managed.record_failure(Failure { error: error.clone(), attempted_at: self.attempted_at, retry_at });
+        match state {
+            State::Connecting => self.managed.set(Status::Connecting(error)),
+            State::Down => self.managed.set(Status::Down(error)),
+            State::Ready | State::Silent | State::Closed => {}
+        }
+    }
+}
+
+impl Owner for &mut ReconnectTask {
+    async fn pause(&mut self, Pause { wanted, idle }: Pause, _: History) {
+        if idle > Duration::ZERO {
+            sleep(wanted).await;
+            let _ = timeout(idle.saturating_sub(wanted), self.managed.wait_for_demand()).await;
+        }
+    }
+
+    async fn dial(&mut self, history: History) -> Result<Established, RpcError> {
+        self.attempted_at = Instant::now();
+        self.managed.record_handshake(history.handshake.unwrap_or_default());
+        let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
+        connect_hedged(&self.target, &config, &LoadReports::default(), history, Attempts::Many).await
+    }
+
+    async fn on_change(&mut self, change: Change) {
+        match change {
+            Change::Connected(connection) => {
+                self.local_port = connection.local_port();
+                self.managed.set(Status::Ready(Arc::clone(&connection)));
+                if let Some(services) = &self.services {
+                    services.serve(&connection);
+                }
+            }
+            Change::Silent(connection) => {
+                tracing::debug!(target = %self.target, "the server is silent");
+                self.managed.set(Status::silent(connection));
+            }
+            Change::Heard(connection) => self.managed.set(Status::Ready(connection)),
+            Change::Lost(reason) => self.on_lost(reason).await,
+            Change::Failed { error, state, retry_at } => self.on_failed(error, state, retry_at),
+        }
+    }
+}
+
+/// Limits the log lines of all clients together, because all connections to a server are lost at the same time.
+static LOG: LogLimit = LogLimit::new();
+
+impl Drop for ReconnectTask {
+    /// Fails the calls that are waiting for a connection if the client was dropped or the runtime was shut down.
+    fn drop(&mut self) {
+        self.managed.set(Status::Closed(tasks_dropped()));
+    }
+}

@@ -1,0 +1,133 @@
+//! Tells whether the peer of a connection is heard, for all who have to react to its silence.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use super::permits::CallPermits;
+use crate::{ErrorKind, Executed, RpcError, carrier::Path};
+
+/// The health of a connection. It does not keep the connection open.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Health {
+    pub(super) permits: Arc<CallPermits>,
+    pub(super) path: Arc<Path>,
+    hearing: watch::Sender<Hearing>,
+    /// A copy of `hearing == Overdue`, which each idempotent call reads without a lock.
+    is_overdue: AtomicBool,
+    tolerance: Mutex<Duration>,
+    pub(super) probe_requested: Notify,
+}
+
+/// Whether the peer answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hearing {
+    Heard,
+    /// New calls should go elsewhere.
+    Silent,
+    /// The silence has outlasted the tolerance, so running calls should also start elsewhere if they can.
+    Overdue,
+}
+
+impl Health {
+    pub(super) fn new(permits: Arc<CallPermits>, path: Arc<Path>, tolerance: Duration) -> Self {
+        Self {
+            permits,
+            path,
+            hearing: watch::Sender::new(Hearing::Heard),
+            is_overdue: AtomicBool::new(false),
+            tolerance: Mutex::new(tolerance),
+            probe_requested: Notify::new(),
+        }
+    }
+
+    pub(super) fn set(&self, hearing: Hearing) {
+        self.is_overdue.store(hearing == Hearing::Overdue, Ordering::SeqCst);
+        self.hearing.send_replace(hearing);
+    }
+
+    /// Returns whether the connection accepts calls: it has not ended, and does not drain.
+    pub fn is_open(&self) -> bool {
+        !self.permits.is_closed()
+    }
+
+    /// Returns whether a probe is unanswered, and no byte has arrived since.
+    pub fn is_silent(&self) -> bool {
+        *self.hearing.borrow() != Hearing::Heard
+    }
+
+    /// Returns whether the peer has been silent for longer than the user tolerates.
+    #[inline]
+    pub fn is_overdue(&self) -> bool {
+        self.is_overdue.load(Ordering::SeqCst)
+    }
+
+    /// Waits until [`Health::is_open`] returns `false`.
+    pub(crate) async fn closed(&self) {
+        self.permits.closed().await;
+    }
+
+    /// Waits until [`Health::is_silent`] returns `true`.
+    pub(crate) async fn silent(&self) {
+        self.wait_for(|hearing| hearing != Hearing::Heard).await;
+    }
+
+    /// Waits until [`Health::is_silent`] returns `false`.
+    pub(crate) async fn heard(&self) {
+        self.wait_for(|hearing| hearing == Hearing::Heard).await;
+    }
+
+    /// Waits until [`Health::is_overdue`] returns `true`.
+    pub async fn overdue(&self) {
+        self.wait_for(|hearing| hearing == Hearing::Overdue).await;
+    }
+
+    async fn wait_for(&self, is_wanted: impl Fn(Hearing) -> bool) {
+        // This cannot fail, because `self` contains the sender.
+        let _ = self.hearing.subscribe().wait_for(|hearing| is_wanted(*hearing)).await;
+    }
+
+    pub(super) fn tolerance(&self) -> Duration {
+        *self.tolerance.lock()
+    }
+
+    /// Sets how long the peer may be silent before it is overdue.
+    pub fn set_tolerance(&self, tolerance: Duration) {
+        *self.tolerance.lock() = tolerance;
+        self.probe();
+    }
+
+    /// Probes the peer now, however quiet the connection is.
+    pub fn probe(&self) {
+        self.probe_requested.notify_one();
+    }
+
+    /// Ends new calls in both directions, so that the end that has dialed uses another connection. Calls in flight
+    /// continue.
+    pub fn retire(&self, reason: RpcError) {
+        self.permits.close_with(reason);
+    }
+
+    /// Returns the smoothed round-trip time.
+    pub fn round_trip(&self) -> Duration {
+        self.path.smoothed_rtt()
+    }
+
+    /// Returns the silence after which the connection ends.
+    pub fn silence_timeout(&self) -> Option<Duration> {
+        self.path.idle_timeout()
+    }
+}
+
+/// Returns the reason why a silent connection gets no new calls.
+pub(crate) fn silent_error() -> RpcError {
+    RpcError::new(ErrorKind::Connection, Executed::No, "the peer is silent: it has not answered several probes")
+}

@@ -1,0 +1,87 @@
+//! Decides when to probe a peer, and when it counts as silent. This module reads no clock.
+
+use std::time::Duration;
+
+use crate::carrier::path::PING_INTERVAL;
+
+/// How a connection probes its peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Probing {
+    /// Probes become rarer while the connection is quiet. An idle one is probed only if it has `keep_alive`.
+    Adaptive { keep_alive: Option<Duration> },
+    /// The user has set the interval for calls in flight, which fail as soon as the peer is silent.
+    Strict { interval: Option<Duration> },
+}
+
+/// What a connection is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    Idle,
+    /// Calls are in flight, and no call or item has passed for this time.
+    InUse {
+        quiet: Duration,
+    },
+}
+
+impl Probing {
+    /// Returns the time without a received byte after which the peer is probed, or `None` if it is not.
+    pub(super) fn interval(self, usage: Usage, round_trip: Duration) -> Option<Duration> {
+        match (self, usage) {
+            (Self::Adaptive { keep_alive }, Usage::Idle) => keep_alive,
+            (Self::Adaptive { keep_alive }, Usage::InUse { quiet }) => {
+                let longest = keep_alive.unwrap_or(KEEP_ALIVE_INTERVAL);
+                Some(quiet.min(longest).max(round_trip).max(PING_INTERVAL))
+            }
+            (Self::Strict { .. }, Usage::Idle) => None,
+            (Self::Strict { interval }, Usage::InUse { .. }) => interval,
+        }
+    }
+
+    /// Returns how long a probe may be unanswered: three probe timeouts, each twice as long as the previous one, and the
+    /// grace period.
+    pub(super) fn silent_after(self, probe_timeout: Duration) -> Duration {
+        7 * probe_timeout + self.grace()
+    }
+
+    /// Returns the time to wait after the third probe timeout. A longer interval tolerates a longer pause.
+    pub(super) fn grace(self) -> Duration {
+        match self {
+            Self::Strict { interval: Some(interval) } => interval.max(GRACE),
+            Self::Strict { interval: None } | Self::Adaptive { .. } => GRACE,
+        }
+    }
+}
+
+/// The default interval of keep-alive packets. Firewalls and NAT devices often forget a flow after 30 s.
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Longer than most delays caused by schedulers and route changes.
+pub(super) const GRACE: Duration = Duration::from_millis(200);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lifecycle_cases::{cases, milliseconds};
+
+    const DEFAULT: Probing = Probing::Adaptive { keep_alive: Some(KEEP_ALIVE_INTERVAL) };
+
+    #[test]
+    fn intervals_match_the_shared_cases() {
+        for case in cases("probes") {
+            let quiet = milliseconds(&case["quiet_ms"]);
+            let usage = if case["in_use"] == true { Usage::InUse { quiet } } else { Usage::Idle };
+            let interval = DEFAULT.interval(usage, milliseconds(&case["round_trip_ms"]));
+            assert_eq!(interval, Some(milliseconds(&case["interval_ms"])), "{case}");
+        }
+    }
+
+    #[cfg(feature = "tcp")]
+    #[test]
+    fn silence_on_byte_streams_matches_the_shared_cases() {
+        for case in cases("byte_stream_silences") {
+            let path = crate::carrier::Path::of_byte_stream();
+            path.record_round_trip(milliseconds(&case["round_trip_ms"]));
+            assert_eq!(DEFAULT.silent_after(path.probe_timeout()), milliseconds(&case["silent_after_ms"]), "{case}");
+        }
+    }
+}
