@@ -54,6 +54,10 @@ impl Call {
         arguments::prepare(&mut arguments, &method.arguments, &service.types)?;
 
         let mut client = JsonClient::new(connection.client.clone()).with_metadata(connection.metadata.clone());
+        client = match &method.resume {
+            Some(argument) => client.with_resume(argument, method.cursor.as_deref()),
+            None => client.with_idempotent(method.idempotent),
+        };
         if let Some(timeout) = self.stream_timeout {
             client = client.with_timeout(timeout);
         }

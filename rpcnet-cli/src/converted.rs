@@ -1,9 +1,14 @@
 //! Calls servers that do not accept JSON. Converts between JSON and rpcnet's message format, as far as the description
 //! of the method allows.
 
-use std::{error::Error, time::Duration};
+use std::{convert::Infallible, error::Error, time::Duration};
 
-use rpcnet::{__channel, Client, ErrorKind, RpcError, prelude::StreamExt, reflection::MethodDescription};
+use rpcnet::{
+    __channel::{self, JsonPosition, NextRequest, Raw, UnaryCall},
+    CallError, Channel, Client, ErrorKind, RpcError,
+    prelude::StreamExt,
+    reflection::MethodDescription,
+};
 
 use crate::value::Value;
 
@@ -18,14 +23,38 @@ pub(crate) async fn call(
 ) -> Result<(), Box<dyn Error>> {
     let message = __channel::encode_message(arguments)?;
     if method.streams_responses {
-        let mut items = client.call_server_streaming(name, message).await.map_err(explain)?;
+        let next_request = next_request(method, arguments.clone());
+        let items = __channel::call_encoded_stream(client, name, message, method.idempotent, next_request).await;
+        let mut items = items.map_err(explain_stream)?;
         while let Some(item) = items.next().await {
-            print(&json(&item.map_err(explain)?)?)?;
+            print(&json(&item.map_err(explain_stream)?)?)?;
         }
         return Ok(());
     }
-    let response = client.call_with_timeout(name, message, timeout).await.map_err(explain)?;
-    print(&json(&response)?)
+    let response = client.unary(&UnaryCall::raw(name, timeout, method.idempotent), Raw(message.into())).await;
+    let response = response.and_then(|response| response.into_result());
+    print(&json(&response.map_err(|error| explain(error.in_call(name.to_owned())))?)?)
+}
+
+/// Returns the function that continues the stream of `method`, if it is resumable.
+fn next_request(method: &MethodDescription, arguments: Value) -> Option<NextRequest> {
+    let name = Value::Text(method.resume.clone()?);
+    let Value::Map(mut arguments) = arguments else { return None };
+    let first = arguments.iter().find(|(key, _)| *key == name).and_then(|(_, value)| serde_json::to_string(value).ok());
+    let mut position = JsonPosition::new(first.as_deref(), method.cursor.as_deref())?;
+    Some(Box::new(move |item| {
+        let next = serde_json::from_str(&position.after(&json(item).ok()?)?).ok()?;
+        arguments.retain(|(key, _)| *key != name);
+        arguments.push((name.clone(), next));
+        __channel::encode_message(&Value::Map(arguments.clone())).ok()
+    }))
+}
+
+fn explain_stream(error: CallError<Infallible>) -> Box<dyn Error> {
+    match error {
+        CallError::Rpc(error) => explain(error),
+        error => error.into(),
+    }
 }
 
 /// Converts an error to a readable message. An error returned by the handler is shown as JSON.
@@ -99,6 +128,19 @@ mod tests {
         let name = format!("Echo.{name}");
         let result = call(client, &name, method, &arguments, Duration::from_secs(30), print).await;
         Ok((lines, result.err().map(|error| error.to_string())))
+    }
+
+    #[test]
+    fn resumable_stream_continues_after_its_last_item() -> Result<(), Box<dyn Error>> {
+        let mut method = reflection::describe::<EchoServer<MyEcho>>().methods.into_iter().next().ok_or("no method")?;
+        method.resume = Some("from".into());
+        for (cursor, item, expected) in [(None, "1", 6), (Some("item_id".into()), r#"{"itemId":40}"#, 40)] {
+            method.cursor = cursor;
+            let mut next = next_request(&method, serde_json::from_str(r#"{"from":5,"to":9}"#)?).ok_or("no position")?;
+            let item = __channel::encode_message(&serde_json::from_str::<Value>(item)?)?;
+            assert_eq!(json(&next(&item).ok_or("no request")?)?, format!(r#"{{"to":9,"from":{expected}}}"#));
+        }
+        Ok(())
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -92,7 +92,10 @@ async fn forward<C: Channel>(
     if has_binary {
         binary::check(service, method, &arguments)?;
     }
-    let mut client = client(state, &exchange.head.headers)?;
+    let mut client = client(state, &exchange.head.headers)?.with_idempotent(method.idempotent);
+    if let Some(argument) = &method.resume {
+        client = client.with_resume(argument, method.cursor.as_deref());
+    }
     // A client that waits for all items has no other way to notice an endless stream.
     if let Some(timeout) = method.timeout.or_else(|| (form == Form::All).then(|| state.channel.default_timeout())) {
         client = client.with_timeout(timeout);

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use hyper::{HeaderMap, StatusCode};
-use rpcnet::{ErrorKind, Executed, reflection::MethodDescription};
+use rpcnet::{__channel::JsonPosition, ErrorKind, Executed, reflection::MethodDescription};
 use serde_json::value::RawValue;
 
 use crate::problem::Problem;
@@ -16,12 +16,7 @@ pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
 pub(crate) const NO_POSITION: &str = "-";
 
 /// The source of the ids of a stream's events.
-pub(crate) enum Position {
-    /// The argument counts the items, and has this value for the next one.
-    Count(i128),
-    /// The items contain their position in the field with this name in Rust.
-    Cursor(String),
-}
+pub(crate) struct Position(JsonPosition);
 
 impl Position {
     /// Applies the request's `Last-Event-ID` to `arguments`. Returns `None` if the stream is not resumable, or if the
@@ -47,10 +42,7 @@ impl Position {
             })?;
             values.insert(name.clone(), id);
         }
-        let position = match &method.cursor {
-            Some(field) => Some(Self::Cursor(field.clone())),
-            None => values.get(name).and_then(|count| count.get().parse().ok()).map(Self::Count),
-        };
+        let position = JsonPosition::new(values.get(name).map(|first| first.get()), method.cursor.as_deref()).map(Self);
         if let Some(changed) = last.and_then(|_| serde_json::to_string(&values).ok()) {
             *arguments = changed;
         }
@@ -59,28 +51,12 @@ impl Position {
 
     /// Returns the id of the event for the next item.
     pub(crate) fn id(&mut self, item: &str) -> Option<String> {
-        match self {
-            Self::Count(next) => {
-                *next = next.saturating_add(1);
-                Some(next.to_string())
-            }
-            Self::Cursor(field) => {
-                let fields = object(item)?;
-                let renamed =
-                    || fields.iter().find(|(name, _)| letters(name).eq(letters(field))).map(|(_, value)| value);
-                fields.get(field).or_else(renamed).map(|value| ascii(value.get()))
-            }
-        }
+        self.0.after(item).map(|value| ascii(&value))
     }
 }
 
 fn object(json: &str) -> Option<BTreeMap<String, &RawValue>> {
     serde_json::from_str(json).ok()
-}
-
-/// Returns the part of a name that `#[serde(rename_all)]` does not change.
-fn letters(name: &str) -> impl Iterator<Item = char> {
-    name.chars().filter(|letter| !matches!(letter, '_' | '-')).flat_map(char::to_lowercase)
 }
 
 /// Returns the same JSON in one line of printable ASCII, which any HTTP client can send in a header.

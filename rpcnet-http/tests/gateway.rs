@@ -1,5 +1,7 @@
 //! Tests the gateway with hand-written HTTP requests, including hostile ones.
 
+#[path = "gateway/failover.rs"]
+mod failover;
 #[path = "gateway/lifecycle.rs"]
 mod lifecycle;
 #[path = "gateway/openapi.rs"]

@@ -174,3 +174,36 @@ async fn arguments_are_read_from_a_file() -> TestResult {
     assert_eq!(run_with_stdin(&sum, "\u{feff}{\"Circle\": 1}")?, (Some(0), "4\n".to_owned()));
     Ok(())
 }
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Busy;
+
+impl rpcnet::ClassifiedError for Busy {
+    fn class(&self) -> rpcnet::ErrorClass {
+        rpcnet::ErrorClass::Unavailable
+    }
+}
+
+#[rpcnet::service]
+trait Feed {
+    /// Counts up to 3, and is unavailable after each number.
+    #[rpc(resume = from)]
+    async fn count(&self, from: u32) -> Result<impl Stream<Item = Result<u32, Busy>>, Busy>;
+}
+
+struct MyFeed;
+
+impl Feed for MyFeed {
+    async fn count(&self, from: u32) -> Result<impl Stream<Item = Result<u32, Busy>>, Busy> {
+        Ok(stream::iter([Ok(from)].into_iter().chain((from < 3).then_some(Err(Busy)))))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resumable_streams_continue() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).reflection().service(FeedServer::new(MyFeed));
+    let server = server.start().await?;
+    let output = run(&["call", &server.local_addr().to_string(), "Feed.count", r#"{"from":1}"#])?;
+    assert_eq!(output, (Some(0), "1\n2\n3\n".to_owned()));
+    Ok(())
+}
