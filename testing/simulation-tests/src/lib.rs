@@ -8,6 +8,7 @@
 pub mod both_directions;
 mod caller;
 mod check;
+pub mod endurance;
 mod ledger;
 mod pause;
 mod plan;

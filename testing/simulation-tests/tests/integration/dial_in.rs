@@ -62,14 +62,14 @@ async fn until(condition: impl Fn() -> bool) {
 }
 
 #[test]
-fn idle_worker_that_dies_is_removed_within_two_seconds_and_can_return() {
+fn idle_worker_that_dies_is_avoided_and_can_return() {
     workers(&["a", "b", "c"]).run(async |cluster| {
         let (_server, client) = start_director(cluster.node(), accept_all(), None).await?;
         client.channel("role=gpu").wait_for_workers(3).await?;
         assert_eq!(names(&client).await?, ["a", "b", "c"]);
         cluster.kill("b").await;
-        sleep(Duration::from_secs(2)).await;
-        assert_eq!(client.all_workers().len(), 2);
+        sleep(Duration::from_secs(11)).await;
+        assert_eq!(client.channel("role=gpu").connected_count(), 2);
         let began = Instant::now();
         assert_eq!(names(&client).await?, ["a", "c"]);
         assert!(began.elapsed() < Duration::from_millis(200), "a call has waited for the dead worker");
@@ -113,9 +113,10 @@ fn no_call_fails_while_the_only_worker_replaces_its_connections() {
 }
 
 #[test]
-fn worker_returns_after_a_partition_and_a_pause() {
+fn worker_that_has_timed_out_returns_after_a_partition_and_a_pause() {
     workers(&["a"]).run(async |cluster| {
-        let (_server, client) = start_director(cluster.node(), accept_all(), None).await?;
+        let workers = accept_all().with_timeout(Duration::from_millis(1500));
+        let (_server, client) = start_director(cluster.node(), workers, None).await?;
         for is_paused in [false, true] {
             client.channel("role=gpu").ready().await?;
             if is_paused {
@@ -197,6 +198,50 @@ fn director_decides_the_tags_and_can_withdraw_them() {
 }
 
 #[test]
+fn workers_stay_while_the_director_refuses_all_calls() {
+    workers(&["a", "b"]).run(async |cluster| {
+        let is_full = Arc::new(AtomicBool::new(false));
+        let refuses = Arc::clone(&is_full);
+        let limit = move |_: &mut rpcnet::interceptors::Call| match refuses.load(Ordering::Relaxed) {
+            true => Err(RpcError::unauthenticated("the token has expired")),
+            false => Ok(()),
+        };
+        let workers = accept_all();
+        let server = Server::builder(cluster.node().server_config().with_calls_to_clients(true).build()?);
+        let _server = server.interceptor(limit).service(workers.service()).start().await?;
+        let client = ClusterClient::builder(workers, cluster.node().client_config().build()?);
+        let client = client.with_strategy(LoadBalancingStrategy::RoundRobin).start();
+        client.channel("").wait_for_workers(2).await?;
+        is_full.store(true, Ordering::Relaxed);
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!(names(&client).await?, ["a", "b"]);
+        Ok(())
+    });
+}
+
+#[test]
+fn calls_stay_with_a_worker_for_the_silence_timeout_of_the_director() {
+    workers(&["a", "b"]).run(async |cluster| {
+        let workers = accept_all();
+        let config = cluster.node().server_config().with_calls_to_clients(true);
+        let server = Server::builder(config.with_silence_timeout(Duration::from_secs(60)).build()?);
+        let _server = server.service(workers.service()).start().await?;
+        let channel = ClusterClient::new(workers, cluster.node().client_config().build()?).channel("");
+        channel.wait_for_workers(2).await?;
+        let mut tokens = TokensClient::new(channel).count(None, 0).await?;
+        let worker = expect(&mut tokens, 0..10).await;
+        cluster.pause(&worker).await;
+        let resume = async {
+            sleep(Duration::from_secs(50)).await;
+            cluster.resume(&worker).await;
+        };
+        let (last, ()) = tokio::join!(expect(&mut tokens, 10..100), resume);
+        assert_eq!((last, tokens.resumptions()), (worker, 0));
+        Ok(())
+    });
+}
+
+#[test]
 fn refused_worker_is_not_ready_and_knows_why() {
     workers(&["a"])
         .with_node("plain", async |node| {
@@ -248,7 +293,7 @@ fn invalid_settings_are_errors_at_the_start() {
 
 /// Returns a cluster with a device that serves the test's host, and neither makes calls nor sends keep-alives.
 fn quiet_device() -> TestClusterBuilder {
-    TestCluster::builder().with_time_limit(Duration::from_secs(20)).with_node("device", async |node| {
+    TestCluster::builder().with_time_limit(Duration::from_secs(40)).with_node("device", async |node| {
         let server = Server::builder(ServerConfig::without_port().with_simulated_network().build()?);
         let server = server.service(TokensServer::new(MyTokens("device".into()))).start().await?;
         let config = node.client_config().with_wait_for_ready(true).with_keep_alive_interval(None).build()?;
@@ -258,17 +303,19 @@ fn quiet_device() -> TestClusterBuilder {
 }
 
 #[test]
-fn quiet_device_reconnects_after_a_pause_while_its_stream_continues() {
+fn paused_device_keeps_its_connection_and_its_calls() {
     quiet_device().run(async |cluster| {
         let (server, _) = start_director(cluster.node(), accept_all(), None).await?;
         let peer = server.wait_for_peer(|_| true).await.ok_or("stopped")?;
-        let mut tokens = TokensClient::new(peer.client).count(None, 0).await?;
+        let mut tokens = TokensClient::new(peer.client.clone()).count(None, 0).await?;
         expect(&mut tokens, 0..10).await;
         cluster.pause("device").await;
-        until(|| server.peers().is_empty()).await;
+        until(|| !peer.client.is_connected()).await;
+        let call = tokio::spawn(TokensClient::new(peer.client).name());
+        sleep(Duration::from_secs(14)).await;
+        assert_eq!(server.peers().len(), 1);
         cluster.resume("device").await;
-        let peer = server.wait_for_peer(|_| true).await.ok_or("stopped")?;
-        assert_eq!(TokensClient::new(peer.client).name().await?, "device");
+        assert_eq!(call.await??, "device");
         expect(&mut tokens, 10..500).await;
         Ok(())
     });

@@ -2,6 +2,7 @@
 
 mod black_hole;
 mod dial_in;
+mod outages;
 mod restarts;
 mod resume;
 mod seeds;

@@ -76,7 +76,7 @@ fn leaves_a_draining_worker_without_a_pause_or_a_retry_budget() {
         cluster.restart(&first).await;
         cluster.membership().wait_until(|view| view.member_count() == 3).await?;
         cluster.kill(&second).await;
-        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Connection, Executed::Yes)), "no budget");
+        assert_eq!(expect(&mut tokens, 20..1000).await, first, "a lost stream needs no budget either");
         Ok(())
     });
 }
@@ -126,7 +126,7 @@ fn keeps_its_first_deadline() {
 }
 
 #[test]
-fn interceptors_see_one_call_and_each_attempt() {
+fn interceptors_see_each_resumption_as_a_call() {
     workers(2).run(async |cluster| {
         let (calls, attempts) = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
         let count = |counter: &Arc<AtomicU32>| {
@@ -141,7 +141,7 @@ fn interceptors_see_one_call_and_each_attempt() {
         cluster.drain(&expect(&mut tokens, 0..10).await).await;
         expect(&mut tokens, 10..40).await;
         assert_eq!(failure(tokens).await.into_application().as_deref(), Some("told to fail"));
-        assert_eq!((calls.load(Ordering::Relaxed), attempts.load(Ordering::Relaxed)), (1, 2));
+        assert_eq!((calls.load(Ordering::Relaxed), attempts.load(Ordering::Relaxed)), (2, 2));
         Ok(())
     });
 }
@@ -172,16 +172,45 @@ fn single_client_resumes_when_its_server_is_back() {
 }
 
 #[test]
-fn gives_up_after_three_attempts_without_an_item() {
+fn quiet_stream_outlasts_any_number_of_restarts_and_ends_with_its_client() {
     workers(1).run(async |cluster| {
-        let config = cluster.node().client_config().with_wait_for_ready(true).build()?;
-        let mut tokens = TokensClient::connect(cluster.node().addr_of("a"), config).await?.quiet(0).await?;
-        for _ in 0..2 {
+        let client = Client::connect(cluster.node().addr_of("a"), cluster.node().client_config().build()?).await?;
+        let mut tokens = TokensClient::new(client.clone()).quiet(0).await?;
+        for _ in 0..6 {
             cluster.restart("a").await;
-            assert!(timeout(Duration::from_secs(3), tokens.next()).await.is_err(), "the stream continues");
+            assert!(timeout(Duration::from_secs(12), tokens.next()).await.is_err(), "the stream continues");
         }
-        cluster.restart("a").await;
-        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Connection, Executed::Yes)));
+        assert_eq!(tokens.resumptions(), 6);
+        let ((), error) = tokio::join!(client.close(), failure(tokens));
+        assert!(error.to_string().contains("the client was closed"), "{error}");
+        Ok(())
+    });
+}
+
+#[test]
+fn deadline_ends_a_stream_during_an_outage() {
+    workers(1).run(async |cluster| {
+        let client = TokensClient::new(channel(&cluster, 1).await).with_timeout(Duration::from_secs(60));
+        let (began, tokens) = (Instant::now(), client.count(None, 0).await?);
+        cluster.kill("a").await;
+        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::DeadlineExceeded, Executed::Yes)));
+        assert_eq!(began.elapsed().as_secs(), 60);
+        Ok(())
+    });
+}
+
+#[test]
+fn resumption_has_the_current_credentials_and_ends_without_any() {
+    workers(3).run(async |cluster| {
+        let calls = AtomicU32::new(0);
+        let log_in = move |_: &mut Call| match calls.fetch_add(1, Ordering::Relaxed) {
+            0 | 1 => Ok(()),
+            _ => Err(RpcError::unauthenticated("logged out")),
+        };
+        let mut tokens = TokensClient::new(channel(&cluster, 3).await.with_interceptor(log_in)).count(None, 0).await?;
+        cluster.kill(&expect(&mut tokens, 0..10).await).await;
+        cluster.kill(&expect(&mut tokens, 10..100).await).await;
+        assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Unauthenticated, Executed::Yes)));
         Ok(())
     });
 }

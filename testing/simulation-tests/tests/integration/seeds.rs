@@ -18,7 +18,7 @@ use std::{
 };
 
 use rpcnet::Executed;
-use simulation_tests::{Ended, Plan, Report, both_directions, rolling_update, run};
+use simulation_tests::{Ended, Plan, Report, both_directions, endurance, rolling_update, run};
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
@@ -58,6 +58,11 @@ fn calls_reach_the_right_worker_during_a_rolling_update() {
 fn nested_callbacks_in_both_directions_neither_hang_nor_run_twice() {
     let ends = check(seeds(), both_directions::run);
     assert!(!ends.is_empty());
+}
+
+#[test]
+fn streams_and_calls_endure_pauses_and_outages_on_slow_links() {
+    check(seeds(), endurance::run);
 }
 
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.

@@ -1,0 +1,104 @@
+//! A relay with a bandwidth, a delay and faults, because turmoil simulates no bandwidth.
+
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    io,
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, sleep_until},
+};
+use turmoil::net::UdpSocket;
+
+use super::plan::{FaultKind, Plan};
+
+/// The current fault of a link.
+pub(super) type Condition = watch::Sender<Option<FaultKind>>;
+
+/// Forwards the datagrams that arrive at `port` to `upstream`, with a socket for each sender, like a NAT.
+pub(super) async fn relay(port: u16, upstream: SocketAddr, plan: Plan, condition: Condition) -> io::Result<()> {
+    let front = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).await?);
+    let forward = Direction::new(&plan, condition.clone());
+    let back = Arc::new(Direction::new(&plan, condition));
+    let mut flows = HashMap::new();
+    let mut buffer = [0; DATAGRAM_BYTES_MAX];
+    loop {
+        let (length, sender) = front.recv_from(&mut buffer).await?;
+        let socket = match flows.entry(sender) {
+            Entry::Occupied(flow) => flow.into_mut(),
+            Entry::Vacant(flow) => {
+                let socket = flow.insert(Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?));
+                tokio::spawn(relay_back(Arc::clone(socket), Arc::clone(&back), Arc::clone(&front), sender));
+                socket
+            }
+        };
+        forward.send(&buffer[..length], socket, upstream);
+    }
+}
+
+async fn relay_back(from: Arc<UdpSocket>, direction: Arc<Direction>, front: Arc<UdpSocket>, to: SocketAddr) {
+    let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
+    while let Ok((length, _)) = from.recv_from(&mut buffer).await {
+        direction.send(&buffer[..length], &front, to);
+    }
+}
+
+struct Direction {
+    bits_per_second: u64,
+    delay: Duration,
+    condition: Condition,
+    /// When the link has sent all its queued datagrams.
+    free_at: Mutex<Instant>,
+    in_transit: mpsc::UnboundedSender<Datagram>,
+}
+
+struct Datagram {
+    bytes: Vec<u8>,
+    from: Arc<UdpSocket>,
+    to: SocketAddr,
+    arrives_at: Instant,
+}
+
+impl Direction {
+    fn new(plan: &Plan, condition: Condition) -> Self {
+        let (in_transit, mut datagrams) = mpsc::unbounded_channel::<Datagram>();
+        let mut fault = condition.subscribe();
+        tokio::spawn(async move {
+            while let Some(datagram) = datagrams.recv().await {
+                sleep_until(datagram.arrives_at).await;
+                let _ = fault.wait_for(|fault| *fault != Some(FaultKind::Pause)).await;
+                let _ = datagram.from.send_to(&datagram.bytes, datagram.to).await;
+            }
+        });
+        let free_at = Mutex::new(Instant::now());
+        Self { bits_per_second: plan.bits_per_second, delay: plan.round_trip / 2, condition, free_at, in_transit }
+    }
+
+    fn send(&self, bytes: &[u8], from: &Arc<UdpSocket>, to: SocketAddr) {
+        let now = Instant::now();
+        let mut free_at = self.free_at.lock();
+        let is_lost = matches!(*self.condition.borrow(), Some(FaultKind::Outage | FaultKind::Crash));
+        if is_lost || *free_at > now + self.time_for(QUEUE_BYTES).max(QUEUE_TIME) {
+            return;
+        }
+        *free_at = now.max(*free_at) + self.time_for(bytes.len() + HEADER_BYTES);
+        let arrives_at = *free_at + self.delay;
+        let _ = self.in_transit.send(Datagram { bytes: bytes.to_vec(), from: Arc::clone(from), to, arrives_at });
+    }
+
+    fn time_for(&self, bytes: usize) -> Duration {
+        Duration::from_secs(8 * bytes as u64) / self.bits_per_second as u32
+    }
+}
+
+const DATAGRAM_BYTES_MAX: usize = 1500;
+/// The size of the IP and UDP headers.
+const HEADER_BYTES: usize = 28;
+/// A link queues this many bytes, or the bytes of [`QUEUE_TIME`] if these are more.
+const QUEUE_BYTES: usize = 10 * DATAGRAM_BYTES_MAX;
+const QUEUE_TIME: Duration = Duration::from_millis(200);
