@@ -22,6 +22,8 @@ mod settings;
 mod simulated;
 mod socket;
 mod stream_limits;
+#[cfg(test)]
+mod tests;
 mod udp;
 mod workarounds;
 

@@ -2,6 +2,7 @@
 
 mod black_hole;
 mod dial_in;
+mod long_path;
 mod outages;
 mod restarts;
 mod resume;

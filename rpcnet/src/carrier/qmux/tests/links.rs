@@ -1,4 +1,4 @@
-//! Tests of two ends on a link whose queues hold megabytes, like those of a proxy with large buffers.
+//! Tests of two ends on a link whose queues hold megabytes, as a proxy with large buffers does.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 

@@ -1,0 +1,66 @@
+//! Tests QUIC connections on a path with a round trip of 100 ms and no limit on the rate.
+
+use std::{net::Ipv4Addr, time::Duration};
+
+use rpcnet::{Client, ClientConfig, ClientConfigBuilder, Identity, Server, ServerConfig, prelude::*};
+use tokio::time::Instant;
+use turmoil::Builder;
+
+#[test]
+fn stream_fills_a_window_above_the_default() {
+    simulate(async |config| {
+        let config = config.with_stream_window_size(WINDOW_BYTES).build()?;
+        let client = Client::connect((SERVER, PORT), config).await?;
+        let mut stream = client.call_server_streaming("download", "").await?;
+        let measured_from = Instant::now() + SLOW_START;
+        let mut bytes = 0;
+        while Instant::now() < measured_from + MEASURED_ROUND_TRIPS * ROUND_TRIP {
+            let item = stream.next().await.ok_or("the stream has ended")??;
+            if Instant::now() >= measured_from {
+                bytes += item.len() as u32;
+            }
+        }
+        let per_round_trip = bytes / MEASURED_ROUND_TRIPS;
+        assert!(per_round_trip > WINDOW_BYTES / 2, "{per_round_trip} bytes per round trip");
+        Ok(())
+    });
+}
+
+/// Runs `client` beside a server whose method `download` streams without end.
+fn simulate(client: impl AsyncFnOnce(ClientConfigBuilder) -> turmoil::Result + 'static) {
+    let mut sim = Builder::new()
+        .min_message_latency(ROUND_TRIP / 2)
+        .max_message_latency(ROUND_TRIP / 2)
+        .udp_capacity(PACKETS_IN_FLIGHT_MAX)
+        .build();
+    let identity = Identity::self_signed([SERVER]).expect("an identity");
+    let trusting = ClientConfig::trusting(&identity).with_simulated_network();
+    sim.host(SERVER, move || serve(identity.clone()));
+    sim.client("client", async move { client(trusting).await });
+    sim.run().expect("a simulation that runs");
+}
+
+async fn serve(identity: Identity) -> turmoil::Result {
+    let config = ServerConfig::builder()
+        .with_simulated_network()
+        .with_bind_addr((Ipv4Addr::UNSPECIFIED, PORT))
+        .with_identity(identity)
+        .with_stream_window_size(WINDOW_BYTES)
+        .build()?;
+    let download = |_| async { Ok(rpcnet::stream::repeat(Ok(vec![7; ITEM_BYTES].into()))) };
+    Server::builder(config).register_streaming("download", download).start().await?.stopped().await;
+    Ok(())
+}
+
+const SERVER: &str = "server";
+const PORT: u16 = 7443;
+const ROUND_TRIP: Duration = Duration::from_millis(100);
+const PACKETS_IN_FLIGHT_MAX: usize = 8192;
+
+/// Three times the default.
+const WINDOW_BYTES: u32 = 3 * 1024 * 1024;
+const ITEM_BYTES: usize = 64 * 1024;
+
+/// The time in which congestion control reaches the window.
+const SLOW_START: Duration = Duration::from_millis(1200);
+const MEASURED_ROUND_TRIPS: u32 = 4;
