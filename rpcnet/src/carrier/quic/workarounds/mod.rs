@@ -52,6 +52,7 @@
 //! | That rule cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |
 //! | Pacing depends on the smoothed round-trip time | `congestion.rs`, `LOCAL_RTT_MAX` in `carrier/path.rs` | `behaviour::smoothed_round_trip_time_decides_on_pacing` |
+//! | The pacer does not make up for a late timer | `pacing_lead` in `congestion.rs` | `on_packet_sent` in `core/recovery/pacing.rs` |
 //!
 //! # Handshakes
 //!
@@ -72,6 +73,7 @@
 //! |---|---|---|
 //! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
 //! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/quic/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
+//! | Only a failed operation reports why a connection has ended | `close_reason` in `carrier/quic/mod.rs` | `keep_alive` in `transport/connection/connection_impl.rs` |
 //! | The event loop reads the clock often, and runs until nothing is left to do | `event_loop.rs`, `clock.rs` | `start` in `core/io/event_loop.rs` |
 //! | The provider for tokio uses three tasks and two ring buffers | `udp.rs` | `start` in `platform/io/tokio.rs` |
 //! | The provider for turmoil spins when its ring buffer is full | `simulated.rs` | `run_io` in `platform/io/turmoil.rs` |
