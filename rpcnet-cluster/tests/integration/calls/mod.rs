@@ -8,6 +8,7 @@ mod failover;
 mod hedging;
 mod hostile_member;
 mod interceptors;
+mod late_refusals;
 mod limited_workers;
 mod load_reports;
 mod overload;
