@@ -37,7 +37,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   readonly #connector: Connector;
   readonly #backoff = new Backoff(RESUMPTION_PAUSE_MIN, RESUMPTION_PAUSE_MAX);
   #call: Call; // Each resumption is a new call.
-  #calledAt = performance.now();
+  #startedAt = performance.now();
   #isReturned = false;
   #args: unknown; // The arguments for the next resumption.
   #requests?: Requests;
@@ -171,16 +171,16 @@ export class StreamingCall<T> implements ResponseStream<T> {
   /** Makes new calls until one starts or completes the stream. Throws an error that ends the stream. */
   async #resume(error: unknown): Promise<void> {
     this.#exchange = undefined;
+    if (this.#backoff.isOutlastedBy(performance.now() - this.#startedAt)) this.#backoff.reset();
     while (this.#resumesAfter(error)) {
-      if (this.#backoff.isOutlastedBy(performance.now() - this.#calledAt)) this.#backoff.reset();
       const previous = this.#call;
       previous.end();
       this.#call = new Call(previous.calls, previous.method, previous.options, previous);
       if (this.#isReturned) this.#call.abort(RETURNED);
       try {
         await this.#pause(this.#backoff.next() * jitter());
-        this.#calledAt = performance.now();
         await this.#open(encode(previous.method.definition.args, this.#args, "no"));
+        this.#startedAt = performance.now();
         if (this.#exchange) this.resumptions++;
         return;
       } catch (failure) {
