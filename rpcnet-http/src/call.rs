@@ -86,7 +86,7 @@ async fn forward<C: Channel>(
         &state.request_memory,
         settings.idle_timeout,
     );
-    let Text { text, memory: _memory } = read.await?;
+    let Text { text, memory } = read.await?;
     exchange.body = None;
     let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
     if has_binary {
@@ -114,7 +114,9 @@ async fn forward<C: Channel>(
     }
     let position = Position::start(method, &exchange.head.headers, &mut arguments)?;
     let items = client.server_streaming(name, arguments).await?;
-    Ok(events::response(state, items, position, form, (busy, permit)))
+    // A resumable stream keeps its arguments.
+    let memory = memory.filter(|_| method.resume.is_some());
+    Ok(events::response(state, items, position, form, (busy, permit, memory)))
 }
 
 /// Returns all items as one JSON array, which may be as large as the response of a unary call.
