@@ -43,7 +43,7 @@ pub(super) fn decide(result: Result<Response, RpcError>, idempotent: bool) -> (C
 
 /// Maps an error to the outcome for the worker's statistics.
 pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
-    match error.kind() {
+    match error.late_refusal().unwrap_or(error.kind()) {
         // The client itself has ended the attempt, so the worker is not at fault.
         _ if error.is_by_interceptor() => CallOutcome::Cancelled,
         ErrorKind::Overloaded | ErrorKind::Draining => CallOutcome::Overloaded,
