@@ -52,7 +52,7 @@ use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 /// it can reconnect. Calls avoid it while it is silent or reconnecting, and wait if there is no other worker. The
 /// server's [`with_silence_timeout`](rpcnet::ServerConfigBuilder::with_silence_timeout) says how long it may be silent.
 ///
-/// The server's interceptors see one registration for each connection. Another process can take a worker's name when the
+/// The server's interceptors see a registration for each connection, and when a worker's metadata changes. Another process can take a worker's name when the
 /// worker has disconnected, drains, or is silent for longer than its calls stay with it.
 pub struct DialInWorkers(Registry);
 
@@ -84,7 +84,8 @@ impl DialInWorkers {
     ///
     /// `authorize` returns the tags that a worker gets, or the reason for refusing it, which the worker logs. Tags
     /// decide which calls a worker receives, so check them, and its name, against its identity. The function also runs
-    /// twice a second for each registered worker, so that a refusal removes it. It must not block.
+    /// twice a second for each registered worker, so that a refusal removes it. [`Context::current`] is then that of
+    /// the worker's last registration, with its metadata. The function must not block.
     pub fn new(authorize: impl Fn(&Registration<'_>) -> Result<Tags, String> + Send + Sync + 'static) -> Self {
         let authorize = Arc::new(authorize);
         Self(Registry { authorize, timeout: None, roster: Arc::default(), changed: Arc::default() })
@@ -95,7 +96,8 @@ impl DialInWorkers {
     /// [`service`](Self::service).
     ///
     /// The connection still ends after the server's
-    /// [silence timeout](rpcnet::ServerConfigBuilder::with_silence_timeout), so most directors only need that setting.
+    /// [silence timeout](rpcnet::ServerConfigBuilder::with_silence_timeout), and its calls with it. So most directors
+    /// only need that setting.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.0.timeout = Some(timeout.clamp(TIMEOUT_MIN, TIMEOUT_MAX));
@@ -134,8 +136,8 @@ impl Director for Registry {
             Ok(granted) => {
                 self.apply_timeout(&health);
                 let worker = WorkerInfo { tags: granted, ..worker };
-                let identity = identity.cloned();
-                let entry = Entry { worker, claimed_tags: tags, identity, connection, health, ended_at: None };
+                let entry =
+                    Entry { worker, claimed_tags: tags, call: call.clone(), connection, health, ended_at: None };
                 self.roster.lock().register(entry)
             }
             Err(reason) => {
@@ -164,7 +166,8 @@ impl Registry {
     fn review(&self) {
         let authorize = |entry: &Entry| {
             let name = entry.worker.id.as_str();
-            (self.authorize)(&Registration { name, tags: &entry.claimed_tags, identity: entry.identity.as_ref() })
+            let registration = Registration { name, tags: &entry.claimed_tags, identity: entry.call.peer_identity() };
+            entry.call.enter(|| (self.authorize)(&registration))
         };
         self.roster.lock().review(authorize, self.timeout, Instant::now());
     }

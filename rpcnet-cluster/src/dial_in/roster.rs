@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rpcnet::{__channel::Health, ErrorKind, Executed, PeerIdentity, RpcError};
+use rpcnet::{__channel::Health, Context, ErrorKind, Executed, RpcError};
 use tokio::time::Instant;
 
 use crate::{NodeId, Tags, WorkerInfo};
@@ -12,7 +12,8 @@ pub(super) struct Entry {
     /// The worker, with the tags that it was granted.
     pub(super) worker: WorkerInfo,
     pub(super) claimed_tags: Tags,
-    pub(super) identity: Option<PeerIdentity>,
+    /// The context of the call that has registered the worker.
+    pub(super) call: Context,
     /// The worker's number for the connection.
     pub(super) connection: u64,
     pub(super) health: Arc<Health>,

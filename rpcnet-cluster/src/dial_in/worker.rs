@@ -65,7 +65,7 @@ impl DialIn {
     }
 
     /// Sets a function that returns the metadata of each registration, such as a token that expires. The worker
-    /// registers once on each connection. The function must not block.
+    /// registers on each connection, and again when the result changes. The function runs every 5 s, and must not block.
     pub fn with_metadata_from(mut self, metadata: impl Fn() -> Metadata + Send + Sync + 'static) -> Self {
         self.metadata = Box::new(metadata);
         self
@@ -190,26 +190,36 @@ impl Worker {
         let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         let mut lease = None::<Lease>;
         loop {
-            let director = DirectorClient::new(client.clone()).with_metadata((self.metadata)());
+            let metadata = (self.metadata)();
+            let director = DirectorClient::new(client.clone()).with_metadata(metadata.clone());
             match director.register(self.name.clone(), self.run, number, self.tags.clone()).await {
                 Ok(lease_ms) => {
-                    let duration = Duration::from_millis(lease_ms).min(LASTING_LEASE);
-                    let _accepted = Arc::clone(&self.status.accepted);
-                    if lease.replace(Lease { _accepted, ends_at: Instant::now() + duration }).is_none() {
+                    let duration = Some(Duration::from_millis(lease_ms)).filter(|lease| *lease < LASTING_LEASE);
+                    let ends_at = duration.map(|duration| Instant::now() + duration);
+                    if lease.replace(Lease { _accepted: Arc::clone(&self.status.accepted), ends_at }).is_none() {
                         tracing::info!(director = %target, worker = self.name, "registered with a director");
                     }
-                    if duration == LASTING_LEASE {
-                        return pending().await;
-                    }
                     backoff.reset();
-                    sleep((duration / RENEWALS_PER_LEASE).max(RENEWAL_INTERVAL_MIN)).await;
+                    match duration {
+                        Some(duration) => sleep((duration / RENEWALS_PER_LEASE).max(RENEWAL_INTERVAL_MIN)).await,
+                        None => self.metadata_changed(&metadata).await,
+                    }
                 }
                 Err(error) => {
                     let is_refused = matches!(error, CallError::Application(_));
-                    lease.take_if(|lease| is_refused || Instant::now() >= lease.ends_at);
+                    lease.take_if(|lease| is_refused || lease.ends_at.is_some_and(|end| Instant::now() >= end));
                     self.on_failure(target, &error);
                     sleep(backoff.next(Duration::ZERO, unit()).idle).await;
                 }
+            }
+        }
+    }
+
+    async fn metadata_changed(&self, registered: &Metadata) {
+        loop {
+            sleep(METADATA_CHECK_INTERVAL).await;
+            if (self.metadata)() != *registered {
+                return;
             }
         }
     }
@@ -229,7 +239,8 @@ impl Worker {
 /// A registration that a director has accepted.
 struct Lease {
     _accepted: Arc<()>,
-    ends_at: Instant,
+    /// `None` if it lasts as long as the connection.
+    ends_at: Option<Instant>,
 }
 
 impl fmt::Debug for DialIn {
@@ -241,5 +252,6 @@ impl fmt::Debug for DialIn {
 /// The range of the pauses after failed registrations.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const RENEWALS_PER_LEASE: u32 = 3;
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(100);

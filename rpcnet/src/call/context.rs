@@ -424,7 +424,8 @@ impl Context {
     }
 
     /// Runs `scope` with this as the current context.
-    pub(crate) fn enter<T>(&self, scope: impl FnOnce() -> T) -> T {
+    #[doc(hidden)]
+    pub fn enter<T>(&self, scope: impl FnOnce() -> T) -> T {
         enter(&mut Some(self.clone()), scope)
     }
 

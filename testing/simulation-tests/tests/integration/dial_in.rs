@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::prelude::*;
+use rpcnet::{Metadata, prelude::*};
 use rpcnet_cluster::{
     ClusterClient, DialIn, DialInWorkers, DnsWorkers, LoadBalancingStrategy, TestCluster, TestClusterBuilder, TestNode,
 };
@@ -75,10 +75,15 @@ fn idle_worker_that_dies_is_avoided_and_can_return() {
         assert!(began.elapsed() < Duration::from_millis(200), "a call has waited for the dead worker");
         for _ in 0..2 {
             // The second time, the previous run still holds the name.
+            let previous_run = client.all_workers()[1].info().generation;
             cluster.restart("b").await;
             sleep(Duration::from_secs(3)).await;
-            assert_eq!(names(&client).await?, ["a", "b", "c"]);
+            assert_ne!(client.all_workers()[1].info().generation, previous_run);
+            assert_eq!(client.channel("role=gpu").connected_count(), 3);
         }
+        // A worker that has restarted gets few calls at first.
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(names(&client).await?, ["a", "b", "c"]);
         Ok(())
     });
 }
@@ -237,6 +242,33 @@ fn calls_stay_with_a_worker_for_the_silence_timeout_of_the_director() {
         };
         let (last, ()) = tokio::join!(expect(&mut tokens, 10..100), resume);
         assert_eq!((last, tokens.resumptions()), (worker, 0));
+        Ok(())
+    });
+}
+
+#[test]
+fn director_sees_the_current_token_of_a_worker() {
+    TestCluster::builder().run(async |cluster| {
+        let has_token =
+            |token: &str| Context::current().is_some_and(|call| call.metadata().text("token") == Some(token));
+        let workers = DialInWorkers::new(move |worker| match (has_token("old"), has_token("new")) {
+            (true, _) => Ok(worker.tags.without("role")),
+            (_, true) => Ok(worker.tags.clone()),
+            _ => Err("no token".into()),
+        });
+        let (director, client) = start_director(cluster.node(), workers, None).await?;
+        let renewed_at = Instant::now() + Duration::from_secs(3);
+        let token = move || {
+            let mut metadata = Metadata::default();
+            metadata.insert("token", if Instant::now() < renewed_at { "old" } else { "new" }).expect("a valid entry");
+            metadata
+        };
+        let server = Server::builder(ServerConfig::without_port().with_simulated_network().build()?).start().await?;
+        let worker = DialIn::new("a", cluster.node().client_config().build()?).with_tag("role", "gpu");
+        worker.with_metadata_from(token).with_director(cluster.node().addr_of("test")).start(&server)?;
+        let peer = director.wait_for_peer(|_| true).await.ok_or("stopped")?;
+        client.channel("role=gpu").ready().await?;
+        assert!(peer.client.is_connected(), "the worker was dismissed");
         Ok(())
     });
 }
