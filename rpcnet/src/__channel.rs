@@ -17,7 +17,7 @@ pub use crate::{
     input_file::{read_bytes, read_text, secret_file_name, text_of},
     limits::RateLimiter,
     log_limit::LogLimit,
-    session::calling::{CallPermit, Connection, Health, LoadListener, ResponseFuture, StreamPermit},
+    session::calling::{CallPermit, Connection, Health, LoadListener, ResponseFuture, StreamPermit, silent_error},
     sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     target::split_host_and_port,
 };

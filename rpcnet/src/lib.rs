@@ -179,9 +179,9 @@ pub use proto::ErrorClass;
 /// | `resume = from` | an integer of 32 or 64 bits | it is increased by one |
 /// | `resume = after, cursor = id` | the type of the items' field `id`, or an `Option` of it | it is set to that field |
 ///
-/// The stream keeps its deadline, and otherwise outlasts outages of any length. It ends when its client is closed, or
-/// after a permanent error, such as one of the handler that is not of the class `Unavailable`. Each resumption is a new
-/// call for the client's interceptors.
+/// The stream keeps its deadline, and otherwise outlasts outages of any length. It ends after a permanent error, such
+/// as one of the handler that is not of the class `Unavailable`, and a closed client does not resume it. Each
+/// resumption is a new call for the client's interceptors.
 ///
 /// # Blocking clients
 ///

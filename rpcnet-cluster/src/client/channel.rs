@@ -256,7 +256,9 @@ impl Channel for ClusterChannel {
     }
 
     fn is_available(&self, call: &StreamingCall) -> bool {
-        self.group().is_ok_and(|group| group.snapshot().has_responsive_worker(call.version_id()))
+        // A call starts on only one worker beside a silent one.
+        let has_attempts = call.silent_attempts() <= 1 && call.attempt_count() < self.shared().settings.attempts_max;
+        has_attempts && self.group().is_ok_and(|group| group.snapshot().has_responsive_worker(call.version_id()))
     }
 
     fn default_timeout(&self) -> Duration {

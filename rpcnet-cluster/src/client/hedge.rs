@@ -5,8 +5,8 @@ use std::{pin::pin, time::Duration};
 
 use futures::future::{Either, select};
 use rpcnet::{
-    __channel::{Encode, ResponseFuture, UnaryCall},
-    RpcError,
+    __channel::{Encode, Response, ResponseFuture, UnaryCall},
+    Executed, RpcError,
 };
 use tokio::time::{Instant, timeout};
 
@@ -166,6 +166,11 @@ where
 fn is_over(attempts: &mut Attempts<'_>, picked: &Picked, decision: Decision) -> Option<Decision> {
     match decision {
         Decision::Done(Ok(answer)) if answer.is_ok() => Some(Decision::Done(Ok(answer))),
+        // The other worker may have accepted the call.
+        Decision::Done(Ok(answer)) if is_refusal(&answer) => {
+            attempts.on_failure(picked, answer.error()?);
+            None
+        }
         Decision::Done(_) => {
             attempts.state.on_abandoned();
             Some(decision)
@@ -179,4 +184,8 @@ fn is_over(attempts: &mut Attempts<'_>, picked: &Picked, decision: Decision) -> 
             None
         }
     }
+}
+
+fn is_refusal(answer: &Response) -> bool {
+    !answer.missed_deadline() && answer.error().is_some_and(|error| error.executed() == Executed::No)
 }

@@ -94,8 +94,8 @@ pub enum WorkerEvent<'a> {
         /// The worker.
         worker: &'a NodeId,
     },
-    /// The connection was lost, the worker is draining, or the worker no longer matches any filter, or is no longer in
-    /// the subset. It receives no calls until it is connected again.
+    /// The connection was lost, or the worker is silent or draining, no longer matches any filter, or is no longer in
+    /// the subset. It receives no new calls until it is connected again.
     #[non_exhaustive]
     Disconnected {
         /// The worker.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rpcnet::{
-    __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
+    __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict, silent_error},
     ErrorClass, ErrorKind, Executed, RpcError,
 };
 use tokio::{task::yield_now, time::Instant};
@@ -46,6 +46,12 @@ impl ClusterChannel {
                 self.wait_for_worker(&mut attempts, call.start_deadline()).await?;
                 continue;
             };
+            if picked.connection.health().is_silent() {
+                // A stream that leaves this worker learns of its silence before the snapshot does.
+                attempts.skip(&picked, silent_error());
+                yield_now().await;
+                continue;
+            }
             let permit = match picked.connection.try_acquire_stream() {
                 Some(permit) => permit,
                 None => {

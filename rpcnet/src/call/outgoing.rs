@@ -66,6 +66,8 @@ pub struct StreamingCall {
     pub(crate) keeps_request: bool,
     pub(crate) attempts: FailedAttempts,
     attempt_count: u32,
+    /// The number of attempts that still run on silent servers.
+    silent_attempts: u32,
     /// The ids of the servers at which the call has failed. The channel chooses the ids.
     failed_at: Vec<u64>,
     last_error: Option<RpcError>,
@@ -235,6 +237,7 @@ impl StreamingCall {
             keeps_request: false,
             attempts: FailedAttempts::default(),
             attempt_count: 0,
+            silent_attempts: 0,
             failed_at: Vec::new(),
             last_error: None,
         }
@@ -296,6 +299,11 @@ impl StreamingCall {
         self.attempt_count
     }
 
+    /// Returns the number of earlier attempts that still run on silent servers.
+    pub fn silent_attempts(&self) -> u32 {
+        self.silent_attempts
+    }
+
     /// Returns the ids of the servers at which the call has failed.
     ///
     /// Servers that were draining, or whose connection was lost before the request left, are not included: they may
@@ -332,6 +340,7 @@ impl StreamingCall {
         let mut call = self.clone();
         // The silent server has not failed the call, and can take it on a new connection.
         call.failed_at.pop();
+        call.silent_attempts += 1;
         call.attempts.record(Executed::Maybe);
         call.attempts.permit(Verdict::Retry).then_some(call)
     }

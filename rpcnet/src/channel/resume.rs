@@ -130,8 +130,8 @@ pub(super) struct Resumer<C, P> {
     /// `None` if the arguments cannot express the position.
     position: Option<P>,
     backoff: Backoff,
-    /// When the latest call has started.
-    called_at: Instant,
+    /// When the response of the latest call has started.
+    started_at: Instant,
     step: Step,
 }
 
@@ -153,7 +153,7 @@ impl<C: Channel, P> Resumer<C, P> {
             call,
             position: Some(position),
             backoff,
-            called_at: Instant::now(),
+            started_at: Instant::now(),
             step: Step::Reading,
         }
     }
@@ -173,7 +173,6 @@ impl<C: Channel, P> Resumer<C, P> {
                 _ => deadline_exceeded(Executed::Yes).with_source(error).in_call(self.method.clone()),
             });
         }
-        self.backoff.on_lost(self.called_at.elapsed());
         let pause = self.backoff.next(Duration::ZERO, rand::random()).idle;
         tracing::debug!(method = &*self.method, reason = %error, ?pause, "resuming a stream");
         self.start(stream, request, pause);
@@ -200,7 +199,6 @@ impl<C: Channel, P> Resumer<C, P> {
             let start = |call| server_streaming(&channel, method, call, request);
             intercept_responses(&channel, first_call.again(), start).await
         };
-        self.called_at = call_at;
         self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));
     }
 
@@ -246,6 +244,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                     (Ok(next), _) => {
                         *stream = next;
                         self.step = Step::Reading;
+                        self.started_at = Instant::now();
                         on_resumed();
                     }
                     (Err(_), Some(paused)) => {
@@ -263,6 +262,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
             match (stream.poll_body(cx), &mut self.step) {
                 (Poll::Ready(Some(Err(error))), _) => {
                     let may_resume = resumes(&error);
+                    self.backoff.on_lost(self.started_at.elapsed());
                     self.resume(stream, error, may_resume)?;
                 }
                 // The call has ended, and its interceptors have not finished.

@@ -162,7 +162,7 @@ impl Client {
             }
             attempts.record(Executed::Maybe);
             call.timeline.end_attempt();
-            let first = async { with_refusals_as_errors(first.await) };
+            let first = async { attempts.final_response(with_refusals_as_errors(first.await)?) };
             let result = first_response(first, self.send_unary(call, Borrowed(request), attempts)).await;
             Race::Ended(result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr()))))
         })

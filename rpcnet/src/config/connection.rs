@@ -201,8 +201,9 @@ macro_rules! connection_setters {
             /// calls wait for it.
             ///
             /// Without this setting, a running `idempotent` call also starts on another worker or connection within
-            /// two seconds of silence, and a resumable stream moves there. With it, the calls of this end stay where
-            /// they are, so that expensive work is not done twice.
+            /// two seconds of silence, and a resumable stream moves there. With it, the calls of this end stay with
+            /// the silent peer, so that expensive work is not done twice. A resumable stream still moves if that peer
+            /// answers on a new connection.
             pub fn with_silence_timeout(timeout: Duration)
                 => connection.timeout = Some(crate::config::Timeout::Silence(timeout));
 

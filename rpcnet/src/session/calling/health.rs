@@ -128,6 +128,7 @@ impl Health {
 }
 
 /// Returns the reason why a silent connection gets no new calls.
-pub(crate) fn silent_error() -> RpcError {
+#[doc(hidden)]
+pub fn silent_error() -> RpcError {
     RpcError::new(ErrorKind::Connection, Executed::No, "the peer is silent: it has not answered several probes")
 }

@@ -29,8 +29,7 @@ use tokio::{
 };
 
 pub(crate) use duplex::Direction;
-pub use health::Health;
-pub(crate) use health::silent_error;
+pub use health::{Health, silent_error};
 pub use lane::ResponseFuture;
 pub(crate) use lane::tasks_dropped;
 pub use load_reports::LoadListener;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore};
 
 use super::{
-    CallPermits, Connection, Health, KEEP_ALIVE_INTERVAL, LoadReports, Probing, Shared,
+    CallPermits, Connection, Health, LoadReports, Probing, Shared,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::Liveness,
@@ -49,12 +49,16 @@ impl CallingSettings {
 
     pub(crate) fn of_server(config: &ServerConfig, direction: Direction) -> Self {
         let connection = &config.settings().connection;
+        let keep_alive = match connection.has_default_keep_alive {
+            true => Some(connection.idle_timeout / 3),
+            false => connection.keep_alive_interval,
+        };
         Self {
             direction,
             message_bytes_max: config.settings().limits.message_bytes_max,
             compression: connection.compression,
             lanes: None,
-            probing: Probing::Adaptive { keep_alive: connection.keep_alive_interval.or(Some(KEEP_ALIVE_INTERVAL)) },
+            probing: Probing::Adaptive { keep_alive },
             tolerated_silence: connection.tolerated_silence,
         }
     }

@@ -8,7 +8,11 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::{Channel, interceptors::Call, prelude::*};
+use rpcnet::{
+    Channel,
+    interceptors::{Call, Interceptor, Next, Success},
+    prelude::*,
+};
 use rpcnet_cluster::{ClusterChannel, ClusterClient, TestCluster};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -211,6 +215,45 @@ fn resumption_has_the_current_credentials_and_ends_without_any() {
         cluster.kill(&expect(&mut tokens, 0..10).await).await;
         cluster.kill(&expect(&mut tokens, 10..100).await).await;
         assert_eq!(kind(&failure(tokens).await), Some((ErrorKind::Unauthenticated, Executed::Yes)));
+        Ok(())
+    });
+}
+
+#[test]
+fn stream_with_affinity_leaves_its_dead_worker_at_once() {
+    workers(2).run(async |cluster| {
+        let channel = channel(&cluster, 2).await.with_affinity("key");
+        let mut tokens = TokensClient::new(channel).count(None, 0).await?;
+        cluster.kill(&expect(&mut tokens, 0..10).await).await;
+        let began = Instant::now();
+        expect(&mut tokens, 10..30).await;
+        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+        Ok(())
+    });
+}
+
+#[test]
+fn slow_refusals_do_not_shorten_the_pauses() {
+    struct SlowRefusals(Arc<AtomicU32>);
+
+    impl Interceptor for SlowRefusals {
+        async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
+            if self.0.fetch_add(1, Ordering::Relaxed) == 0 {
+                return next.run(call).await;
+            }
+            sleep(Duration::from_millis(100)).await;
+            Err(RpcError::of_channel(ErrorKind::Overloaded, Executed::No, "busy"))
+        }
+    }
+
+    workers(2).run(async |cluster| {
+        let calls = Arc::new(AtomicU32::new(0));
+        let channel = channel(&cluster, 2).await.with_interceptor(SlowRefusals(Arc::clone(&calls)));
+        let mut tokens = TokensClient::new(channel).count(None, 0).await?;
+        cluster.kill(&expect(&mut tokens, 0..10).await).await;
+        assert!(timeout(Duration::from_secs(30), failure(tokens)).await.is_err(), "the stream has ended");
+        let calls = calls.load(Ordering::Relaxed);
+        assert!((15..40).contains(&calls), "{calls} calls");
         Ok(())
     });
 }
