@@ -49,11 +49,15 @@ impl<P: Fn()> Liveness<'_, P> {
             let started = Instant::now();
             // A busy connection wakes this task only here, and not for each packet.
             sleep(self.shortest_interval()).await;
-            if path.traffic() != traffic {
+            let is_busy = path.traffic() != traffic;
+            if is_busy {
                 traffic = path.traffic();
                 quiet_since = Instant::now();
             }
             if path.heard() != heard {
+                if is_busy && self.looks_for_closed_port() {
+                    (self.ping)();
+                }
                 continue;
             }
             let interval = self.interval(started.saturating_duration_since(quiet_since));
@@ -75,6 +79,12 @@ impl<P: Fn()> Liveness<'_, P> {
                 return heard;
             }
         }
+    }
+
+    /// Returns whether a busy connection is pinged although it is heard. The host of a killed process resets a byte
+    /// stream by itself, but reports a closed UDP port only when a packet arrives there.
+    fn looks_for_closed_port(&self) -> bool {
+        !self.health.path.is_byte_stream && self.interval(Duration::ZERO) == Some(self.shortest_interval())
     }
 
     fn shortest_interval(&self) -> Duration {
