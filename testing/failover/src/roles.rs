@@ -128,6 +128,15 @@ pub(crate) async fn listening_worker(addr: &str) -> Outcome {
     serve(server.service(WorkServer::new(Worker(process::id()))).start().await?).await
 }
 
+/// The number of subscriptions that one worker accepts from one client.
+pub(crate) const SUBSCRIPTIONS_MAX: u32 = 10_000;
+
+pub(crate) async fn subscribed_worker(addr: &str) -> Outcome {
+    let config = ServerConfig::development().with_bind_addr(addr);
+    let server = Server::builder(config.with_max_streaming_calls_per_connection(SUBSCRIPTIONS_MAX).build()?);
+    serve(server.service(WorkServer::new(Worker(process::id()))).start().await?).await
+}
+
 pub(crate) async fn dialing_worker(certificates: &str, directors: &[&str]) -> Outcome {
     let server = Server::builder(ServerConfig::without_port().build()?);
     let server = server.service(WorkServer::new(Worker(process::id()))).start().await?;
