@@ -102,7 +102,7 @@ use shared::{Handle, Shared};
 /// may have run, and [`RpcError::worker`] names the last worker.
 ///
 /// A worker that does not answer for about half a second may only be busy. It gets no new calls until it answers, and
-/// its calls wait for it. Those of `idempotent` methods also start at one other worker, and the first response counts,
+/// its calls wait for it. An `idempotent` call also starts at one other worker, and the first response counts,
 /// unless [`with_silence_timeout`](rpcnet::ClientConfigBuilder::with_silence_timeout) is set. While all workers are
 /// silent, new calls wait.
 ///

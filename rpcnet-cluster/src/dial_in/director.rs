@@ -204,5 +204,5 @@ impl fmt::Debug for DialInWorkers {
 const TIMEOUT_MIN: Duration = Duration::from_millis(300);
 const TIMEOUT_MAX: Duration = Duration::from_hours(1);
 
-/// How often the registrations are authorized again, and those of ended connections are removed.
+/// How often the registrations are authorized again, and ended connections are removed.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);

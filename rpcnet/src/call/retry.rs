@@ -14,7 +14,7 @@ pub enum Verdict {
     Fail,
 }
 
-/// What an error says about further calls.
+/// The cause of an error, as far as it matters for further calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
     /// The connection or the server was lost.

@@ -22,7 +22,7 @@ pub struct Established {
     pub handshake: Duration,
 }
 
-/// What earlier connections to a server tell about the next attempt.
+/// The facts about earlier connections to a server that affect the next attempt.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct History {

@@ -35,7 +35,7 @@ pub(super) enum Event {
     Failed,
 }
 
-/// What a new call does.
+/// The treatment of a new call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Admission {
     Send,

@@ -13,7 +13,7 @@ pub(crate) enum Probing {
     Strict { interval: Option<Duration> },
 }
 
-/// What a connection is used for.
+/// The current use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
     Idle,
