@@ -48,12 +48,13 @@ use crate::{NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource};
 /// # Ok(()) }
 /// ```
 ///
-/// A connection registers one worker, which stays registered for as long as the connection lives, and for 1.5 s in which
-/// it can reconnect. Calls avoid it while it is silent or reconnecting, and wait if there is no other worker. The
+/// A connection registers one worker, which stays registered for as long as the connection lives, and for 1.5 s in
+/// which it can reconnect. Calls avoid it while it is silent or reconnecting, and wait if there is no other worker. The
 /// server's [`with_silence_timeout`](rpcnet::ServerConfigBuilder::with_silence_timeout) says how long it may be silent.
 ///
-/// The server's interceptors see a registration for each connection, and when a worker's metadata changes. Another process can take a worker's name when the
-/// worker has disconnected, drains, or is silent for longer than its calls stay with it.
+/// The server's interceptors see a registration for each connection, and when a worker's metadata changes. Another
+/// process can take a worker's name when the worker has disconnected, drains, or is silent for longer than its calls
+/// stay with it.
 pub struct DialInWorkers(Registry);
 
 /// A worker's request to register with [`DialInWorkers`].

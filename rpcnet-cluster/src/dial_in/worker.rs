@@ -65,7 +65,8 @@ impl DialIn {
     }
 
     /// Sets a function that returns the metadata of each registration, such as a token that expires. The worker
-    /// registers on each connection, and again when the result changes. The function runs every 5 s, and must not block.
+    /// registers on each connection, and again when the result changes. The function runs every 5 s, and must not
+    /// block.
     pub fn with_metadata_from(mut self, metadata: impl Fn() -> Metadata + Send + Sync + 'static) -> Self {
         self.metadata = Box::new(metadata);
         self

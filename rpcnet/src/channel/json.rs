@@ -114,8 +114,8 @@ impl<C: Channel> JsonClient<C> {
         Self { caller: self.caller.with_response_metadata(metadata), ..self.clone() }
     }
 
-    /// Returns a client for methods that are `idempotent`, or are not (default: not). It retries their calls like a typed
-    /// client.
+    /// Returns a client for methods that are `idempotent`, or are not (default: not). It retries their calls like a
+    /// typed client.
     #[must_use]
     pub fn with_idempotent(&self, is_idempotent: bool) -> Self {
         Self { is_idempotent, ..self.clone() }

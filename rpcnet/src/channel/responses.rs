@@ -287,9 +287,9 @@ impl fmt::Debug for RawResponseStream {
 ///
 /// # Resuming
 ///
-/// If the method has the option [`resume`](macro@crate::service#resumable-streams), the stream lasts until its deadline,
-/// a permanent error or the closing of its client. After a lost connection or an outage of any length, it continues
-/// with a new call, after the last item that it has returned.
+/// If the method has the option [`resume`](macro@crate::service#resumable-streams), the stream lasts until its
+/// deadline, a permanent error or the closing of its client. After a lost connection or an outage of any length, it
+/// continues with a new call, after the last item that it has returned.
 ///
 /// # Loops
 ///

@@ -1,7 +1,7 @@
 //! Continues a stream of responses on another connection.
 //!
-//! The client keeps the arguments, and updates one of them for each item that the caller receives. Each resumption is an
-//! ordinary call, for servers and for interceptors.
+//! The client keeps the arguments, and updates one of them for each item that the caller receives. Each resumption is
+//! an ordinary call, for servers and for interceptors.
 
 use std::{
     borrow::Cow,

@@ -197,8 +197,8 @@ impl Client {
         Self { shared }
     }
 
-    /// Waits for a connection without a time limit, and passes the error of each failed attempt to `on_failure`. Returns
-    /// `None` if the client is closed.
+    /// Waits for a connection without a time limit, and passes the error of each failed attempt to `on_failure`.
+    /// Returns `None` if the client is closed.
     #[doc(hidden)]
     pub async fn wait_for_connection(&self, mut on_failure: impl FnMut(&RpcError)) -> Option<Arc<Connection>> {
         let on_failure = |error: &RpcError| {

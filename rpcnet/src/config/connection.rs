@@ -255,12 +255,12 @@ macro_rules! connection_setters {
             ///
             /// Must be between 16 KiB and 4 GiB - 1. A stream carries at most one window per round trip, so the default
             /// permits 10 MB/s at 100 ms. For more, raise it at both ends, and keep the
-            /// [connection's window](Self::with_connection_window_size) larger. Over QUIC, this setting is also the size
-            /// of each stream's send buffer, which has at least 1 MiB. A stream that the peer does not read takes this
-            /// much memory at each end, and counts towards a server's memory limit.
+            /// [connection's window](Self::with_connection_window_size) larger. Over QUIC, this setting is also the
+            /// size of each stream's send buffer, which has at least 1 MiB. A stream that the peer does not read takes
+            /// this much memory at each end, and counts towards a server's memory limit.
             ///
-            /// Use at least 1 MiB. With a smaller window, cancelling a call whose stream is not read can close the whole
-            /// connection: s2n-quic 1.91 then sends a final size beyond the window.
+            /// Use at least 1 MiB. With a smaller window, cancelling a call whose stream is not read can close the
+            /// whole connection: s2n-quic 1.91 then sends a final size beyond the window.
             pub fn with_stream_window_size(bytes: u32) => connection.settings.stream_window_bytes = Some(bytes);
 
             /// Sets the maximum number of concurrent streaming calls on a connection (default: 1,024).

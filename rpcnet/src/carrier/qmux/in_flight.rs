@@ -2,8 +2,8 @@
 //!
 //! A small call cannot overtake data that has entered the byte stream. On a slow link, the buffers of sockets, proxies
 //! and routers hold minutes of it. So a ping follows each step of data, and its answer confirms the data before it. The
-//! sender keeps at most a window unconfirmed: the measured rate times two round trips plus [`QUEUE_TIME`]. Batches are a
-//! part of the window, and so are the records of TLS and the messages of WebSocket that contain them.
+//! sender keeps at most a window unconfirmed: the measured rate times two round trips plus [`QUEUE_TIME`]. Batches are
+//! a part of the window, and so are the records of TLS and the messages of WebSocket that contain them.
 //!
 //! On a fast link, the window grows faster than TCP's, and soon exceeds the windows of flow control.
 

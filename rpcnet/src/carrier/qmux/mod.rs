@@ -1,8 +1,8 @@
 //! The stream carrier: QUIC's streams and flow control on any byte stream (QMux, draft-ietf-quic-qmux-02).
 //!
 //! [`mux`] is the state of a connection. The session changes it through the handles in this file, and one task
-//! ([`driver`]) moves [`record`]s between it and the socket. [`timers`] and [`in_flight`] tell the task when to ping, and
-//! how much to send.
+//! ([`driver`]) moves [`record`]s between it and the socket. [`timers`] and [`in_flight`] tell the task when to ping,
+//! and how much to send.
 //!
 //! QMux has no acknowledgements. Data counts as acknowledged when the socket has taken it, and
 //! [`Connection::delivered`] confirms with a ping that it has arrived.

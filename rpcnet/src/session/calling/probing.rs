@@ -37,8 +37,8 @@ impl Probing {
         }
     }
 
-    /// Returns how long a probe may be unanswered: three probe timeouts, each twice as long as the previous one, and the
-    /// grace period.
+    /// Returns how long a probe may be unanswered: three probe timeouts, each twice as long as the previous one, and
+    /// the grace period.
     pub(super) fn silent_after(self, probe_timeout: Duration) -> Duration {
         7 * probe_timeout + self.grace()
     }

@@ -46,8 +46,8 @@ impl Session {
         self.duplex().is_some()
     }
 
-    /// Tells the peer to make no more calls if this end has retired the connection. `drained` waits until the calling half
-    /// accepts no more calls, and returns the reason.
+    /// Tells the peer to make no more calls if this end has retired the connection. `drained` waits until the calling
+    /// half accepts no more calls, and returns the reason.
     pub(crate) async fn go_away_after(&self, drained: impl Future<Output = RpcError>) -> Infallible {
         if drained.await.kind() != ErrorKind::Draining {
             self.send_go_away();

@@ -68,8 +68,8 @@ impl<'a> ResponseFuture<'a> {
 
     /// Waits for the response. Returns `None` if the peer is overdue first, or `wake_at` passes. The call continues.
     ///
-    /// `wake_at` must be the same value with which the call was sent. The lane wakes the caller in both cases, because a
-    /// timer for each call would cost as much as the rest of the call.
+    /// `wake_at` must be the same value with which the call was sent. The lane wakes the caller in both cases, because
+    /// a timer for each call would cost as much as the rest of the call.
     pub async fn unless_late(
         &mut self,
         health: &Health,
