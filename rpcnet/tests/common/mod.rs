@@ -122,8 +122,8 @@ pub fn relaxed_client() -> rpcnet::ClientConfigBuilder {
     ClientConfig::development().with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL))
 }
 
-/// A probe interval for busy machines, on which a server may answer pings late. With the default, a client disconnects
-/// after less than half a second of silence.
+/// A probe interval for busy machines, on which a server may answer pings late. With the default, a server counts as
+/// silent after half a second.
 pub const RELAXED_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The time limit for events that must occur.

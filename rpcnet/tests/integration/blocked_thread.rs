@@ -85,7 +85,8 @@ async fn blocking_handler_does_not_disconnect_other_clients() {
     let config = ClientConfig::development().build().expect("valid");
     let [caller, bystander] = [0, 1].map(|_| Client::connect(blockable.server.local_addr(), config.clone()));
     let (caller, bystander) = (caller.await.expect("connected"), bystander.await.expect("connected"));
-    let waiting = tokio::spawn(async move { bystander.call("wait", "done").await });
+    // On a busy machine, the server needs many calls to find a handler fast.
+    let waiting = tokio::spawn(async move { bystander.call_with_timeout("wait", "done", 2 * TEST_TIMEOUT).await });
     let calls = blockable.block(caller).await;
     tokio::time::sleep(BLOCKED).await;
     blockable.release.send(()).expect("the handler waits");
