@@ -87,12 +87,14 @@ async fn refusals_and_lost_connections_are_logged_once() {
     for _ in 0..3 {
         client.call("Probe.no_such_method", "").await.expect_err("unknown method");
     }
+    let probe = ProbeClient::new(client.clone());
+    let mut calls = tokio::task::JoinSet::new();
     for _ in 0..2 {
-        let probe = ProbeClient::new(client.clone());
-        let call = tokio::spawn(probe.wait());
+        calls.spawn(probe.wait());
         observer.count(Event::Started, 1).await;
+        let mut connection = client.watch_connection();
         proxy.cut();
-        call.await.expect("no panic").expect_err("the connection is lost");
+        connection.changed().await.expect("the client lives");
         probe.echo("again".into()).await.expect("reconnected");
     }
 

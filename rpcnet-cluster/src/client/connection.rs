@@ -281,7 +281,9 @@ impl Owner for Connector {
                 ConnectionState::Connected(self.with_missing_methods(connection))
             }
             Change::Silent(connection) => {
-                tracing::debug!(worker = %self.endpoint.id, "the worker is silent");
+                if let Some(suppressed) = LOG.next_line("a worker is silent") {
+                    tracing::warn!(worker = %self.endpoint.id, suppressed, "a worker is silent; new calls avoid it");
+                }
                 ConnectionState::Silent(self.with_missing_methods(connection))
             }
             Change::Heard(connection) => ConnectionState::Connected(self.with_missing_methods(connection)),
