@@ -10,9 +10,10 @@ pub use crate::channel::{JsonPosition, NextRequest, call_encoded_stream};
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::schema_lock;
 pub use crate::{
+    backoff::{Backoff, Pause},
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
     channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
-    client::{Attempts, Backoff, Change, Established, History, Owner, Pause, State, StateMachine, keep_connected},
+    client::{Attempts, Change, Established, History, Owner, State, StateMachine, keep_connected},
     config::{PemRole, PemText, Places, in_range},
     input_file::{read_bytes, read_text, secret_file_name, text_of},
     limits::RateLimiter,

@@ -1,9 +1,10 @@
-//! Calculates the pauses between attempts to reconnect. This module reads no clock, and the caller provides the random
+//! Calculates the pauses between attempts to reconnect or to resume. This module reads no clock, and the caller provides the random
 //! numbers.
 
 use std::time::Duration;
 
-use crate::client::connect::ATTEMPT_INTERVAL;
+/// The longest time between the starts of two attempts to connect while calls are waiting.
+pub(crate) const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Exponential backoff with jitter. The pauses are shorter while calls are waiting.
 #[derive(Debug)]

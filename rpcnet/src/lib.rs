@@ -45,6 +45,7 @@ pub use config::loader as __config;
 pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
+mod backoff;
 mod blocking;
 mod call;
 mod carrier;

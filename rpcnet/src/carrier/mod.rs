@@ -30,6 +30,7 @@ pub(crate) mod frames;
 pub(crate) mod memory;
 pub(crate) mod path;
 mod ports;
+pub(crate) mod probing;
 #[cfg(feature = "tcp")]
 pub(crate) mod qmux;
 pub(crate) mod quic;

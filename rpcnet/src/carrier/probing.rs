@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::carrier::path::PING_INTERVAL;
+use super::path::PING_INTERVAL;
 
 /// How a connection probes its peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub(crate) enum Probing {
 
 /// The current use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Usage {
+pub(crate) enum Usage {
     Idle,
     /// Calls are in flight, and no call or item has passed for this time.
     InUse {
@@ -25,7 +25,7 @@ pub(super) enum Usage {
 
 impl Probing {
     /// Returns the time without a received byte after which the peer is probed, or `None` if it is not.
-    pub(super) fn interval(self, usage: Usage, round_trip: Duration) -> Option<Duration> {
+    pub(crate) fn interval(self, usage: Usage, round_trip: Duration) -> Option<Duration> {
         match (self, usage) {
             (Self::Adaptive { keep_alive }, Usage::Idle) => keep_alive,
             (Self::Adaptive { keep_alive }, Usage::InUse { quiet }) => {
@@ -39,12 +39,12 @@ impl Probing {
 
     /// Returns how long a probe may be unanswered: three probe timeouts, each twice as long as the previous one, and
     /// the grace period.
-    pub(super) fn silent_after(self, probe_timeout: Duration) -> Duration {
+    pub(crate) fn silent_after(self, probe_timeout: Duration) -> Duration {
         7 * probe_timeout + self.grace()
     }
 
     /// Returns the time to wait after the third probe timeout. A longer interval tolerates a longer pause.
-    pub(super) fn grace(self) -> Duration {
+    pub(crate) fn grace(self) -> Duration {
         match self {
             Self::Strict { interval: Some(interval) } => interval.max(GRACE),
             Self::Strict { interval: None } | Self::Adaptive { .. } => GRACE,
@@ -56,7 +56,7 @@ impl Probing {
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Longer than most delays caused by schedulers and route changes.
-pub(super) const GRACE: Duration = Duration::from_millis(200);
+pub(crate) const GRACE: Duration = Duration::from_millis(200);
 
 #[cfg(test)]
 mod tests {

@@ -31,8 +31,8 @@ pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
 pub use json_position::JsonPosition;
 use pump::{RequestError, pump};
+pub(crate) use receiver::{ConnectionHealth, ResponseSource, StreamConnection};
 pub use receiver::{ResponseReceiver, StreamObserver};
-pub(crate) use receiver::{ResponseSource, StreamConnection};
 pub use responses::{RawResponseStream, ResponseStream, StreamingCallResult};
 pub use sink::RequestSink;
 

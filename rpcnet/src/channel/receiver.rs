@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use crate::{
     RpcError,
@@ -18,7 +19,6 @@ use crate::{
     codec::{Body, BodyBuilder},
     interceptors::Attempt,
     proto::{Fields, FrameKind, FrameReader, HEADER_BYTES, Piece, ProtocolError, ResponseHead, Status, read_started},
-    session::calling::Health,
 };
 
 /// The source of a call's response frames. Dropping it stops the responses.
@@ -39,7 +39,7 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// Prevents new calls on the connection. Calls in flight continue.
     fn drain(&self);
 
-    fn health(&self) -> &Arc<Health>;
+    fn health(&self) -> Arc<dyn ConnectionHealth>;
 
     /// Closes the connection.
     fn close(&self, error: &RpcError);
@@ -50,6 +50,15 @@ pub(crate) trait StreamConnection: Send + Sync {
 
     /// Sets the memory of the incomplete message. Fails if the peer may not use as much.
     fn reserve(&mut self, bytes: usize) -> Result<(), RpcError>;
+}
+
+/// Tells a stream when to look for another connection. It does not keep its connection open.
+pub(crate) trait ConnectionHealth: Send + Sync {
+    /// Waits until the connection accepts no new calls.
+    fn until_closed(&self) -> BoxFuture<'_, ()>;
+
+    /// Waits until the peer has been silent for longer than the user tolerates.
+    fn until_overdue(&self) -> BoxFuture<'_, ()>;
 }
 
 /// The next part of a response.
@@ -152,9 +161,9 @@ impl ResponseReceiver {
     }
 
     /// Returns the health of the connection, or `None` for an in-process call.
-    pub(super) fn health(&self) -> Option<Arc<Health>> {
+    pub(super) fn health(&self) -> Option<Arc<dyn ConnectionHealth>> {
         let ResponseSource::Stream { connection, .. } = &self.source else { return None };
-        Some(Arc::clone(connection.health()))
+        Some(connection.health())
     }
 
     /// Returns the next event. Must not be called again after [`ResponseEvent::End`] or an error.

@@ -21,8 +21,8 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
+    backoff::Backoff,
     call::{StreamingCall, deadline_exceeded, retry::resumes},
-    client::Backoff,
     codec::Arguments,
     proto::Encoding,
 };
@@ -214,8 +214,8 @@ impl<C: Channel, P> Resumer<C, P> {
             }
             loop {
                 tokio::select! {
-                    () = health.closed() => {}
-                    () = health.overdue() => {}
+                    () = health.until_closed() => {}
+                    () = health.until_overdue() => {}
                 }
                 if channel.is_available(&call) {
                     return;

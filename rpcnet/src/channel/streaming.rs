@@ -13,14 +13,13 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    Channel, RawResponseStream, RequestError, RequestSink, ResponseReceiver, pump,
+    Channel, ConnectionHealth, RawResponseStream, RequestError, RequestSink, ResponseReceiver, pump,
     responses::{PumpTask, RequestState, collect_response},
 };
 use crate::{
     Executed, Requests, RpcError,
     call::{Phase, StreamingCall, Verdict, deadline_exceeded},
     codec::SentLists,
-    session::calling::Health,
 };
 
 /// Appends an encoded request to a buffer.
@@ -54,7 +53,7 @@ async fn start_with_retries<C: Channel>(
         // The channel has already retried the call if possible, so this error is final.
         let streams = channel.streaming(&mut call, Some(request)).await;
         let streams = streams.map_err(|error| call.attempts.final_error(error))?;
-        let health = streams.1.health().filter(|_| call.is_repeatable());
+        let health = call.is_repeatable().then(|| streams.1.health()).flatten();
         let started = {
             let mut first = pin!(start_server_streaming(method.clone(), &call, streams));
             let second = tokio::select! {
@@ -93,11 +92,11 @@ fn start_boxed<'a, C: Channel>(
 async fn second_attempt_due<C: Channel>(
     channel: &C,
     call: &StreamingCall,
-    health: Option<Arc<Health>>,
+    health: Option<Arc<dyn ConnectionHealth>>,
 ) -> Box<StreamingCall> {
     let Some(health) = health else { return pending().await };
     loop {
-        health.overdue().await;
+        health.until_overdue().await;
         let Some(second) = call.beside().map(Box::new) else { return pending().await };
         if channel.is_available(&second) {
             return second;

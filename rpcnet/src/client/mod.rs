@@ -33,8 +33,7 @@ pub use connect::Attempts;
 use connect::{Preferred, connect, is_permanent, timed_out};
 use duplex::Services;
 pub use reconnect::{
-    Backoff, Change, ConnectionState, ConnectionWatch, Established, History, Owner, Pause, State, StateMachine,
-    keep_connected,
+    Change, ConnectionState, ConnectionWatch, Established, History, Owner, State, StateMachine, keep_connected,
 };
 use reconnect::{ManagedConnection, ReconnectTask, Status};
 

@@ -14,8 +14,8 @@ use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::pem::Pem;
 use super::places::Places;
+use crate::carrier::probing::{KEEP_ALIVE_INTERVAL, Probing};
 use crate::carrier::{quic::SharedEndpoint, tls};
-use crate::session::calling::{KEEP_ALIVE_INTERVAL, Probing};
 
 /// A validated client configuration.
 ///

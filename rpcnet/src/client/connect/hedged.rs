@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::connect;
 use crate::{
     ClientConfig, RpcError, Target,
+    backoff::ATTEMPT_INTERVAL,
     client::{Established, History},
     session::calling::LoadReports,
 };
@@ -66,9 +67,6 @@ pub(in crate::client) async fn connect_hedged(
         }
     }
 }
-
-/// The longest time between the starts of two attempts while calls are waiting.
-pub(in crate::client) const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The interval of [`Attempts::Few`], which is long enough for a handshake that loses a packet.
 const RARE_ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);

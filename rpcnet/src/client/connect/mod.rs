@@ -23,7 +23,7 @@ use crate::{
 };
 use happy_eyeballs::connect_to_first;
 pub use hedged::Attempts;
-pub(super) use hedged::{ATTEMPT_INTERVAL, connect_hedged};
+pub(super) use hedged::connect_hedged;
 
 impl Connection {
     /// Connects to `target`. `listener` receives reports about the server's load.

@@ -4,12 +4,10 @@ use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use tokio::time::{Instant, timeout};
 
-use super::{
-    backoff::Pause,
-    machine::{Event, State, StateMachine},
-};
+use super::machine::{Event, State, StateMachine};
 use crate::{
     Carrier, RpcError,
+    backoff::Pause,
     client::connect::Preferred,
     session::calling::{Connection, silent_error},
 };

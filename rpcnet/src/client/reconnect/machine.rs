@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::backoff::{Backoff, Pause};
+use crate::backoff::{Backoff, Pause};
 
 /// The state of a client for one server.
 #[doc(hidden)]

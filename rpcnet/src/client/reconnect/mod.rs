@@ -3,14 +3,12 @@
 //! The [`driver`] runs the state [`machine`] for any client. [`task`] is its owner in a [`Client`](crate::Client), and
 //! passes the connections to the calls through [`managed`].
 
-mod backoff;
 mod driver;
 mod machine;
 mod managed;
 mod state;
 mod task;
 
-pub use backoff::{Backoff, Pause};
 pub use driver::{Change, Established, History, Owner, keep_connected};
 pub use machine::{State, StateMachine};
 pub(super) use managed::{ManagedConnection, Status};

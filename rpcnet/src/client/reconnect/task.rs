@@ -5,11 +5,12 @@ use std::{any::Any, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    Backoff, Change, Established, History, ManagedConnection, Owner, Pause, State, StateMachine, Status,
-    keep_connected, managed::Failure,
+    Change, Established, History, ManagedConnection, Owner, State, StateMachine, Status, keep_connected,
+    managed::Failure,
 };
 use crate::{
     ClientConfig, ErrorKind, RpcError, Target,
+    backoff::{Backoff, Pause},
     client::{
         connect::{Attempts, connect_hedged},
         duplex::Services,
@@ -58,15 +59,18 @@ impl ReconnectTask {
         self.managed.set(Status::Closed(reason));
     }
 
+    fn log_loss(&self, reason: &RpcError) {
+        if let Some(suppressed) = LOG.next_line("connection lost") {
+            let carrier = self.managed.remote().1;
+            tracing::warn!(target = %self.target, %carrier, %reason, suppressed, "connection lost; reconnecting");
+        }
+    }
+
     async fn on_lost(&self, reason: RpcError) {
         // Without keep-alive, idle connections are expected to close.
         let has_keep_alive = self.config.settings().connection.keep_alive_interval.is_some();
-        if has_keep_alive
-            && reason.kind() != ErrorKind::Draining
-            && let Some(suppressed) = LOG.next_line("connection lost")
-        {
-            let carrier = self.managed.remote().1;
-            tracing::warn!(target = %self.target, %carrier, %reason, suppressed, "connection lost; reconnecting");
+        if has_keep_alive && reason.kind() != ErrorKind::Draining {
+            self.log_loss(&reason);
         }
         // This discards no request that is still needed: waiting calls are counted separately, and observers repeat
         // their request when the state changes.
@@ -111,6 +115,9 @@ impl Owner for &mut ReconnectTask {
     async fn on_change(&mut self, change: Change) {
         match change {
             Change::Connected(connection) => {
+                if let Status::Silent(_, reason) = self.managed.status() {
+                    self.log_loss(&reason);
+                }
                 self.local_port = connection.local_port();
                 self.managed.set(Status::Ready(Arc::clone(&connection)));
                 if let Some(services) = &self.services {

@@ -9,11 +9,14 @@ use std::{future::pending, time::Duration};
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::{
-    health::{Health, Hearing},
-    probing::{GRACE, KEEP_ALIVE_INTERVAL, Probing, Usage},
+use super::health::{Health, Hearing};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    carrier::{
+        path::PING_INTERVAL,
+        probing::{GRACE, KEEP_ALIVE_INTERVAL, Probing, Usage},
+    },
 };
-use crate::{ErrorKind, Executed, RpcError, carrier::path::PING_INTERVAL};
 
 /// The task that watches one peer.
 pub(super) struct Liveness<'a, P> {

@@ -11,7 +11,6 @@ mod large;
 mod liveness;
 mod load_reports;
 mod permits;
-mod probing;
 mod responses;
 mod stream_permits;
 mod streaming;
@@ -36,7 +35,6 @@ pub use load_reports::LoadListener;
 pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
-pub(crate) use probing::{KEEP_ALIVE_INTERVAL, Probing};
 pub use streaming::StreamPermit;
 pub(crate) use tasks::CallingSettings;
 

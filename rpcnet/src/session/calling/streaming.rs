@@ -2,13 +2,14 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
 use super::{Connection, Health, duplex::ResponseMemory, permits::OpenStream, stream_head};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent},
-    channel::{RequestSink, ResponseReceiver, ResponseSource, StreamConnection},
+    channel::{ConnectionHealth, RequestSink, ResponseReceiver, ResponseSource, StreamConnection},
     interceptors::{Call, ended_by_interceptor},
     proto::{Status, StreamKind, put_message},
     reflection::internal::Check,
@@ -136,8 +137,8 @@ impl StreamConnection for StreamGuard {
         self.connection.drain();
     }
 
-    fn health(&self) -> &Arc<Health> {
-        self.connection.health()
+    fn health(&self) -> Arc<dyn ConnectionHealth> {
+        Arc::<Health>::clone(self.connection.health())
     }
 
     fn close(&self, error: &RpcError) {
@@ -150,5 +151,15 @@ impl StreamConnection for StreamGuard {
 
     fn reserve(&mut self, bytes: usize) -> Result<(), RpcError> {
         self.memory.resize(bytes)
+    }
+}
+
+impl ConnectionHealth for Health {
+    fn until_closed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.closed())
+    }
+
+    fn until_overdue(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.overdue())
     }
 }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore};
 
 use super::{
-    CallPermits, Connection, Health, LoadReports, Probing, Shared,
+    CallPermits, Connection, Health, LoadReports, Shared,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::Liveness,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{self, Connected, FrameReceiver, SendStream},
+    carrier::{self, Connected, FrameReceiver, SendStream, probing::Probing},
     config::{ClientSettings, ServerConfig},
     limits::Link,
     proto::{
