@@ -41,8 +41,8 @@ async fn refused_hedge_after_a_lost_first_attempt_reports_maybe_executed() {
     let _occupied = occupy(&workers[1]).await;
     let proxy = Proxy::to(workers[1].1.local_addr());
     let infos = vec![describe(&workers[0].0, workers[0].1.local_addr()), describe(&workers[1].0, proxy.addr())];
-    // Disables probes, so that the client does not notice that the path to the second worker is interrupted.
-    let config = ClientConfig::development().with_timeout(DEADLINE).with_in_flight_probe_interval(None);
+    // With this interval, the client does not give up the interrupted path to the second worker.
+    let config = ClientConfig::development().with_timeout(DEADLINE).with_in_flight_probe_interval(DEADLINE);
     let (builder, seen) = client_of_infos(infos, config.build().expect("valid"));
     let cluster = builder.with_hedging(true).start();
     let client = connected(&cluster, "", 2).await;
