@@ -29,6 +29,8 @@ use crate::{
 pub(super) struct ConnectionManager {
     shared: Arc<Shared>,
     known: KnownWorkers,
+    /// Whether a list of the source has been applied. `known` may already hold one that has not.
+    has_list: bool,
     pool: WorkerTracker,
     outliers: OutlierDetector,
     /// The workers that were ejected at the last check, because too many of their calls had failed.
@@ -68,6 +70,7 @@ impl ConnectionManager {
         Self {
             shared,
             known,
+            has_list: false,
             pool,
             outliers,
             ejected,
@@ -128,7 +131,9 @@ impl ConnectionManager {
 
     /// Applies the current list of workers from the source.
     fn on_workers_changed(&mut self) {
-        let infos = self.known.borrow_and_update().clone().unwrap_or_default();
+        let infos = self.known.borrow_and_update().clone();
+        self.has_list = infos.is_some();
+        let infos = infos.unwrap_or_default();
         let mut old = std::mem::take(&mut self.connections);
         for info in &infos {
             let endpoint = Endpoint::of(info);
@@ -249,11 +254,10 @@ impl ConnectionManager {
             let connection = self.connections.get(worker.id());
             worker.stats().set_unreachable(connection.is_some_and(ManagedConnection::is_lost));
         }
-        let known = self.known.borrow().is_some();
         for (group, workers) in &members {
             let connections =
                 workers.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
-            group.update(connections, known, &self.shared.settings.candidates);
+            group.update(connections, self.has_list, &self.shared.settings.candidates);
         }
     }
 
@@ -406,6 +410,17 @@ mod tests {
         };
         assert!(!connections.on_connection_event(event(first)));
         assert!(connections.on_connection_event(event(second)));
+    }
+
+    #[tokio::test]
+    async fn calls_wait_for_a_list_that_is_not_applied_yet() {
+        let shared = Arc::new(Shared::new(ClientConfig::development().build().expect("valid"), Settings::default()));
+        let (updates, known) = WorkerSink::channel();
+        let mut connections = ConnectionManager::new(Arc::clone(&shared), known, WorkerTracker::new(1));
+        let group = shared.group(Filter::any());
+        updates.set([WorkerInfo::at(([127, 0, 0, 1], 9).into())]);
+        connections.update_groups();
+        assert!(!group.snapshot().unconnected.known, "calls would fail, because there seem to be no workers");
     }
 
     #[tokio::test]
