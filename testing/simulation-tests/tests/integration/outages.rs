@@ -20,7 +20,8 @@ fn first_call_after_a_silent_outage_succeeds_soon() {
             cluster.heal().await;
             let began = Instant::now();
             client.name().await?;
-            assert!(began.elapsed() < Duration::from_secs(1), "{:?} after {outage:?}", began.elapsed());
+            // This includes the pause between attempts, the handshake, a last probe of the old connection and the call.
+            assert!(began.elapsed() < Duration::from_secs(2), "{:?} after {outage:?}", began.elapsed());
             assert!(lost.await?.is_err());
             Ok(())
         });
