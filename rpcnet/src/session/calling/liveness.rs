@@ -128,9 +128,11 @@ impl<P: Fn()> Liveness<'_, P> {
         loop {
             path.unanswered().await;
             let heard = path.heard();
+            // A call that starts during the grace period has not had its chance yet.
+            let counts = matches!(self.probing, Probing::Adaptive { .. }) || self.health.permits.is_in_use();
             // The first packet after a long silence can take an additional round trip.
             sleep(self.probing.grace().max(2 * path.smoothed_rtt())).await;
-            if path.is_unanswered() && path.heard() == heard {
+            if counts && path.is_unanswered() && path.heard() == heard {
                 return heard;
             }
         }
@@ -312,6 +314,18 @@ mod tests {
             assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
             assert_eq!(start.elapsed(), expected);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silence_before_a_call_does_not_shorten_its_grace_period() {
+        let peer = Peer::paused();
+        peer.health.path.record(3, RTT, RTT);
+        let mut watching = pin!(peer.watch(Probing::Strict { interval: Some(PING_INTERVAL) }));
+        time_until(sleep(10 * GRACE - RTT), &mut watching).await;
+        let _call = peer.health.permits.try_acquire();
+        let start = Instant::now();
+        watching.await;
+        assert!(start.elapsed() >= GRACE, "{:?}", start.elapsed());
     }
 
     #[tokio::test(start_paused = true)]
