@@ -1,6 +1,6 @@
 //! A client's HTTP handshakes: for the tunnel through a proxy, and for the WebSocket (RFC 6455, section 4.1).
 
-use std::{io, net::SocketAddr};
+use std::{error::Error as _, io, iter, net::SocketAddr};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures::future::try_join;
@@ -170,7 +170,8 @@ fn http_error(error: hyper::Error) -> RpcError {
     if error.is_parse() {
         return RpcError::new(ErrorKind::Protocol, Executed::No, NO_HTTP);
     }
-    let cause = std::error::Error::source(&error).and_then(|cause| cause.downcast_ref());
+    // If the socket fails before the request is written, hyper wraps the error twice.
+    let cause = iter::successors(error.source(), |cause| (*cause).source()).find_map(|cause| cause.downcast_ref());
     cause.and_then(tls::explain).unwrap_or_else(|| socket_error(io::ErrorKind::UnexpectedEof.into()))
 }
 
@@ -184,7 +185,31 @@ const DEFAULT_USER_AGENT: HeaderValue = HeaderValue::from_static(concat!("rpcnet
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        pin::Pin,
+        task::{Context, Poll},
+    };
+
+    use tokio::io::{AsyncRead, ReadBuf};
+
     use super::*;
+
+    /// The reading half of a TLS stream whose peer has sent an alert.
+    struct Alerted;
+
+    impl AsyncRead for Alerted {
+        fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+            let alert = rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired);
+            Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, alert)))
+        }
+    }
+
+    #[tokio::test]
+    async fn alert_that_arrives_before_the_request_is_written_is_explained() {
+        let socket = crate::carrier::tcp::buffered(tokio::io::join(Alerted, tokio::io::sink()));
+        let error = upgrade(socket, Request::default(), |_| Ok(())).await.expect_err("an alert");
+        assert_eq!(error.kind(), ErrorKind::Tls, "{error}");
+    }
 
     #[test]
     fn statuses_of_a_restart_are_refusals() {
