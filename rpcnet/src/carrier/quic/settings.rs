@@ -36,6 +36,7 @@ pub(super) fn limits(
 ) -> Result<Limits, RpcError> {
     let mut limits = Limits::new()
         .with_max_idle_timeout(settings.idle_timeout)
+        .and_then(|limits| limits.with_ack_elicitation_interval(ACKS_PER_PING))
         .and_then(|limits| limits.with_max_handshake_duration(handshake_timeout))
         .and_then(|limits| limits.with_max_open_local_bidirectional_streams(settings.quic_streams_max()))
         .and_then(|limits| limits.with_max_open_local_unidirectional_streams(RESPONSE_STREAMS_MAX))
@@ -60,6 +61,10 @@ pub(super) fn limits(
 pub(super) fn send_buffer_bytes(settings: &ConnectionSettings) -> u32 {
     settings.stream_window_bytes.unwrap_or_default().max(STREAM_WINDOW_BYTES)
 }
+
+/// The number of packets with only acknowledgements after which one asks for an answer. With s2n-quic's default of 4,
+/// a server sends an additional packet for every fifth call of a client that pauses between calls.
+const ACKS_PER_PING: u8 = 64;
 
 /// The maximum MTU to probe for outside of loopback, which is the MTU of Ethernet.
 pub(super) const MTU_MAX_NETWORK: u16 = 1500;
