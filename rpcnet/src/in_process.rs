@@ -147,8 +147,8 @@ impl InProcess {
             Err(refusal) => return Ok(refusal),
         };
         let context = self.context(route, Some(call.deadline), metadata);
-        let mut task =
-            gate.start_unary(route, EncodedCall::new(call.method_id, message, call.encoding), context, |reply| reply);
+        let encoded = EncodedCall::new(call.method_id, message, call.encoding);
+        let mut task = gate.start_unary(gate.prepare(route, encoded, context, Instant::now()), |reply| reply);
         // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
         timeout_at(call.deadline, task.reply()).await.map_err(|_| deadline_exceeded(Executed::Maybe))
     }

@@ -8,8 +8,8 @@ pub const SERVER_THREADS_VARIABLE: &str = "RPCNET_SERVER_THREADS";
 /// Returns the number of worker threads for a server's runtime: the value of the environment variable
 /// `RPCNET_SERVER_THREADS`, or the number of cores if it is not set.
 ///
-/// Handlers that wait, or compute for more than a few microseconds, run on these threads. Shorter handlers and network
-/// IO run on the [IO threads](crate::ServerConfigBuilder::with_io_threads).
+/// These threads run the server's [handlers](crate::Server#handlers), and its connections unless it has
+/// [IO threads](crate::ServerConfigBuilder::with_io_threads).
 ///
 /// ```
 /// # fn main() -> std::io::Result<()> {

@@ -39,7 +39,7 @@ pub(crate) use outgoing::{Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_int
 pub use outgoing::{Encode, Raw, StreamingCall, UnaryCall};
 pub use peer_identity::PeerIdentity;
 pub(crate) use peer_identity::{is_pattern, is_uri};
-pub(crate) use queue::{BUDGET_STEP_BYTES, ByteBudget, Closed, Queue};
+pub(crate) use queue::{BUDGET_STEP_BYTES, ByteBudget, Closed, Queue, Shortcut};
 pub use reply::Reply;
 pub use response::Response;
 pub use retry::Verdict;

@@ -5,6 +5,7 @@ use std::{
     collections::VecDeque,
     fmt,
     future::poll_fn,
+    sync::{Arc, OnceLock},
     task::{self, Poll, Waker},
 };
 
@@ -20,6 +21,13 @@ use crate::RpcError;
 #[derive(Debug)]
 pub(crate) struct Queue {
     state: Mutex<State>,
+    shortcut: OnceLock<Arc<dyn Shortcut>>,
+}
+
+/// Lets the writer of a queue do the reader's work for a small message, which saves waking the reader.
+pub(crate) trait Shortcut: fmt::Debug + Send + Sync {
+    /// Sends `frames`, whose messages have `message_bytes`, or returns them.
+    fn send(&self, frames: Bytes, message_bytes: usize) -> Result<(), Bytes>;
 }
 
 #[derive(Debug, Default)]
@@ -83,7 +91,7 @@ impl Queue {
     /// Creates a queue whose bytes also count against a shared limit until they are delivered (see
     /// [`Queue::set_in_transit`]).
     pub(crate) fn with_budget(bytes_max: usize, budget: Option<Box<dyn ByteBudget>>) -> Self {
-        Self { state: Mutex::new(State { bytes_max, budget, ..State::default() }) }
+        Self { state: Mutex::new(State { bytes_max, budget, ..State::default() }), shortcut: OnceLock::new() }
     }
 
     /// Waits for room. Only one task may wait.
@@ -120,7 +128,30 @@ impl Queue {
 
     /// Appends frames that contain messages with a total size of `message_bytes`.
     pub(crate) fn push_frames(&self, frames: Bytes, message_bytes: usize) {
-        self.append(frames, 0, message_bytes);
+        if let Err(frames) = self.take_shortcut(frames, message_bytes) {
+            self.append(frames, 0, message_bytes);
+        }
+    }
+
+    /// Offers a shortcut to the writer. Only the first one is used.
+    pub(crate) fn set_shortcut(&self, shortcut: Arc<dyn Shortcut>) {
+        let _ = self.shortcut.set(shortcut);
+    }
+
+    /// Sends frames past the queue if the reader waits for them, and would not have to track their delivery.
+    fn take_shortcut(&self, frames: Bytes, message_bytes: usize) -> Result<(), Bytes> {
+        let Some(shortcut) = self.shortcut.get() else { return Err(frames) };
+        let bytes = frames.len();
+        let state = self.state.lock();
+        // Each push takes the waker, so the reader has passed on all earlier messages if there is one.
+        let is_next = state.reader.is_some() && !state.closed && !state.overflowed;
+        if !is_next || state.in_transit + bytes >= BUDGET_STEP_BYTES {
+            return Err(frames);
+        }
+        drop(state);
+        shortcut.send(frames, message_bytes)?;
+        self.state.lock().in_transit += bytes;
+        Ok(())
     }
 
     /// Returns the total size of the messages that were pushed since this method was last called, without the headers
@@ -446,6 +477,46 @@ mod tests {
         assert!(matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message.len() == 60_000));
         assert!(matches!(read(&queue), Poll::Ready(Some(Ok(message))) if message == "last"));
         assert!(read(&queue).is_pending());
+    }
+
+    /// A shortcut that records its frames.
+    #[derive(Debug, Default)]
+    struct Recorded(Mutex<Vec<Bytes>>);
+
+    impl Shortcut for Recorded {
+        fn send(&self, frames: Bytes, _: usize) -> Result<(), Bytes> {
+            self.0.lock().push(frames);
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn shortcut_never_overtakes_the_reader() {
+        let queue = Queue::new(1000);
+        let shortcut = Arc::<Recorded>::default();
+        queue.set_shortcut(Arc::clone(&shortcut) as _);
+        queue.push_frames("a".into(), 1);
+        assert!(read(&queue).is_ready());
+        // The reader may still be sending the first message.
+        queue.push_frames("b".into(), 1);
+        assert!(read(&queue).is_ready());
+        assert!(read(&queue).is_pending());
+        queue.push_frames("c".into(), 1);
+        assert_eq!(*shortcut.0.lock(), ["c"]);
+        assert!(read(&queue).is_pending());
+    }
+
+    #[test]
+    fn shortcut_ends_when_the_delivery_must_be_tracked() {
+        let queue = Queue::new(2 * BUDGET_STEP_BYTES);
+        let shortcut = Arc::<Recorded>::default();
+        queue.set_shortcut(Arc::clone(&shortcut) as _);
+        assert!(read(&queue).is_pending());
+        for _ in 0..4 {
+            queue.push_frames(vec![0; BUDGET_STEP_BYTES / 4].into(), 1);
+        }
+        assert_eq!(shortcut.0.lock().len(), 3);
+        assert!(read(&queue).is_ready());
     }
 
     #[test]

@@ -38,6 +38,7 @@ mod stream;
 #[cfg(feature = "tcp")]
 pub(crate) mod tcp;
 pub(crate) mod tls;
+mod watchdog;
 mod windows;
 
 use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
@@ -92,6 +93,14 @@ pub(crate) fn connect_stream(
 }
 
 impl Connection {
+    /// Runs `send`, and then passes the data that it has sent to the socket at once, if the carrier can do so.
+    #[inline]
+    pub(crate) fn send_together<T>(&self, send: impl FnOnce() -> T) -> T {
+        #[cfg(feature = "tcp")]
+        let _cork = if let Self::QMux(connection) = self { Some(connection.cork()) } else { None };
+        send()
+    }
+
     /// Opens a bidirectional stream. Waits while the peer permits no more streams.
     pub(crate) async fn open(&self) -> Result<Stream, RpcError> {
         by_carrier!(self, connection => connection.open().await)

@@ -9,7 +9,7 @@ use crate::{RpcError, ServerConfig, target::NO_ADDR};
 pub(crate) struct Ports {
     /// The address of the QUIC port, or [`NO_ADDR`] if there is none.
     pub(crate) addr: SocketAddr,
-    /// The UDP sockets, at most one for each IO thread.
+    /// The UDP sockets, at most one for each IO runtime.
     pub(crate) sockets: Vec<quic::Socket>,
     pub(crate) listeners: Vec<ListeningSocket>,
     /// The state for the next hand-over.
@@ -27,11 +27,15 @@ impl Ports {
     pub(crate) async fn bind(config: &ServerConfig) -> Result<Self, RpcError> {
         let settings = config.settings();
         let addr = settings.listeners.has_quic().then_some(settings.bind_addr);
+        #[cfg(feature = "simulation")]
+        if settings.connection.is_simulated() {
+            return Self::bind_simulated(addr).await;
+        }
         let mut attempts = 1;
         loop {
             let ports = match &settings.handover_socket {
-                Some(path) => SharedPort::open(path, addr, settings.io_threads).await?,
-                None => Self::bind_udp(addr, settings.io_threads)?,
+                Some(path) => SharedPort::open(path, addr, settings.io_runtimes()).await?,
+                None => Self::bind_udp(addr, settings.io_runtimes())?,
             };
             match ports.with_listeners(config) {
                 // The system has chosen a port that is free for UDP, but perhaps not for TCP.
@@ -45,6 +49,14 @@ impl Ports {
                 bound => return bound,
             }
         }
+    }
+
+    /// Binds the QUIC port, if there is one, on the current simulated host.
+    #[cfg(feature = "simulation")]
+    async fn bind_simulated(addr: Option<SocketAddr>) -> Result<Self, RpcError> {
+        let Some(addr) = addr else { return Self::bind_udp(None, 1) };
+        let (addr, socket) = quic::Socket::bind_simulated(addr).await?;
+        Ok(Self { addr, sockets: vec![socket], listeners: Vec::new(), shared: None })
     }
 
     /// Binds the QUIC port exclusively, if there is one.

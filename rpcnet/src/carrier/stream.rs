@@ -70,6 +70,16 @@ impl SendStream {
         by_carrier!(self, stream => stream.poll_send(chunk, cx))
     }
 
+    /// Like [`SendStream::poll_send`], but writes to the socket from this thread if the carrier can do so.
+    #[inline]
+    pub(crate) fn poll_send_now(&mut self, chunk: &mut Bytes, cx: &mut Context<'_>) -> Poll<Result<(), RpcError>> {
+        #[cfg(feature = "tcp")]
+        if let Self::QMux(stream) = self {
+            return stream.poll_send_now(chunk, cx);
+        }
+        self.poll_send(chunk, cx)
+    }
+
     pub(crate) fn send(&mut self, mut chunk: Bytes) -> impl Future<Output = Result<(), RpcError>> + Send {
         // An `async fn` would return a future of five times the size. Every control stream stores one.
         poll_fn(move |cx| self.poll_send(&mut chunk, cx))

@@ -4,8 +4,8 @@ use std::thread;
 
 /// Appends `bytes` to `out`.
 ///
-/// Copying many megabytes into new memory takes tens of milliseconds. If IO threads need the same core, the system lets
-/// them run only after several milliseconds, so this function yields to them regularly.
+/// Copying many megabytes into new memory takes tens of milliseconds. If connections need the same core, the system
+/// lets them run only after several milliseconds, so this function yields to them regularly.
 #[inline]
 pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     if out.len() + bytes.len() < YIELD_BYTES { out.extend_from_slice(bytes) } else { append_in_parts(out, bytes) }

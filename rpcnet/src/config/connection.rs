@@ -231,10 +231,9 @@ macro_rules! connection_setters {
             /// benchmark (64 bytes, two cores). Start with 200 us. The maximum is 1 ms. If replies usually take longer
             /// than `duration`, the endpoint rarely polls, and the setting has little effect.
             ///
-            /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: on a server,
-            /// an [IO thread](crate::ServerConfigBuilder::with_io_threads), and on a client, a thread of the
-            /// application's tokio runtime. Do not use it where CPU time is limited or shared, or for many concurrent
-            /// calls.
+            /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: a worker of
+            /// the application's tokio runtime, or an [IO thread](crate::ServerConfigBuilder::with_io_threads). Do not
+            /// use it where CPU time is limited or shared, or for many concurrent calls.
             #[doc(alias = "busy_poll")]
             pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
 

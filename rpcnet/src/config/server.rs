@@ -37,14 +37,19 @@ pub(crate) struct ServerSettings {
     pub(crate) bind_addr: SocketAddr,
     pub(crate) limits: ServerLimits,
     pub(crate) handshake_timeout: Duration,
-    /// The number of IO threads. Each has its own QUIC endpoint on the same port.
-    pub(crate) io_threads: usize,
+    /// The number of IO threads, if it is set.
+    pub(crate) io_threads: Option<usize>,
     pub(crate) listeners: Listeners,
     pub(crate) handover_socket: Option<PathBuf>,
     pub(crate) connection: ConnectionSettings,
 }
 
 impl ServerSettings {
+    /// Returns the number of IO runtimes. Each has its own QUIC endpoint on the same port.
+    pub(crate) fn io_runtimes(&self) -> usize {
+        self.io_threads.unwrap_or(1)
+    }
+
     /// Returns whether clients are asked for a certificate. The result does not change when certificates are replaced.
     pub(crate) fn verifies_clients(&self) -> bool {
         !matches!(self.certificates.load().trust, Trust::AnyClient)
@@ -95,7 +100,7 @@ impl ServerConfig {
             limits: ServerLimits::default(),
             limits_handshakes_per_io_thread: false,
             handshake_timeout: Duration::from_secs(10),
-            io_threads: 1,
+            io_threads: None,
             listeners: Listeners::default(),
             handover_socket: None,
             connection: ConnectionDraft::default(),
@@ -205,7 +210,7 @@ pub struct ServerConfigBuilder {
     /// Whether the limit of handshakes is for each IO thread, as a deprecated setter defines it.
     pub(crate) limits_handshakes_per_io_thread: bool,
     handshake_timeout: Duration,
-    io_threads: usize,
+    io_threads: Option<usize>,
     handover_socket: Option<PathBuf>,
     connection: ConnectionDraft,
     pub(super) places: Places,
@@ -338,14 +343,17 @@ impl ServerConfigBuilder {
         /// Sets the timeout for the handshake of a new connection (default: 10 s). Must be between 1 ms and 24 h.
         pub fn with_handshake_timeout(timeout: Duration) => handshake_timeout = timeout;
 
-        /// Sets the number of IO threads, which process packets, encryption and timers (default: 1).
+        /// Runs the connections on threads of their own, instead of on the server's tokio runtime (default: none).
         ///
-        /// Must be between 1 and 1024. Handlers that return within microseconds also run on these threads. Handlers
-        /// that wait continue on the tokio runtime, and handlers that compute for longer start there. Increase the
-        /// number if a single IO thread is fully loaded. Each thread has its own socket on the same port
-        /// (`SO_REUSEPORT`), and the system distributes the connections among them. If a client's address changes, the
-        /// thread that receives its packets passes them on to the thread of its connection.
-        pub fn with_io_threads(threads: usize) => io_threads = threads;
+        /// Must be between 1 and 1024. IO threads process packets, encryption and timers, and run handlers that return
+        /// within microseconds. Handlers that wait continue on the tokio runtime, which costs two thread switches for
+        /// each call or stream item. Use IO threads if other tasks keep that runtime busy for milliseconds at a time,
+        /// or if QUIC needs more than one core. A server on a single-threaded runtime has one by default.
+        ///
+        /// Each thread has its own socket on the same port (`SO_REUSEPORT`), and the system distributes the
+        /// connections among them. If a client's address changes, the thread that receives its packets passes them on
+        /// to the thread of its connection.
+        pub fn with_io_threads(threads: usize) => io_threads = Some(threads);
 
         /// Enables zero-downtime restarts: a new server process takes over the port from the running one (default:
         /// disabled).
@@ -476,9 +484,10 @@ impl ServerConfigBuilder {
         }
         self.limits.check()?;
         in_range("with_handshake_timeout", self.handshake_timeout, limits::TIMEOUT)?;
-        in_range("with_io_threads", self.io_threads, limits::IO_THREADS)?;
+        let io_runtimes = self.io_threads.unwrap_or(1);
+        in_range("with_io_threads", io_runtimes, limits::IO_THREADS)?;
         if self.limits_handshakes_per_io_thread {
-            self.limits.handshakes_in_flight_max = self.limits.handshakes_in_flight_max.saturating_mul(self.io_threads);
+            self.limits.handshakes_in_flight_max = self.limits.handshakes_in_flight_max.saturating_mul(io_runtimes);
         }
         self.check_client_auth()?;
         self.check_listeners()?;

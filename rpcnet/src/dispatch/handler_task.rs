@@ -6,24 +6,18 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     sync::Arc,
-    task::{self, Poll},
+    task::{self, Poll, ready},
     time::Duration,
 };
 
+use futures::future::{BoxFuture, MaybeDone, maybe_done};
 use tokio::{
     sync::oneshot,
     time::{Instant, Sleep, sleep_until},
 };
 
-use super::{Gate, Route, dispatcher::HandlerFuture};
-use crate::{
-    Context,
-    call::time_spent,
-    limits::Share,
-    log_limit::LogLimit,
-    proto::Status,
-    service::{EncodedCall, Reply},
-};
+use super::{Gate, Route, computing::ComputeSlot, dispatcher::HandlerFuture};
+use crate::{Context, call::time_spent, limits::Share, log_limit::LogLimit, proto::Status, service::Reply};
 
 /// The future of a call's reply. It completes when the handler completes or panics, the caller cancels, or the deadline
 /// passes. Cancellation and the deadline drop the handler, unless its method is declared `no_cancel`.
@@ -38,20 +32,13 @@ pub(crate) struct ReplyFuture {
     started: bool,
     /// When the handler was queued for its first poll. `None` if it was polled before this future was created.
     queued_at: Option<Instant>,
-    /// When the last poll of the handler began.
+    /// When this future first polled the handler.
     polled_at: Option<Instant>,
     /// The timer for the deadline. It is created when the handler is first pending, because most handlers never need
     /// it.
-    timer: Option<Pin<Box<Timer>>>,
-}
-
-pin_project_lite::pin_project! {
-    /// The deadline timer of a handler that is pending.
-    struct Timer {
-        #[pin]
-        deadline: Sleep,
-        started_at: Instant,
-    }
+    timer: Option<Pin<Box<Sleep>>>,
+    /// The slot for the next poll of a handler that computes, or the wait for it.
+    compute_slot: Option<MaybeDone<BoxFuture<'static, ComputeSlot>>>,
 }
 
 impl ReplyFuture {
@@ -65,7 +52,23 @@ impl ReplyFuture {
         queued_at: Option<Instant>,
     ) -> Self {
         let started = queued_at.is_none();
-        Self { handler: Some(handler), context, route, share, started, queued_at, polled_at: None, timer: None }
+        Self {
+            handler: Some(handler),
+            context,
+            route,
+            share,
+            started,
+            queued_at,
+            polled_at: None,
+            timer: None,
+            compute_slot: None,
+        }
+    }
+
+    /// Passes the handler's reply through `work`, whose time counts as that of the handler.
+    pub(crate) fn map(mut self, work: impl FnOnce(Reply) -> Reply + Send + 'static) -> Self {
+        self.handler = self.handler.take().map(|handler| Box::pin(async { work(handler.await) }) as HandlerFuture);
+        self
     }
 
     pub(crate) fn has_started(&self) -> bool {
@@ -78,6 +81,22 @@ impl ReplyFuture {
 
     pub(crate) fn route(&self) -> &Arc<Route> {
         &self.route
+    }
+
+    /// Polls this future. `clock` is the current time, and is advanced if the handler is polled.
+    pub(crate) fn poll_at(&mut self, clock: &mut Instant, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        let reply = if let Poll::Ready(status) = self.poll_refusal(cx) {
+            self.refuse(status)
+        } else if let Poll::Ready(reply) = self.poll_in_place(clock, cx) {
+            reply
+        } else if self.route.cancellable && self.poll_deadline(cx).is_ready() {
+            self.stop_at_deadline()
+        } else {
+            return Poll::Pending;
+        };
+        self.release_slot();
+        self.drop_handler();
+        Poll::Ready(reply)
     }
 
     /// Returns a status if the call was cancelled, or expired before its handler started.
@@ -97,21 +116,50 @@ impl ReplyFuture {
         Poll::Pending
     }
 
-    fn poll_handler(&mut self, cx: &mut task::Context<'_>) -> Poll<Reply> {
+    /// Waits until the handler can be polled at once. If it computes, this takes a slot and keeps it for that poll.
+    pub(crate) fn poll_ready(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        let slots = self.route.compute_slots.get().filter(|_| self.route.offload.computes());
+        let Some((slots, share)) = slots.zip(self.share.as_ref()) else {
+            self.release_slot();
+            return Poll::Ready(());
+        };
+        let slot = self.compute_slot.get_or_insert_with(|| maybe_done(Box::pin(slots.acquire(share.starts())) as _));
+        Pin::new(slot).poll(cx)
+    }
+
+    /// Gives up the slot that [`ReplyFuture::poll_ready`] has taken or waits for.
+    pub(crate) fn release_slot(&mut self) {
+        self.compute_slot = None;
+    }
+
+    /// Polls the handler in the place that its method needs.
+    fn poll_in_place(&mut self, clock: &mut Instant, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        ready!(self.poll_ready(cx));
+        let Some(MaybeDone::Done(slot)) = self.compute_slot.take() else { return self.poll_handler(clock, cx) };
+        slot.run(|| {
+            *clock = Instant::now();
+            self.poll_handler(clock, cx)
+        })
+    }
+
+    fn poll_handler(&mut self, clock: &mut Instant, cx: &mut task::Context<'_>) -> Poll<Reply> {
         let Some(handler) = &mut self.handler else {
             return Poll::Pending;
         };
-        let start = Instant::now();
-        if self.timer.is_some() && self.context.deadline_instant().is_some_and(|deadline| deadline <= start) {
+        let start = *clock;
+        let has_expired = self.context.deadline_instant().is_some_and(|deadline| deadline <= start);
+        if has_expired && self.timer.is_some() {
             // The handler is not polled after its deadline, because it can no longer respond in time. Its own calls may
             // have failed at the same deadline.
             return Poll::Pending;
         }
         let is_first_poll = !mem::replace(&mut self.started, true);
-        self.polled_at = Some(start);
+        self.polled_at.get_or_insert(start);
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
-        if is_first_poll {
-            self.route.offload.record(start.elapsed());
+        *clock = Instant::now();
+        match is_first_poll {
+            true => self.route.offload.record(*clock - start),
+            false => self.route.offload.record_later(*clock - start),
         }
         polled.unwrap_or_else(|_| Poll::Ready(self.route.panicked(self.share.as_deref())))
     }
@@ -120,16 +168,21 @@ impl ReplyFuture {
         let Some(deadline) = self.context.deadline_instant() else {
             return Poll::Pending;
         };
-        // The handler's time includes its first poll, which began before this timer is created.
-        let started_at = self.polled_at;
-        let timer =
-            || Box::pin(Timer { deadline: sleep_until(deadline), started_at: started_at.unwrap_or_else(Instant::now) });
-        self.timer.get_or_insert_with(timer).as_mut().project().deadline.poll(cx)
+        self.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline))).as_mut().poll(cx)
+    }
+
+    /// Returns the reply to a call that ends with `status` instead of a result of its handler.
+    fn refuse(&self, status: Status) -> Reply {
+        let queued = || time_spent::report_queued(self.queued_until(Instant::now()));
+        Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
     }
 
     /// Stops the handler because its deadline has passed.
     fn stop_at_deadline(&mut self) -> Reply {
-        let started_at = self.timer.as_ref().map_or_else(Instant::now, |timer| timer.started_at);
+        if !self.started {
+            return self.refuse(Status::Expired);
+        }
+        let started_at = self.polled_at.unwrap_or_else(Instant::now);
         let queued = self.queued_until(started_at);
         Reply::status(Status::DeadlineExceeded, time_spent::report(queued, started_at, || self.drop_handler()))
     }
@@ -154,19 +207,7 @@ impl Future for ReplyFuture {
     type Output = Reply;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
-        let this = &mut *self;
-        let reply = if let Poll::Ready(status) = this.poll_refusal(cx) {
-            let queued = || time_spent::report_queued(this.queued_until(Instant::now()));
-            Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
-        } else if let Poll::Ready(reply) = this.poll_handler(cx) {
-            reply
-        } else if this.route.cancellable && this.poll_deadline(cx).is_ready() {
-            this.stop_at_deadline()
-        } else {
-            return Poll::Pending;
-        };
-        this.drop_handler();
-        Poll::Ready(reply)
+        self.poll_at(&mut Instant::now(), cx)
     }
 }
 
@@ -195,14 +236,8 @@ impl Route {
 
 impl Gate {
     /// Runs the handler of an admitted call as a task, and passes its reply to `then`.
-    pub(super) fn start(
-        &self,
-        route: &Arc<Route>,
-        call: EncodedCall,
-        context: Context,
-        then: impl FnOnce(Reply) + Send + 'static,
-    ) {
-        self.spawn(self.prepare(route, call, context, Instant::now()), async move |call| {
+    pub(super) fn start(&self, call: ReplyFuture, then: impl FnOnce(Reply) + Send + 'static) {
+        self.spawn(call, async move |call| {
             call.context().start();
             then(call.await);
         });
@@ -211,14 +246,13 @@ impl Gate {
     /// Runs the handler of an admitted unary call as a task, and passes its reply through `then`.
     pub(crate) fn start_unary<R: Send + 'static>(
         &self,
-        route: &Arc<Route>,
-        call: EncodedCall,
-        context: Context,
+        call: ReplyFuture,
         then: impl FnOnce(Reply) -> R + Send + 'static,
     ) -> HandlerTask<R> {
         let (sender, reply) = oneshot::channel();
+        let context = call.context().clone();
         // The receiver is gone if the call was abandoned.
-        self.start(route, call, context.clone(), move |reply| drop(sender.send(then(reply))));
+        self.start(call, move |reply| drop(sender.send(then(reply))));
         HandlerTask { reply, context }
     }
 }

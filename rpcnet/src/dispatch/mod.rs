@@ -2,6 +2,7 @@
 //!
 //! Every call passes a [`Gate`], whether it has arrived on a lane, on a stream of its own, or from the same process.
 
+mod computing;
 mod dispatcher;
 mod handler_task;
 mod offload;
@@ -13,9 +14,10 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use futures::future::{join, lazy};
-use tokio::{runtime::Handle, sync::Semaphore, time::Instant};
+use futures::future::join;
+use tokio::{runtime::Handle, sync::Semaphore, task::yield_now, time::Instant};
 
+pub(crate) use computing::ComputeSlots;
 pub(crate) use dispatcher::{Dispatch, FirstPoll};
 pub(crate) use handler_task::ReplyFuture;
 pub(crate) use router::{Route, Router};
@@ -157,7 +159,7 @@ impl Gate {
     ///
     /// That runtime polls tasks in the order of their arrival, so a peer with thousands of calls would delay the
     /// handlers of all others. Therefore, only a few of its handlers may wait there for their first poll. The others
-    /// wait on the IO thread.
+    /// wait in tasks that are not ready.
     pub(crate) fn spawn<F>(&self, call: ReplyFuture, run: impl FnOnce(ReplyFuture) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -165,7 +167,17 @@ impl Gate {
         let Some(starts) = self.starts.as_ref().filter(|_| !call.has_started()) else {
             return drop(self.application.spawn(run(call)));
         };
-        let start = |permit, call| join(lazy(|_| drop(permit)), call);
+        let shares_runtime = self.io.id() == self.application.id();
+        let start = move |permit, call| {
+            let release = async move {
+                if shares_runtime {
+                    // A worker checks its sockets when its queue is empty, so the next handlers must not refill it.
+                    yield_now().await;
+                }
+                drop(permit);
+            };
+            join(release, call)
+        };
         if let Ok(permit) = Arc::clone(starts).try_acquire_owned() {
             return drop(self.application.spawn(start(Some(permit), run(call))));
         }

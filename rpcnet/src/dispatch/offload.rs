@@ -1,57 +1,107 @@
-//! Decides whether a method's handler runs inline on the IO thread, or offloaded to a separate task.
+//! Decides where a method's handler runs, from the durations of its polls.
 //!
-//! Spawning a task costs more than a handler that completes within a microsecond. A CPU-bound handler also completes at
-//! its first poll, but would delay later calls and leave other cores idle. Therefore, a handler runs inline while its
-//! first polls take at most [`FAST`] on average. Later polls do not count, because they never run inline.
+//! | average duration | place | reason |
+//! |---|---|---|
+//! | up to [`FAST`] | inline, in the task of the connection | a task would cost more than the handler |
+//! | up to [`SHORT`] | a task of the application runtime | one connection can use all cores |
+//! | longer | [off the runtime's workers](super::computing) | the workers must stay free for connections |
+//!
+//! The first polls decide where a handler starts, and the later ones where it continues.
 
 use std::{
     sync::atomic::{AtomicI64, Ordering},
     time::Duration,
 };
 
-/// The credit of a method in nanoseconds. Each first poll of its handler adds [`FAST`] and subtracts its own duration.
-///
-/// Interrupts and other threads make single polls slow, many times a second. The credit absorbs them.
-#[derive(Debug)]
-pub(crate) struct OffloadPolicy(AtomicI64);
+/// The recent durations of a method's polls.
+#[derive(Debug, Default)]
+pub(crate) struct OffloadPolicy {
+    first_polls: Credit<{ FAST.as_nanos() as i64 }>,
+    later_polls: Credit<{ FAST.as_nanos() as i64 }>,
+    all_polls: Credit<{ SHORT.as_nanos() as i64 }>,
+}
 
 impl OffloadPolicy {
     #[inline]
     pub(crate) fn runs_inline(&self) -> bool {
-        self.0.load(Ordering::Relaxed) >= 0
+        self.first_polls.is_left()
+    }
+
+    #[inline]
+    pub(crate) fn continues_inline(&self) -> bool {
+        self.later_polls.is_left()
+    }
+
+    /// Returns whether the method's polls would delay the other tasks of their thread noticeably.
+    #[inline]
+    pub(super) fn computes(&self) -> bool {
+        !self.all_polls.is_left()
     }
 
     /// Records the duration of a first poll, on any thread.
     #[inline]
     pub(crate) fn record(&self, poll: Duration) {
-        // A method with full credit is only read, so that threads do not compete for its cache line.
-        if poll > FAST || self.0.load(Ordering::Relaxed) < CREDIT_MAX {
-            let earned = FAST_NANOS - i64::try_from(poll.as_nanos()).unwrap_or(i64::MAX).min(DEBT_MAX);
-            self.0
-                .update(Ordering::Relaxed, Ordering::Relaxed, |credit| (credit + earned).clamp(-DEBT_MAX, CREDIT_MAX));
+        self.first_polls.record(poll);
+        self.all_polls.record(poll);
+    }
+
+    /// Records the duration of a later poll.
+    #[inline]
+    pub(crate) fn record_later(&self, poll: Duration) {
+        self.later_polls.record(poll);
+        self.all_polls.record(poll);
+    }
+}
+
+/// A credit in nanoseconds. Each poll adds `ALLOWED` and subtracts its own duration.
+///
+/// Interrupts and other threads make single polls slow, many times a second. The credit absorbs them.
+#[derive(Debug)]
+struct Credit<const ALLOWED: i64>(AtomicI64);
+
+impl<const ALLOWED: i64> Credit<ALLOWED> {
+    const DEBT_MAX: i64 = POLLS_TO_REPAY_MAX * ALLOWED;
+
+    #[inline]
+    fn is_left(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= 0
+    }
+
+    #[inline]
+    fn record(&self, poll: Duration) {
+        let spent = i64::try_from(poll.as_nanos()).unwrap_or(i64::MAX);
+        // A full credit is only read, so that threads do not compete for its cache line.
+        if spent > ALLOWED || self.0.load(Ordering::Relaxed) < CREDIT_MAX {
+            let earned = ALLOWED - spent.min(Self::DEBT_MAX);
+            let add = |credit: i64| (credit + earned).clamp(-Self::DEBT_MAX, CREDIT_MAX);
+            self.0.update(Ordering::Relaxed, Ordering::Relaxed, add);
         }
     }
 }
 
-impl Default for OffloadPolicy {
+impl<const ALLOWED: i64> Default for Credit<ALLOWED> {
     /// A new method starts with the debt of a few polls, because the first call of a handler that computes for a second
-    /// must not block a lane for a second.
+    /// must not block connections for a second.
     fn default() -> Self {
-        Self(AtomicI64::new(-8 * FAST_NANOS))
+        Self(AtomicI64::new(-FIRST_DEBT_POLLS * ALLOWED))
     }
 }
 
 /// The longest poll that counts as fast: a few times the cost of spawning a task and waking another thread. Offloading
 /// faster handlers costs more than it saves.
 const FAST: Duration = Duration::from_micros(20);
-const FAST_NANOS: i64 = FAST.as_nanos() as i64;
 
-/// The credit that 500 fast polls earn. It outlasts a time slice of another thread, and it limits for how long the slow
-/// polls of a method can occupy an IO thread at once.
-const CREDIT_MAX: i64 = 500 * FAST_NANOS;
+/// The longest poll that may share a worker with connections. Leaving the worker costs several thread switches, which
+/// would slow down shorter polls by more than a tenth.
+const SHORT: Duration = Duration::from_millis(1);
 
-/// The debt that 50,000 fast polls repay.
-const DEBT_MAX: i64 = 50_000 * FAST_NANOS;
+/// The highest credit, 10 ms. It outlasts a time slice of another thread, and it limits for how long the slow polls of
+/// a method can delay connections at once.
+const CREDIT_MAX: i64 = 10_000_000;
+
+/// The number of very fast polls that repay the debt of a new method, and the highest debt.
+const FIRST_DEBT_POLLS: i64 = 8;
+const POLLS_TO_REPAY_MAX: i64 = 50_000;
 
 #[cfg(test)]
 mod tests {
@@ -83,6 +133,21 @@ mod tests {
     #[test]
     fn new_method_starts_offloaded() {
         assert_eq!(polls_until_inline(&OffloadPolicy::default()), 9);
+    }
+
+    #[test]
+    fn method_computes_until_it_has_shown_short_polls() {
+        let policy = OffloadPolicy::default();
+        assert!(policy.computes());
+        (0..100).for_each(|_| policy.record(SHORT / 2));
+        assert!(!policy.computes() && !policy.runs_inline());
+    }
+
+    #[test]
+    fn long_later_poll_does_not_prevent_an_inline_start() {
+        let policy = warm();
+        policy.record_later(100 * MS);
+        assert!(policy.computes() && policy.runs_inline() && !policy.continues_inline());
     }
 
     #[test]

@@ -2,13 +2,15 @@
 
 use std::{
     future::Future,
-    sync::{Arc, atomic::AtomicU64},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
 };
 
 use bytes::Bytes;
-use futures::Stream;
+use futures::{Stream, future::join_all};
+use tokio::runtime::Handle;
 
 use super::{
+    ComputeSlots,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     offload::OffloadPolicy,
 };
@@ -42,6 +44,10 @@ pub(crate) struct Route {
     pub(crate) raw: bool,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
+    /// The slots for long polls. Empty unless the connections run on the runtime of the handlers.
+    ///
+    /// Each method has its own, so that a slow one does not delay the first calls of others.
+    pub(super) compute_slots: OnceLock<ComputeSlots>,
     /// The number of calls that were refused before the interceptors saw them.
     pub(crate) refused: AtomicU64,
 }
@@ -70,6 +76,7 @@ impl Route {
             raw,
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
+            compute_slots: OnceLock::new(),
         }
     }
 }
@@ -149,6 +156,19 @@ impl Router {
         self.add_route(method, 0, true)?;
         self.services.push(Entry { descriptor: None, make, schema: None });
         Ok(())
+    }
+
+    /// Makes handlers that compute leave the workers of `runtime`, because connections run there.
+    pub(crate) fn share_runtime(&self, runtime: &Handle) {
+        for route in self.routes.values() {
+            route.compute_slots.get_or_init(|| ComputeSlots::new(runtime));
+        }
+    }
+
+    /// Waits for as long as a new call of the busiest method would wait for a thread to compute on.
+    pub(crate) async fn wait_for_compute_slots(&self) {
+        let slots = self.routes.values().filter_map(|route| route.compute_slots.get());
+        join_all(slots.map(ComputeSlots::wait_until_free)).await;
     }
 
     /// Returns the route of a method.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use super::{Gate, Route};
 use crate::{
     Context,
@@ -31,17 +33,13 @@ impl Gate {
             messages: CountedMessages::default(),
         };
         let mut end = FinalResponse { responses: Arc::clone(&responses), context: context.clone(), reply: None };
-        self.start(
-            route,
-            EncodedCall::streaming(route.id, message, encoding, streams),
-            context.clone(),
-            move |reply| {
-                // `kept` is dropped before the final response is sent, because the caller may make the next call immediately.
-                drop(kept);
-                end.reply = Some(reply);
-                drop(end);
-            },
-        );
+        let call = EncodedCall::streaming(route.id, message, encoding, streams);
+        self.start(self.prepare(route, call, context.clone(), Instant::now()), move |reply| {
+            // `kept` is dropped before the final response is sent, because the caller may call again at once.
+            drop(kept);
+            end.reply = Some(reply);
+            drop(end);
+        });
         StreamingHandler::new(requests, responses, context)
     }
 }

@@ -40,7 +40,8 @@ fn head() -> RequestHead {
 fn start(gate: &Gate) -> HandlerTask<Reply> {
     let (route, metadata) = gate.admit(&head(), Arrival::Unary).expect("admitted");
     let context = Context::new(route.name, None, true, Origin::default(), metadata);
-    gate.start_unary(route, EncodedCall::new(route.id, Bytes::new(), Encoding::MessagePack), context, |reply| reply)
+    let call = EncodedCall::new(route.id, Bytes::new(), Encoding::MessagePack);
+    gate.start_unary(gate.prepare(route, call, context, Instant::now()), |reply| reply)
 }
 
 async fn position(mut call: HandlerTask<Reply>) -> usize {
@@ -71,7 +72,12 @@ async fn cancelled_call_does_not_wait_for_the_handlers_of_its_peer() {
 async fn blocked_io_thread_does_not_stall_the_calls_of_its_peer_on_other_threads() {
     let (server, runtime) = (Counter::new(), Handle::current());
     let share = server.gate(&runtime).share.expect("a connection");
-    let blocked = std::thread::scope(|scope| scope.spawn(|| share.starts()).join()).expect("no panic");
+    let io_thread = Builder::new_current_thread().build().expect("a runtime");
+    let blocked = {
+        let _entered = io_thread.enter();
+        share.starts()
+    };
+    io_thread.shutdown_background();
     let _all = blocked.acquire_many(16).await.expect("open");
     let call = start(&Gate::of_connection(&server.router, &runtime, &share));
     assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(1), position(call)).await, Ok(0));

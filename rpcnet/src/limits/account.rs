@@ -21,7 +21,7 @@ use super::{
 use crate::{
     lifecycle::Lifecycle,
     log_limit::LogLimit,
-    sys::{PerThread, SCHEDULING_DELAY_MAX},
+    sys::{PerRuntime, SCHEDULING_DELAY_MAX},
 };
 
 /// A quantity that is counted for the server, for each peer and for each connection.
@@ -86,12 +86,12 @@ pub(crate) struct Accounts {
 pub(super) struct Account {
     pub(super) key: PeerKey,
     pub(super) used: Counters,
-    /// Permits for handlers that wait in the runtime's queue for their first poll. Each IO thread has its own, because
-    /// the waiting calls of a blocked thread would otherwise receive all of them.
-    pub(super) starts: PerThread<Semaphore>,
-    /// One permit for each IO thread: see [`CountedConnection::in_turns`].
+    /// Permits for handlers that wait in the runtime's queue for their first poll. Each IO runtime has its own,
+    /// because the waiting calls of a blocked one would otherwise receive all of them.
+    pub(super) starts: PerRuntime<Semaphore>,
+    /// The turns on each IO runtime: see [`CountedConnection::in_turns`].
     #[cfg(feature = "tcp")]
-    pub(super) turns: PerThread<Semaphore>,
+    pub(super) turns: PerRuntime<super::turns::Turns>,
     /// Whether [`Conduct::panics`] has entries. If not, calls take no lock.
     has_panics: AtomicBool,
     conduct: Mutex<Conduct>,
@@ -232,9 +232,9 @@ impl Account {
         Self {
             key,
             used: Counters::default(),
-            starts: PerThread::default(),
+            starts: PerRuntime::default(),
             #[cfg(feature = "tcp")]
-            turns: PerThread::default(),
+            turns: PerRuntime::default(),
             has_panics: AtomicBool::new(false),
             conduct,
         }
@@ -292,7 +292,7 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before
-/// the IO thread passes them the next handlers.
+/// they get the next handlers.
 pub(super) const STARTS_PER_THREAD: usize = 16;
 
 /// How long a peer is blocked.

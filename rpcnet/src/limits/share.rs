@@ -100,6 +100,12 @@ impl Share {
         Usage { server, connection, peer }
     }
 
+    /// Returns whether the connection has more than one call in flight, whose responses could share a packet.
+    #[inline]
+    pub(crate) fn has_several_calls(&self) -> bool {
+        self.used.get(Resource::Calls) > 1
+    }
+
     /// Changes an amount that this connection uses from `before` to `after`, and returns the new usage.
     pub(super) fn change(&self, resource: Resource, before: usize, after: usize) -> Usage {
         // If the amount has decreased, the difference wraps around, so that adding it subtracts.
@@ -151,7 +157,7 @@ impl Share {
         self.is_closing.load(Ordering::Relaxed) || life.is_draining() && life.is_stopped()
     }
 
-    /// Returns the permits for the peer's handlers that have arrived on this thread and wait for their first poll.
+    /// Returns the permits for the peer's handlers that have arrived on this runtime and wait for their first poll.
     pub(crate) fn starts(&self) -> Arc<Semaphore> {
         self.account.starts.get_or(|| Semaphore::new(STARTS_PER_THREAD * self.accounts.threads))
     }
@@ -168,7 +174,7 @@ impl Share {
 
     /// Returns whether another call is within the limits. A client with few calls may displace one with many.
     ///
-    /// This does not count the call yet, because a call that completes at its first poll is never counted. So IO
+    /// This does not count the call yet, because a call that completes at its first poll is never counted. So
     /// threads that check at the same time may exceed the server's limit by one call each.
     #[inline]
     pub(crate) fn has_room_for_call(&self, is_streaming: bool) -> bool {

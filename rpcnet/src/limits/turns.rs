@@ -1,25 +1,63 @@
-//! Divides the time of an IO thread among peers with byte streams.
+//! Divides the time of an IO runtime among peers with byte streams.
 //!
 //! Each connection is a task. A peer with a thousand busy connections would otherwise have a thousand places in the
-//! thread's queue, and the calls of other peers would wait behind them.
+//! runtime's queue, and the calls of other peers would wait behind them.
 
-use std::{future::Future, pin::pin, sync::Arc, task::Poll};
+use std::{
+    future::Future,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    task::Poll,
+};
 
 use futures::{pending, poll};
 use tokio::sync::Semaphore;
 
 use super::{CountedConnection, Resource};
 
+/// The polls that the connections of a peer may make in the current round of a runtime.
+#[derive(Debug)]
+pub(super) struct Turns {
+    left: Semaphore,
+    /// The number of turns in all rounds, which wraps around.
+    taken: AtomicUsize,
+}
+
+impl Turns {
+    fn new() -> Self {
+        Self { left: Semaphore::new(TURNS_PER_ROUND), taken: AtomicUsize::new(0) }
+    }
+
+    async fn take(self: &Arc<Self>) {
+        let turn = match self.left.try_acquire() {
+            Ok(turn) => Some(turn),
+            // The semaphore is never closed.
+            Err(_) => self.left.acquire().await.ok(),
+        };
+        if let Some(turn) = turn {
+            turn.forget();
+        }
+        if self.taken.fetch_add(1, Ordering::Relaxed) % TURNS_PER_ROUND == TURNS_PER_ROUND - 1 {
+            let turns = Arc::clone(self);
+            // This task runs after the tasks that are ready now.
+            tokio::spawn(async move { turns.left.add_permits(TURNS_PER_ROUND) });
+        }
+    }
+}
+
 impl CountedConnection {
-    /// Runs a future of this connection. Of all such futures of its peer, one is polled in each round of the runtime.
+    /// Runs a future of this connection. A few such futures of its peer are polled in each round of the runtime.
     pub(crate) async fn in_turns<T>(&self, future: impl Future<Output = T>) -> T {
-        let (account, mut future) = (&self.1, pin!(future));
-        let turns = account.turns.get_or(|| Semaphore::new(1));
+        let account = &self.1;
+        let mut future = pin!(future);
+        let turns = account.turns.get_or(Turns::new);
         loop {
-            if account.used.get(Resource::Connections) + account.used.get(Resource::Handshakes) > 1 {
-                let turn = Arc::clone(&turns).acquire_owned().await;
-                // This task runs after all that are ready now.
-                tokio::spawn(async move { drop(turn) });
+            let connections = account.used.get(Resource::Connections) + account.used.get(Resource::Handshakes);
+            if connections > TURNS_PER_ROUND {
+                turns.take().await;
             }
             if let Poll::Ready(output) = poll!(&mut future) {
                 return output;
@@ -28,6 +66,9 @@ impl CountedConnection {
         }
     }
 }
+
+/// Each round costs a task, which would otherwise be spawned for each request. A turn takes at most half a millisecond.
+const TURNS_PER_ROUND: usize = 16;
 
 #[cfg(test)]
 mod tests {
@@ -49,6 +90,6 @@ mod tests {
             tasks.spawn(async move { counted.in_turns(async { order.lock().push(host) }).await });
         }
         tasks.join_all().await;
-        assert_eq!(order.lock()[..3], [1, 2, 1]);
+        assert_eq!(order.lock().iter().position(|host| *host == 2), Some(TURNS_PER_ROUND));
     }
 }

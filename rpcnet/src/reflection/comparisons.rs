@@ -56,7 +56,7 @@ impl Registry {
         if description.len() > DESCRIPTION_BYTES_MAX {
             return Err(RpcError::application("the description is too large"));
         }
-        // A comparison can take some milliseconds, which is too long for an IO thread.
+        // A comparison can take some milliseconds, which is too long for the task of a connection.
         let (application, peer) =
             (self.application.clone(), Context::current().and_then(|context| context.peer_addr()));
         // The set aborts the task if the call is cancelled. The description then no longer counts towards the memory of

@@ -14,7 +14,7 @@ pub(crate) struct Registry {
     /// The services in the order of the router. `None` for a raw handler.
     pub(super) services: Vec<Option<Registered>>,
     versions: Vec<SchemaVersion>,
-    /// The counters of all methods, for each IO thread.
+    /// The counters of all methods, for each thread.
     pub(super) counts: PerThread<Box<[CallCount]>>,
     /// The number of methods of all typed services.
     pub(super) methods: usize,

@@ -56,7 +56,7 @@ impl ServiceVersions {
         if self.position(fingerprint) != UNKNOWN {
             return;
         }
-        // The versions are compared before the lock is taken, because IO threads must not wait for this. It can take
+        // The versions are compared before the lock is taken, because connections must not wait for this. It can take
         // long, as the client decides how large its description is.
         let own = own.without_documentation();
         let ids = own.unchanged_methods(client).map(|method| method_id(&format!("{}.{method}", own.name)));

@@ -14,7 +14,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Server, ServerShared, certificates, hooks::Hooks, io_thread, peers::Peers};
+use super::{Server, ServerShared, certificates, hooks::Hooks, io, peers::Peers};
 use crate::{
     ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
     dispatch::Router,
@@ -76,11 +76,13 @@ impl ServerBuilder {
             hooks,
             started_at: Instant::now(),
             handed_over,
-            io_threads: Default::default(),
+            io_runtimes: Default::default(),
+            #[cfg(feature = "tcp")]
+            rescuers: Default::default(),
         });
         // This cannot fail, because a builder starts only one server.
         let _ = started.set(Arc::downgrade(&shared));
-        // The server is created before the first thread, so that dropping it stops the threads that have started.
+        // The server is created before its first task, so that dropping it stops the tasks that have started.
         let mut server = Server {
             shared,
             local_addr,
@@ -88,7 +90,7 @@ impl ServerBuilder {
             plaintext_websocket_addr: None,
             stopped: Arc::new(Semaphore::new(0)),
         };
-        if let Err(error) = io_thread::start(&mut server).await {
+        if let Err(error) = io::start(&mut server).await {
             server.shutdown_now().await;
             return Err(error);
         }
@@ -312,8 +314,7 @@ impl<I: Interceptor> ServerBuilder<I> {
         self
     }
 
-    /// Binds the port and starts serving. Handlers that take only microseconds run on the server's IO threads, and all
-    /// others on the current tokio runtime.
+    /// Binds the port and starts serving. The server runs on the current tokio runtime.
     ///
     /// # Errors
     ///

@@ -208,7 +208,7 @@ impl ServerMonitor {
         self.shared.host.accounts.shares.all().iter().map(|share| (load(share), share.identity.clone())).collect()
     }
 
-    /// Measures how long a new task waits for a thread of the application runtime.
+    /// Measures how long a new handler of the busiest method waits for a thread of the application runtime.
     ///
     /// Spawns a task, so call it at most a few times per second.
     ///
@@ -217,7 +217,11 @@ impl ServerMonitor {
     /// Cancel safe.
     pub async fn measure_scheduling_delay(&self) -> Duration {
         let asked = Instant::now();
-        let ran = self.shared.host.application.spawn(async move { asked.elapsed() });
+        let router = Arc::clone(&self.shared.host.router);
+        let ran = self.shared.host.application.spawn(async move {
+            router.wait_for_compute_slots().await;
+            asked.elapsed()
+        });
         // This fails only if the runtime has shut down. The delay does not matter then, because no handlers run.
         ran.await.unwrap_or_else(|_| asked.elapsed())
     }

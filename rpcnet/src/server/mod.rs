@@ -2,7 +2,9 @@
 
 mod builder;
 mod certificates;
+mod connection;
 mod hooks;
+mod io;
 mod io_thread;
 mod load;
 #[cfg(feature = "metrics")]
@@ -31,7 +33,7 @@ pub use websocket::WebSocketService;
 
 use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host};
 
-/// The state that a server shares with its IO threads and monitors.
+/// The state that a server shares with its connections and monitors.
 pub(crate) struct ServerShared {
     pub(crate) config: ServerConfig,
     pub(crate) host: Arc<Host>,
@@ -39,7 +41,9 @@ pub(crate) struct ServerShared {
     pub(crate) started_at: Instant,
     /// Whether another process has taken over the port.
     handed_over: watch::Sender<bool>,
-    io_threads: io_thread::IoThreads,
+    io_runtimes: io::IoRuntimes,
+    #[cfg(feature = "tcp")]
+    rescuers: crate::sys::PerRuntime<crate::carrier::qmux::Rescuer>,
     peers: peers::Peers,
 }
 
@@ -60,23 +64,31 @@ impl ServerShared {
 ///
 /// # Handlers
 ///
-/// A handler that completes within microseconds runs on the IO thread that has received its request. Other handlers run
-/// on the runtime on which [`ServerBuilder::start`] was called, which must exist for as long as the server. The server
-/// measures each method's handler to choose between the two.
+/// Connections and handlers run on the runtime on which [`ServerBuilder::start`] was called, which must exist for as
+/// long as the server. The server measures how long each method's handler runs between two awaits:
 ///
-/// At most 16 handlers of one IP address wait for each thread of this runtime. So a client with thousands of calls does
+/// | average time | the handler runs |
+/// |---|---|
+/// | up to 20 us | in the task of its connection |
+/// | up to 1 ms | as a task, so that one connection can use all cores |
+/// | longer, or not known yet | beside the runtime's workers, at most as many calls of a method as there are workers |
+///
+/// With [IO threads](crate::ServerConfigBuilder::with_io_threads), or on a single-threaded runtime, connections have
+/// their own threads. Fast handlers start there. Handlers that are slower or wait run as tasks of the runtime.
+///
+/// At most 16 handlers of one IP address wait for each thread of the runtime. So a client with thousands of calls does
 /// not delay the others for long.
 ///
 /// If a handler panics, only its own call fails. The clients of one IP address may cause 1,000 panics at once in each
 /// method, and then 100 per second. Above this rate, their calls of the method are refused as overloaded.
 ///
 /// Handlers must not block their thread. Use `tokio::task::spawn_blocking` for blocking code. `block_in_place` panics
-/// on IO threads.
+/// on IO threads, and otherwise counts as computing.
 ///
-/// If a handler does block an IO thread, the calls of all clients of that thread are delayed until it returns.
-/// Connections stay open for up to 30 s, because another thread acknowledges packets meanwhile. If the handler blocks
-/// for 100 ms or more, the server logs a warning, and runs the method on the application runtime until its calls have
-/// been fast for a while.
+/// If a handler that was fast does block, the other calls of its connection or IO thread are delayed until it returns,
+/// and its method then counts as slow for a while. Connections stay open, because another thread shows signs of life
+/// meanwhile, on an IO thread for up to 30 s. The server logs a warning if all its threads for connections are blocked
+/// for 100 ms or more.
 ///
 /// ```
 /// # mod greeting {
@@ -116,7 +128,7 @@ pub struct Server {
     local_addr: SocketAddr,
     #[cfg(feature = "websocket")]
     plaintext_websocket_addr: Option<SocketAddr>,
-    /// A semaphore without permits. It is closed when the last IO thread has closed its socket.
+    /// A semaphore without permits. It is closed when all sockets of the server are closed.
     stopped: Arc<Semaphore>,
 }
 

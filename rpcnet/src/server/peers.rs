@@ -138,17 +138,17 @@ impl ServerMonitor {
         receiver.await.unwrap_or_else(|_| Err(Client::server_stopped()))
     }
 
-    /// Like [`ServerMonitor::connect`], but connects in the background. Must be called on an IO thread.
+    /// Like [`ServerMonitor::connect`], but connects in the background. Must be called on an IO runtime.
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
         Client::start(target, config, Some(Arc::clone(&self.shared.host)), None)
     }
 
-    /// Runs a task until the server stops, on a thread that handlers do not keep busy.
+    /// Runs a task on an IO runtime until the server stops.
     #[doc(hidden)]
     pub fn spawn_on_io_thread(&self, task: impl Future<Output = ()> + Send + 'static) {
         let shared = Arc::clone(&self.shared);
-        self.shared.io_threads.spawn(async move {
+        self.shared.io_runtimes.spawn(async move {
             tokio::select! {
                 biased;
                 () = shared.life().stopped() => {}

@@ -5,14 +5,15 @@ use std::{io, net::SocketAddr, sync::Arc};
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncWrite},
     net::TcpStream,
+    task::JoinSet,
     time::{Instant, error::Elapsed, sleep, timeout_at},
 };
 
-use super::{Server, ServerShared, io_thread};
+use super::{Server, ServerShared, connection};
 use crate::{
     Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
     carrier::{
-        qmux::{self, Peer, Role},
+        qmux::{self, Peer, Rescuer, Role},
         tcp::{self, Accepted, Listener, Socket, buffered},
     },
     limits::{CountedConnection, Refusal, streams_of_next},
@@ -24,7 +25,7 @@ use crate::{
 impl Server {
     /// Serves a client at the other end of a byte stream, such as a named pipe. Requires the feature `tcp`.
     ///
-    /// This returns at once, and an IO thread serves the connection like any other. rpcnet neither encrypts nor
+    /// This returns at once, and the server serves the connection like any other. rpcnet neither encrypts nor
     /// authenticates the stream: `identity` has the names that the program has verified, if any. Clients without an
     /// `addr` share the limits of one address.
     ///
@@ -59,7 +60,7 @@ impl Server {
     ) -> Result<(), RpcError> {
         let client =
             Admitted::without_tls(&self.shared, Peer::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
-        self.shared.io_threads.spawn(client.serve(buffered(stream)));
+        self.shared.io_runtimes.spawn(client.serve(buffered(stream)));
         Ok(())
     }
 }
@@ -108,26 +109,33 @@ impl Admitted {
         Err(RpcError::new(ErrorKind::PermissionDenied, Executed::No, format!("connection refused: {reason}")))
     }
 
-    /// Serves the connection until either end closes it. Must run on an IO thread.
+    /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
         let Self { shared, peer, identity, streams_max, counted } = self;
         let (addr, accounts) = (peer.addr, Arc::clone(&shared.host.accounts));
-        let (connected, mut driver) =
+        let (connected, io) =
             qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
-        let driver = tokio::spawn(async move {
-            if counted.in_turns(driver.run()).await {
+        let io = io.run(Some(shared.rescuers.get_or(Rescuer::start)));
+        // A set ends its task when it is dropped.
+        let mut io_task = JoinSet::new();
+        io_task.spawn(async move {
+            if counted.in_turns(io).await {
                 accounts.log_lost(addr);
             }
         });
-        // The thread must not end before the client has read the close frame, or the time for stopping is over.
-        let closed = async {
-            tokio::select! {
-                _ = driver => {}
-                () = async { shared.life().stopped().await; sleep(stop_grace(shared.life())).await } => {}
-            }
+        // The session is polled for each call. In this task, the futures of the handshakes would surround it.
+        let mut session_task = JoinSet::new();
+        session_task.spawn(connection::serve(connected, identity, Arc::clone(&shared)));
+        let time_is_up = async {
+            shared.life().stopped().await;
+            sleep(stop_grace(shared.life())).await;
         };
-        // The future is boxed, so that the task of a handshake stays small.
-        tokio::join!(Box::pin(io_thread::serve(connected, identity, Arc::clone(&shared))), closed);
+        // The server must not end before the client has read the close frame, or the time for stopping is over.
+        tokio::select! {
+            _ = io_task.join_next() => {}
+            () = time_is_up => {}
+        }
+        session_task.join_next().await;
     }
 
     /// Serves the connection once `socket` is ready, unless that takes too long or the server stops.
@@ -174,7 +182,7 @@ pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
     }
 }
 
-/// Passes a new connection to an IO thread, or closes it.
+/// Passes a new connection to an IO runtime, or closes it.
 fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
     let accounts = &shared.host.accounts;
     match accepted {
@@ -185,7 +193,7 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
                 && let Some(slot) = accounts.admit_handshake(peer.key, peer.addr)
             {
                 let server = Arc::clone(shared);
-                shared.io_threads.spawn(async move {
+                shared.io_runtimes.spawn(async move {
                     let established = slot.in_turns(Box::pin(establish(&server, stream, uses_tls, peer))).await;
                     drop(slot);
                     if let Some((client, socket)) = established {
@@ -196,7 +204,7 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
         }
         Accepted::Unix { stream, uid } => {
             if let Ok(client) = Admitted::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")]))) {
-                shared.io_threads.spawn(async move {
+                shared.io_runtimes.spawn(async move {
                     if let Ok(stream) = unix::register(stream) {
                         client.serve(buffered(stream)).await;
                     }

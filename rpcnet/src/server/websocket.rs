@@ -92,7 +92,7 @@ impl<B> tower_service::Service<Request<B>> for WebSocketService {
         let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
         ready(Ok(answer(&self.shared, request, &peer, false, |client, upgrade| {
             let socket = async { Some(websocket::serve(buffered(TokioIo::new(upgrade.await.ok()?)))) };
-            self.shared.io_threads.spawn(client.serve_when(socket));
+            self.shared.io_runtimes.spawn(client.serve_when(socket));
         })))
     }
 }

@@ -192,7 +192,7 @@ pub(crate) fn response_frames(call_id: u32, reply: Reply) -> Bytes {
     frames.into()
 }
 
-/// The size of a batch in bytes: about ten packets, so that the IO thread is woken only once for many items.
+/// The size of a batch in bytes: about ten packets, so that the session is woken only once for many items.
 const BATCH_BYTES: usize = 16 * 1024;
 
 /// The maximum number of bytes to encode before other tasks can run.

@@ -1,5 +1,7 @@
 //! Both halves of a session on the in-memory carrier, in virtual time.
 
+mod waiting;
+
 use std::{
     future::{pending, poll_fn},
     sync::Arc,
@@ -42,7 +44,11 @@ struct Served {
 }
 
 impl Served {
-    fn start((carrier, acceptor): Connected) -> Self {
+    fn start(connected: Connected) -> Self {
+        Self::start_with(connected, |_| {})
+    }
+
+    fn start_with((carrier, acceptor): Connected, change: impl FnOnce(&mut Host)) -> Self {
         let (mut router, release) = (Router::default(), Arc::new(Semaphore::new(0)));
         let waiting = Arc::clone(&release);
         let wait = move |message| {
@@ -59,7 +65,9 @@ impl Served {
         assert!(added.iter().all(Result::is_ok));
         let config = ServerConfig::development().build().expect("valid");
         let registry = Arc::new(Registry::new(router.schemas()));
-        let host = Arc::new(Host::new(&config, router, registry, Arc::default()));
+        let mut host = Host::new(&config, router, registry, Arc::default());
+        change(&mut host);
+        let host = Arc::new(host);
         let session = Session::new(&host, &carrier, None, None);
         Self { host, carrier, release, task: tokio::spawn(async move { session.serve(acceptor, pending()).await }) }
     }

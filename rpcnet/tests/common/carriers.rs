@@ -3,6 +3,7 @@
 use std::{cell::Cell, sync::Arc, thread};
 
 use rpcnet::{Carrier, Server, ServerConfigBuilder, Target};
+use tokio::runtime::{Builder, Runtime};
 
 use super::proxy::Proxy;
 
@@ -20,7 +21,8 @@ const ALL: &[Carrier] = &[
 
 thread_local!(static CURRENT: Cell<Option<(Carrier, bool)>> = const { Cell::new(None) });
 
-/// Runs `test` for all carriers at once, each on a thread that has the name of its carrier.
+/// Runs `test` for all carriers at once, each on a thread that has the name of its carrier. Runs it on both kinds of
+/// runtime, because a server has an IO thread only on a single-threaded one.
 pub fn on_each<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
     run_on_each(false, &test);
 }
@@ -32,16 +34,26 @@ pub fn in_both_directions<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
 }
 
 fn run_on_each<F: Future<Output = ()>>(is_reverse: bool, test: &(impl Fn() -> F + Sync)) {
-    thread::scope(|scope| {
-        for &carrier in ALL {
-            let run = move || {
-                CURRENT.set(Some((carrier, is_reverse)));
-                tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(test());
-            };
-            let name = format!("{carrier}{}", if is_reverse { ", reverse" } else { "" });
-            thread::Builder::new().name(name).spawn_scoped(scope, run).expect("a thread");
-        }
-    });
+    for workers in [None, Some(2)] {
+        thread::scope(|scope| {
+            for &carrier in ALL {
+                let run = move || {
+                    CURRENT.set(Some((carrier, is_reverse)));
+                    runtime(workers).block_on(test());
+                };
+                let name = format!("{carrier}{}, {workers:?} workers", if is_reverse { ", reverse" } else { "" });
+                thread::Builder::new().name(name).spawn_scoped(scope, run).expect("a thread");
+            }
+        });
+    }
+}
+
+fn runtime(workers: Option<usize>) -> Runtime {
+    let runtime = match workers {
+        None => Builder::new_current_thread().enable_all().build(),
+        Some(workers) => Builder::new_multi_thread().worker_threads(workers).enable_all().build(),
+    };
+    runtime.expect("a runtime")
 }
 
 /// The way to one server over the carrier of the test.

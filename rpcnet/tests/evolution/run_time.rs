@@ -142,7 +142,8 @@ async fn all_calls_wait_for_the_first_version_comparison() -> Result<(), Box<dyn
 fn calls_are_sent_if_the_version_comparison_takes_too_long() -> Result<(), Box<dyn Error>> {
     let new_runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let (application, callers) = (new_runtime()?, new_runtime()?);
-    let server = application.block_on(Server::builder(config()).service(separate::new::ShopServer::new(())).start())?;
+    let config = ServerConfig::development().with_io_threads(1).build()?;
+    let server = application.block_on(Server::builder(config).service(separate::new::ShopServer::new(())).start())?;
     // The only thread that could compare the versions is busy until the client sends the call without a check.
     let (sent, is_sent) = mpsc::channel();
     application.spawn(async move { is_sent.recv() });

@@ -62,6 +62,7 @@ mod rows;
 #[cfg(feature = "reflection")]
 mod schema_lock;
 mod server_runtime_shutdown;
+mod shared_runtime;
 mod shutdown;
 mod slow_consumer;
 mod sockets;

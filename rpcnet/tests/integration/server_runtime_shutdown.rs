@@ -1,5 +1,5 @@
-//! A server whose application runtime was shut down refuses calls and reports them as not executed, so that clients can
-//! retry them elsewhere.
+//! A server with an IO thread, whose application runtime was shut down, refuses calls and reports them as not executed,
+//! so that clients can retry them elsewhere.
 
 use std::sync::{
     Arc,
@@ -20,7 +20,8 @@ const DRAINING: u8 = 0x12;
 async fn refused_calls_are_reported_as_not_executed() {
     let handlers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
     let identity = Identity::self_signed(["localhost"]).expect("a name");
-    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let config =
+        ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone()).with_io_threads(1);
     let ran = Arc::new(AtomicUsize::new(0));
     let (began, too) = (Arc::clone(&ran), Arc::clone(&ran));
     let server = Server::builder(config.build().expect("valid"))

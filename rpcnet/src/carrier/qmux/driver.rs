@@ -8,7 +8,7 @@ use std::{
     io, mem,
     pin::{Pin, pin},
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -19,9 +19,10 @@ use tokio::{
 };
 
 use super::{
-    Shared, State, UNCOUNTED_BYTES,
+    Rescuer, UNCOUNTED_BYTES,
     in_flight::InFlight,
     mux::{Mux, register},
+    shared::{Shared, State},
     timers::{Due, Timers},
 };
 use crate::carrier::{
@@ -30,9 +31,43 @@ use crate::carrier::{
     tcp::{LINGER_TIME, Socket, arrived, linger, socket_error, spare},
 };
 
-pub(crate) struct Driver {
+/// The task of a connection. Dropping it closes the connection.
+pub(crate) struct Task(pub(super) Arc<Shared>);
+
+impl Task {
+    /// Runs until the socket is closed. Returns whether the idle timeout has ended the connection.
+    pub(crate) async fn run(self, rescuer: Option<Arc<Rescuer>>) -> bool {
+        let shared = &self.0;
+        if let Some(rescuer) = &rescuer {
+            rescuer.add(shared);
+        }
+        // The first poll sets the timer.
+        let mut timer = pin!(sleep(Duration::MAX));
+        let is_idle = poll_fn(|cx| match &mut *shared.driver.lock() {
+            Some(driver) => driver.poll_drive(shared, timer.as_mut(), cx),
+            None => Poll::Ready(false),
+        });
+        let is_idle = is_idle.await;
+        let ended = shared.driver.lock().take().map(Box::new);
+        if let Some(mut driver) = ended {
+            // Errors do not matter any more.
+            let _ = timeout(LINGER_TIME, driver.close(shared)).await;
+        }
+        is_idle
+    }
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        let driver = self.0.driver.lock().take();
+        self.0.with(|mux| mux.close(lost("the connection was closed: its runtime has ended"), None));
+        drop(driver);
+    }
+}
+
+/// The socket of a connection, and the state of its use.
+pub(super) struct Driver {
     socket: Socket,
-    shared: Arc<Shared>,
     path: Arc<Path>,
     /// The rest of the batch that is being written. If it is empty, the socket must still be flushed.
     unsent: Option<Bytes>,
@@ -45,13 +80,10 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn new(socket: Socket, shared: Arc<Shared>, path: Arc<Path>, timers: Timers) -> Self {
+    pub(super) fn new(socket: Socket, path: Arc<Path>, timers: Timers) -> Self {
         let now = Instant::now();
-        // The first ping measures the round-trip time.
-        let _ = shared.with(Mux::ping);
         Self {
             socket,
-            shared,
             path,
             unsent: None,
             is_broken: false,
@@ -62,35 +94,44 @@ impl Driver {
         }
     }
 
-    /// Runs until the socket is closed. Returns whether the idle timeout has ended the connection.
-    pub(crate) async fn run(&mut self) -> bool {
-        let mut timer = pin!(sleep(self.timers.idle_timeout));
-        let is_idle = poll_fn(|cx| self.poll_drive(timer.as_mut(), cx)).await;
-        // Errors do not matter any more.
-        let _ = timeout(LINGER_TIME, self.close()).await;
-        is_idle
+    /// Returns whether the peer may soon find this end silent.
+    pub(super) fn owes_sign_of_life(&self, now: Instant) -> bool {
+        self.timers.owes_sign_of_life(now)
     }
 
-    fn poll_drive(&mut self, timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<bool> {
+    /// Writes a batch outside of the connection's task. Leaves the rest to that task if the socket is full.
+    pub(super) fn write_without_waiting(&mut self, shared: &Shared, now: Instant) {
+        if self.unsent.is_some() {
+            return;
+        }
+        self.write(shared, now, &mut Context::from_waker(Waker::noop()));
+        if self.unsent.is_some() {
+            shared.with_state(|State { mux, task }| mux.wakers.extend(task.take()));
+        }
+    }
+
+    fn poll_drive(&mut self, shared: &Shared, timer: Pin<&mut Sleep>, cx: &mut Context<'_>) -> Poll<bool> {
+        // This task is running, and needs no wakeup.
+        shared.with_state(|state| state.task = None);
         let now = Instant::now();
         // Reading comes before the timer, because this process may have been suspended while data arrived.
-        if self.read(now, cx) {
+        if self.read(shared, now, cx) {
             return Poll::Ready(false);
         }
-        if self.poll_idle(timer, now, cx).is_ready() {
-            self.shared.with(|mux| mux.close(Path::expired_error(), None));
+        if self.poll_idle(shared, timer, now, cx).is_ready() {
+            shared.with(|mux| mux.close(Path::expired_error(), None));
             return Poll::Ready(true);
         }
-        self.is_broken = self.is_broken || matches!(self.poll_write(now, cx), Poll::Ready(Err(_)));
+        self.write(shared, now, cx);
         // If there is more to send, this wakes the task at once, so that others run between two batches.
-        self.shared.with_state(|State { mux, driver }| {
-            register(driver, cx);
+        shared.with_state(|State { mux, task }| {
+            register(task, cx);
             if mux.end.is_some() { Poll::Ready(false) } else { Poll::Pending }
         })
     }
 
     /// Processes the bytes that have arrived. Returns whether the connection has ended.
-    fn read(&mut self, now: Instant, cx: &mut Context<'_>) -> bool {
+    fn read(&mut self, shared: &Shared, now: Instant, cx: &mut Context<'_>) -> bool {
         let arrived_before = arrived::total();
         let mut received = 0;
         while let Poll::Ready(read) = self.socket.as_mut().poll_fill_buf(cx) {
@@ -99,9 +140,7 @@ impl Driver {
                 read => read,
             };
             let length = bytes.as_ref().map_or(0, |bytes| bytes.len());
-            let has_ended = self.shared.with_state(|State { mux, driver }| {
-                // This task is running, and needs no wakeup.
-                *driver = None;
+            let has_ended = shared.with(|mux| {
                 match bytes {
                     Ok(bytes) => mux.receive(bytes),
                     Err(error) => mux.close(socket_error(error), None),
@@ -117,14 +156,14 @@ impl Driver {
         // A part of a TLS record or of a WebSocket message is a sign of life, too.
         let received = received.max(arrived::total().wrapping_sub(arrived_before));
         if received > 0 {
-            self.on_received(received, now);
+            self.on_received(shared, received, now);
         }
         false
     }
 
-    fn on_received(&mut self, bytes: usize, now: Instant) {
+    fn on_received(&mut self, shared: &Shared, bytes: usize, now: Instant) {
         let needs_sign_of_life = self.timers.on_received(bytes, now);
-        let (peer, pongs, unread, stream_bytes) = self.shared.with(|mux| {
+        let (peer, pongs, unread, stream_bytes) = shared.with(|mux| {
             if needs_sign_of_life {
                 let _ = mux.ping();
             }
@@ -144,16 +183,22 @@ impl Driver {
             self.path.record_round_trip(rtt);
         }
         if unread >= UNCOUNTED_BYTES {
-            self.shared.unread_grown.notify_one();
+            shared.unread_grown.notify_one();
         }
     }
 
     /// Sends keep-alive pings. Returns `Ready` after the idle timeout.
-    fn poll_idle(&mut self, mut timer: Pin<&mut Sleep>, now: Instant, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_idle(
+        &mut self,
+        shared: &Shared,
+        mut timer: Pin<&mut Sleep>,
+        now: Instant,
+        cx: &mut Context<'_>,
+    ) -> Poll<()> {
         let (due, next_check) = self.timers.check(now);
         match due {
             Due::Nothing => {}
-            Due::Ping => drop(self.shared.with(Mux::ping)),
+            Due::Ping => drop(shared.with(Mux::ping)),
             Due::IdleTimeout => return Poll::Ready(()),
         }
         // The timer is not moved to a later time before it has fired, which would be necessary for each read.
@@ -166,16 +211,19 @@ impl Driver {
         Poll::Pending
     }
 
+    fn write(&mut self, shared: &Shared, now: Instant, cx: &mut Context<'_>) {
+        self.is_broken = self.is_broken || matches!(self.poll_write(shared, now, cx), Poll::Ready(Err(_)));
+    }
+
     /// Completes the previous batch, and writes the next one.
-    fn poll_write(&mut self, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_write(&mut self, shared: &Shared, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if let Some(unsent) = &mut self.unsent {
             ready!(poll_write_all(&mut self.socket, unsent, cx))?;
             self.unsent = None;
-            self.shared.with(Mux::written);
+            shared.with(Mux::written);
         }
         let mut batch = spare::take();
-        self.shared.with_state(|State { mux, driver }| {
-            *driver = None;
+        shared.with(|mux| {
             if !mux.may_transmit() {
                 return;
             }
@@ -198,7 +246,7 @@ impl Driver {
             let mut rest = &batch[..];
             written = poll_write_all(&mut self.socket, &mut rest, cx);
             match written {
-                Poll::Ready(Ok(())) => self.shared.with(Mux::written),
+                Poll::Ready(Ok(())) => shared.with(Mux::written),
                 _ => self.unsent = Some(Bytes::copy_from_slice(rest)),
             }
         }
@@ -207,16 +255,10 @@ impl Driver {
     }
 
     /// Sends the close frame, and waits until the peer has closed as well.
-    async fn close(&mut self) -> io::Result<()> {
+    async fn close(&mut self, shared: &Shared) -> io::Result<()> {
         self.socket.write_all(&self.unsent.take().unwrap_or_default()).await?;
-        self.socket.write_all(&self.shared.with(Mux::last_record)).await?;
+        self.socket.write_all(&shared.with(Mux::last_record)).await?;
         linger(&mut self.socket).await
-    }
-}
-
-impl Drop for Driver {
-    fn drop(&mut self) {
-        self.shared.with(|mux| mux.close(lost("the connection was closed: its runtime has ended"), None));
     }
 }
 

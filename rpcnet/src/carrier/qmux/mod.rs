@@ -14,6 +14,8 @@ pub(crate) mod fuzzing;
 mod in_flight;
 mod mux;
 pub(super) mod record;
+mod rescuer;
+mod shared;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -24,18 +26,19 @@ use std::{
     future::{pending, poll_fn},
     mem,
     net::SocketAddr,
-    pin::pin,
     slice,
     sync::Arc,
-    task::{Context, Poll, Waker},
+    task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
-pub(crate) use driver::Driver;
+pub(crate) use driver::Task;
+pub(crate) use rescuer::Rescuer;
+pub(crate) use shared::Cork;
 
 use super::{
     Connected, Path, Stream,
@@ -47,8 +50,10 @@ use super::{
     },
 };
 use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use driver::Driver;
 use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
 use mux::Mux;
+use shared::Shared;
 use timers::{KeepAlive, Timers};
 
 /// The other end of a byte stream.
@@ -74,8 +79,8 @@ pub(crate) enum Role {
     Server { streams_max: u64 },
 }
 
-/// Starts a connection on a byte stream. The caller must run the driver.
-pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &ConnectionSettings) -> (Connected, Driver) {
+/// Starts a connection on a byte stream. The caller must run its task.
+pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &ConnectionSettings) -> (Connected, Task) {
     let (is_server, windows, streams_max) = match role {
         Role::Client => {
             let streams_max = if settings.is_duplex { settings.quic_streams_max() } else { 0 };
@@ -92,8 +97,9 @@ pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &Connectio
         stream_windows: [windows.stream; 3],
         streams_max,
     };
-    let state = Mutex::new(State { mux: Mux::new(is_server, own), driver: None });
-    let shared = Arc::new(Shared { state, changed: Notify::new(), unread_grown: Notify::new() });
+    let mut mux = Mux::new(is_server, own);
+    // The first ping measures the round-trip time.
+    let _ = mux.ping();
     let path = Arc::new(Path::of_byte_stream());
     let keep_alive = match settings.keep_alive_interval {
         Some(interval) => KeepAlive::After(interval),
@@ -104,7 +110,8 @@ pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &Connectio
         None => KeepAlive::Never,
     };
     let timers = Timers::new(settings.idle_timeout, keep_alive, Instant::now());
-    let driver = Driver::new(socket, Arc::clone(&shared), Arc::clone(&path), timers);
+    let shared = Arc::new(Shared::new(mux, Driver::new(socket, Arc::clone(&path), timers)));
+    let task = Task(Arc::clone(&shared));
     let connection = Connection {
         shared: Arc::clone(&shared),
         carrier: peer.carrier,
@@ -115,60 +122,10 @@ pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &Connectio
         path,
         local_port: None,
     };
-    ((Arc::new(super::Connection::QMux(connection)), super::Acceptor::QMux(Acceptor(shared))), driver)
-}
-
-/// The state that the handles share with the driver.
-struct Shared {
-    state: Mutex<State>,
-    /// Notified after [`Mux::has_changed`].
-    changed: Notify,
-    unread_grown: Notify,
-}
-
-struct State {
-    mux: Mux,
-    driver: Option<Waker>,
+    ((Arc::new(super::Connection::QMux(connection)), super::Acceptor::QMux(Acceptor(shared))), task)
 }
 
 impl Shared {
-    fn with<T>(&self, change: impl FnOnce(&mut Mux) -> T) -> T {
-        self.with_state(|state| change(&mut state.mux))
-    }
-
-    /// Changes the state. Then releases the lock, and wakes the tasks that can continue.
-    fn with_state<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let mut state = self.state.lock();
-        let result = change(&mut state);
-        let State { mux, driver } = &mut *state;
-        let driver = driver.take_if(|_| mux.needs_driver());
-        let (wakers, has_changed) = (mem::take(&mut mux.wakers), mem::take(&mut mux.has_changed));
-        drop(state);
-        wakers.into_iter().chain(driver).for_each(Waker::wake);
-        if has_changed {
-            self.changed.notify_waiters();
-        }
-        result
-    }
-
-    /// Repeats `attempt` after each change until it has a result. Cancel safe.
-    async fn wait<T>(&self, mut attempt: impl FnMut(&mut Mux) -> Option<T>) -> T {
-        loop {
-            let changed = pin!(self.changed.notified());
-            match self.with(&mut attempt) {
-                Some(result) => return result,
-                None => changed.await,
-            }
-        }
-    }
-
-    /// Waits until the peer has read everything that the socket has taken, or the connection has ended.
-    async fn delivered(&self) {
-        if let Ok(answered) = self.with(Mux::ping) {
-            self.wait(|mux| (mux.pongs >= answered || mux.end.is_some()).then_some(())).await;
-        }
-    }
-
     fn receive(self: &Arc<Self>, id: u64) -> super::ReceiveStream {
         super::ReceiveStream::QMux(ReceiveStream { shared: Arc::clone(self), id })
     }
@@ -197,6 +154,10 @@ impl Connection {
 
     pub(super) async fn open_send(&self) -> Result<super::SendStream, RpcError> {
         Ok(self.shared.send(self.shared.wait(|mux| mux.open(UNIDIRECTIONAL)).await?))
+    }
+
+    pub(super) fn cork(&self) -> Cork<'_> {
+        self.shared.cork()
     }
 
     pub(super) fn streams_max(&self) -> usize {
@@ -317,6 +278,11 @@ impl SendStream {
     }
 
     pub(super) fn poll_send(&mut self, chunk: &mut Bytes, cx: &Context<'_>) -> Poll<Result<(), RpcError>> {
+        self.shared.with(|mux| mux.poll_send(self.id, slice::from_mut(chunk), cx))
+    }
+
+    pub(super) fn poll_send_now(&mut self, chunk: &mut Bytes, cx: &Context<'_>) -> Poll<Result<(), RpcError>> {
+        let _cork = self.shared.cork();
         self.shared.with(|mux| mux.poll_send(self.id, slice::from_mut(chunk), cx))
     }
 

@@ -179,8 +179,8 @@ fn data_before_the_end_of_a_stream_or_connection_is_delivered() {
 
 fn end(socket: DuplexStream, role: Role, keep_alive_interval: Option<Duration>) -> Connected {
     let settings = ConnectionSettings { keep_alive_interval, ..ConnectionSettings::default() };
-    let (connected, mut driver) = start(buffered(socket), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
-    tokio::spawn(async move { driver.run().await });
+    let (connected, task) = start(buffered(socket), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
+    tokio::spawn(task.run(None));
     connected
 }
 
@@ -226,9 +226,9 @@ async fn only_websocket_servers_ping_by_default() {
         let (near, far) = duplex(1000);
         let (client, _) = end(near, Role::Client, None);
         let settings = ConnectionSettings { has_default_keep_alive, ..ConnectionSettings::default() };
-        let (_server, mut driver) =
+        let (_server, task) =
             start(buffered(far), Peer::new(carrier, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
-        tokio::spawn(async move { driver.run().await });
+        tokio::spawn(task.run(None));
         sleep(Duration::from_secs(300)).await;
         assert_eq!(client.close_reason().is_none(), stays_open, "{carrier} {has_default_keep_alive}");
     }
@@ -252,9 +252,9 @@ async fn bytes_of_an_incomplete_outer_record_are_life() {
     let swallowed = async move { drop(tokio::io::copy(&mut reader, &mut tokio::io::sink()).await) };
     let socket = Box::pin(tokio::io::join(Never(Box::pin(swallowed)), writer));
     let settings = ConnectionSettings::default();
-    let ((server, _), mut driver) =
+    let ((server, _), task) =
         start(socket, Peer::new(Carrier::Tcp, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
-    tokio::spawn(async move { driver.run().await });
+    tokio::spawn(task.run(None));
     assert!(near.read(&mut [0; 1000]).await.expect("the parameters") > 0);
     for heard in 1..=5 {
         near.write_all(&[0; 1000]).await.expect("open");

@@ -64,6 +64,11 @@ impl Timers {
         self.unanswered >= UNANSWERED_BYTES_MAX && now - self.sent_at >= PING_INTERVAL
     }
 
+    /// Returns whether a peer that waits for an answer may soon find this end silent.
+    pub(super) fn owes_sign_of_life(&self, now: Instant) -> bool {
+        now - self.sent_at >= SIGN_OF_LIFE_INTERVAL
+    }
+
     pub(super) fn on_sent(&mut self, now: Instant) {
         if self.sent_at <= self.heard_at {
             self.active_at = now;
@@ -106,6 +111,10 @@ impl Timers {
 
 /// The number of received bytes after which an end sends something. They take 0.7 s at 48 kbit/s.
 const UNANSWERED_BYTES_MAX: usize = 4 * 1024;
+
+/// The interval of pings from an end that cannot read. It is well below the shortest idle timeout, and the time after
+/// which a client finds a server silent.
+const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_millis(250);
 
 #[cfg(test)]
 mod tests {

@@ -5,7 +5,6 @@
 
 mod busy_polling;
 mod open_connections;
-mod watchdog;
 
 use std::{
     future::Future,
@@ -24,12 +23,12 @@ use s2n_quic_core::{
 };
 
 use super::clock::{Timer, TokioClock};
+use crate::{carrier::watchdog::Rescue, sys::yield_task};
 use busy_polling::BusyPolling;
 pub(super) use open_connections::OpenConnections;
-pub(super) use watchdog::Watched;
 
 /// The future of an endpoint. On a client, it completes when the handle and all connections are dropped. On a server,
-/// it runs until the runtime ends.
+/// it runs until it is ended.
 pub(super) struct EventLoop<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> {
     endpoint: E,
     receiver: R,
@@ -41,8 +40,6 @@ pub(super) struct EventLoop<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Tran
     /// Whether the socket has packets, although the runtime has not reported it yet. The next iteration receives them.
     is_readable: bool,
     busy_polling: BusyPolling,
-    /// Whether there was work since this flag was last cleared.
-    is_active: bool,
     /// Whether the endpoint is being polled. Stays `true` if it panics.
     is_running: bool,
     /// The connections to close when the event loop is dropped. If this is `None`, the pending packets are not sent
@@ -132,7 +129,6 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
             is_due: false,
             is_readable: false,
             busy_polling: BusyPolling::default(),
-            is_active: false,
             is_running: false,
             open_connections: None,
         }
@@ -221,11 +217,10 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
                 round = self.poll_busily(cx)?;
             }
             let Round::Done { requested, received } = round else { return Poll::Pending };
-            self.is_active = true;
             has_requested |= requested;
             may_poll_busily &= !received;
         }
-        cx.waker().wake_by_ref();
+        yield_task(cx);
         Poll::Pending
     }
 
@@ -251,20 +246,18 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
     }
 }
 
-impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> watchdog::Rescue for EventLoop<E, R, T> {
-    fn is_active(&self) -> bool {
-        self.is_active
+impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> Rescue for EventLoop<E, R, T> {
+    fn has_connections(&self) -> bool {
+        // Each connection has an idle timeout.
+        self.endpoint.timeout().is_some()
     }
 
-    fn clear_active(&mut self) {
-        self.is_active = false;
-    }
-
+    /// Receives and acknowledges packets, and handles timeouts.
     fn drive(&mut self, cx: &mut Context<'_>) {
         self.is_running = true;
         // The next poll must check everything, because this method does not set the timer, and the endpoint may now
         // wait for different events.
-        (self.is_due, self.is_active) = (true, true);
+        self.is_due = true;
         self.receiver.renew();
         self.sender.renew();
         for _ in 0..ROUNDS_MAX {

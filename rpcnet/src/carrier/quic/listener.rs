@@ -35,16 +35,16 @@ pub(crate) fn bind(addr: SocketAddr, io_threads: usize) -> Result<(SocketAddr, V
     Ok((addr, sockets.into_iter().zip(steering).map(of_thread).collect()))
 }
 
-/// The endpoint of an IO thread.
+/// The endpoint of an IO runtime.
 pub(crate) struct Listener {
     endpoint: s2n_quic::Server,
     admission: Admission,
     config: ServerConfig,
-    pub(super) socket: SocketHandle,
+    socket: SocketHandle,
 }
 
 impl Listener {
-    /// Opens the endpoint of the IO thread `index`. Its task runs on the current runtime.
+    /// Opens the endpoint of the IO runtime `index`. Its task runs on the current runtime.
     pub(crate) fn open(
         socket: Socket,
         index: usize,
@@ -66,7 +66,7 @@ impl Listener {
             socket.read_refusals();
         }
         let (frame_observer, packet_filter) = observe(windows);
-        let handshakes_max = server.limits.handshakes_in_flight_max.div_ceil(server.io_threads);
+        let handshakes_max = server.limits.handshakes_in_flight_max.div_ceil(server.io_runtimes());
         let admission = Admission::new(handshakes_max, Arc::clone(accounts));
         let recorder = Recorder {
             idle_timeout: connection.idle_timeout,
@@ -98,11 +98,17 @@ impl Listener {
         loop {
             let mut connection = self.endpoint.accept().await?;
             self.admission.handshake_done(&mut connection);
-            let (handle, settings) = (Arc::new(connection.handle()), &self.config.settings().connection);
+            let handle = self.socket.connections.add(connection.handle());
+            let settings = &self.config.settings().connection;
             // This fails if the connection is closed already.
             if let Ok(connected) = Connection::established(connection, handle, &self.socket, settings, None) {
                 return Some(connected);
             }
         }
+    }
+
+    /// Ends the endpoint, and waits until its socket is closed.
+    pub(crate) async fn close(self) {
+        self.socket.end_and_wait().await;
     }
 }

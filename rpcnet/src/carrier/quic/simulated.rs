@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 
 use turmoil::net::UdpSocket;
 
-use super::{Listener, Socket};
+use super::Socket;
 use crate::{RpcError, sys::port::not_bound};
 
 impl Socket {
@@ -18,17 +18,5 @@ impl Socket {
     pub(crate) async fn bind_simulated(addr: SocketAddr) -> Result<(SocketAddr, Self), RpcError> {
         let socket = UdpSocket::bind(addr).await.map_err(|error| not_bound(addr, error))?;
         Ok((socket.local_addr().map_err(|error| not_bound(addr, error))?, Self::Simulated(socket)))
-    }
-}
-
-impl Listener {
-    /// Ends the endpoint and closes its socket, as when the runtime of an IO thread ends.
-    pub(crate) async fn close_simulated(self, addr: SocketAddr) {
-        self.socket.end();
-        drop(self);
-        // The port becomes free when the runtime drops the aborted task, which closes the socket.
-        while UdpSocket::bind(addr).await.is_err() {
-            tokio::task::yield_now().await;
-        }
     }
 }

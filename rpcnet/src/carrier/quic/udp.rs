@@ -19,25 +19,26 @@ mod tests;
 use std::{
     io, mem,
     net::{SocketAddr, UdpSocket},
-    sync::{Arc, OnceLock, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use s2n_quic::provider::mtu;
 use s2n_quic_core::{
     endpoint::{Endpoint, Type},
     inet::{ExplicitCongestionNotification as Ecn, SocketAddress, datagram::Header},
     path::Tuple,
 };
-use tokio::task::{AbortHandle, unconstrained};
+use tokio::task::{JoinHandle, unconstrained};
 
 use super::{
     connection_id::Tag,
-    event_loop::{EventLoop, OpenConnections, Watched},
+    event_loop::{EventLoop, OpenConnections},
     settings::MTU_MAX_LOOPBACK,
 };
-use crate::config::ConnectionSettings;
+use crate::{carrier::watchdog::Watched, config::ConnectionSettings, sys::yield_task};
 use packet_sink::SocketSink;
 use receiver::Receiver;
 use sender::Sender;
@@ -76,6 +77,8 @@ pub(super) struct Provider {
     /// The maximum packet size in bytes, including the headers of IP and UDP.
     max_mtu: u16,
     busy_polling: Duration,
+    /// Whether a client serves calls on its connections.
+    is_duplex: bool,
     handle: SocketHandle,
 }
 
@@ -90,12 +93,13 @@ impl Provider {
         // The MTU of a path can only be discovered with unfragmented packets (RFC 9000, section 14).
         let max_mtu = if socket.state.may_fragment() { MTU_MIN } else { settings.max_mtu.unwrap_or(MTU_MAX_LOOPBACK) };
         let handle = SocketHandle { socket: Arc::downgrade(&socket), ..SocketHandle::default() };
-        Ok((Self { socket, role, max_mtu, busy_polling: settings.busy_polling, handle: handle.clone() }, handle))
+        let ConnectionSettings { busy_polling, is_duplex, .. } = *settings;
+        Ok((Self { socket, role, max_mtu, busy_polling, is_duplex, handle: handle.clone() }, handle))
     }
 
     /// Starts the endpoint's task. Returns its address.
     pub(super) fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
-        let Self { socket, role, max_mtu, busy_polling, handle } = self;
+        let Self { socket, role, max_mtu, busy_polling, is_duplex, handle } = self;
         let (local_addr, connections) = (socket.local_addr(), handle.connections.clone());
         endpoint.set_mtu_config(mtu_config(max_mtu)?);
         let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), socket.segments_max(), max_mtu);
@@ -111,8 +115,11 @@ impl Provider {
                     EventLoop::new(endpoint, handover::SharedReceiver::new(socket, settings, steering), sender);
                 handle.spawn(Watched::new(event_loop.on_system(connections, busy_polling)));
             }
-            _ => handle
-                .spawn(EventLoop::new(endpoint, Receiver::new(socket), sender).on_system(connections, busy_polling)),
+            _ => {
+                let event_loop = EventLoop::new(endpoint, Receiver::new(socket), sender);
+                let event_loop = event_loop.on_system(connections, busy_polling);
+                if is_duplex { handle.spawn(Watched::new(event_loop)) } else { handle.spawn(event_loop) }
+            }
         }
         Ok(SocketAddress::from(local_addr))
     }
@@ -123,27 +130,34 @@ impl Provider {
 pub(super) struct SocketHandle {
     socket: Weak<Socket>,
     pub(super) connections: OpenConnections,
-    /// The endpoint's task, once it has started.
-    task: Arc<OnceLock<AbortHandle>>,
+    /// The tasks that use the socket.
+    tasks: Arc<Mutex<Vec<JoinHandle<()>>>>,
 }
 
 impl SocketHandle {
     /// Starts the endpoint's task. It is not subject to tokio's cooperative budget, because the event loop limits its
     /// own work per poll.
     pub(super) fn spawn(&self, event_loop: impl Future<Output = ()> + Send + 'static) {
-        // This cannot fail, because each socket is opened only once.
-        let _ = self.task.set(tokio::spawn(unconstrained(event_loop)).abort_handle());
+        self.tasks.lock().push(tokio::spawn(unconstrained(event_loop)));
     }
 
-    /// Ends the endpoint's task, which closes the socket.
+    /// Ends the endpoint's tasks, which closes the socket.
     pub(super) fn end(&self) {
-        if let Some(task) = self.task.get() {
-            task.abort();
+        self.tasks.lock().iter().for_each(JoinHandle::abort);
+    }
+
+    /// Ends the endpoint's tasks, and waits until the runtime has dropped them.
+    pub(super) async fn end_and_wait(&self) {
+        self.end();
+        let tasks = mem::take(&mut *self.tasks.lock());
+        for task in tasks {
+            // The error says that the task was aborted.
+            let _ = task.await;
         }
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.socket.strong_count() > 0 || self.task.get().is_some_and(|task| !task.is_finished())
+        self.socket.strong_count() > 0 || self.tasks.lock().iter().any(|task| !task.is_finished())
     }
 
     /// Returns a handle for receiving the errors that the system reports for packets to `peer` from now on.
@@ -151,11 +165,14 @@ impl SocketHandle {
         self.socket.upgrade().map(|socket| Refusals::about(peer, &socket)).unwrap_or_default()
     }
 
-    /// Starts a task that reads the errors for all peers, until the runtime ends. A server would otherwise wake the
+    /// Starts a task that reads the errors for all peers, until the endpoint ends. A server would otherwise wake the
     /// task of each connection for every error, and read none while it has no connection.
     pub(super) fn read_refusals(&self) {
         if let Some(socket) = self.socket.upgrade() {
-            tokio::spawn(Refusals::of_all(&socket));
+            let reader = Refusals::of_all(&socket);
+            self.tasks.lock().push(tokio::spawn(async move {
+                reader.await;
+            }));
         }
     }
 
@@ -185,7 +202,7 @@ pub(super) fn header(remote: SocketAddr, local: SocketAddr, ecn: Ecn) -> Header<
 /// would wait until the network is silent.
 fn poll_yield(must_yield: &mut bool, cx: &mut Context<'_>) -> Poll<()> {
     if mem::take(must_yield) {
-        cx.waker().wake_by_ref();
+        yield_task(cx);
         return Poll::Pending;
     }
     Poll::Ready(())

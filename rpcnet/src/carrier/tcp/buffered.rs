@@ -3,65 +3,99 @@
 //! rustls reads only 4 KiB at a time, so a large message would otherwise take hundreds of system calls.
 
 use std::{
-    io, mem,
+    io::{self, IoSlice},
+    mem,
     pin::{Pin, pin},
     task::{Context, Poll, ready},
 };
 
-use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, join, split};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use super::Socket;
+use crate::sys::yield_task;
 
-/// A stream that borrows the [`spare`] buffer of its thread while it has data. It yields to other tasks after each
-/// [`BUFFER_BYTES`], so a reader can simply read until it gets `Pending`.
-struct Buffered<S> {
-    stream: S,
-    buffer: Vec<u8>,
-    position: usize,
-    /// The number of bytes that were read since the last `Pending`.
-    in_turn: usize,
+pin_project_lite::pin_project! {
+    /// A stream that borrows the [`spare`] buffer of its thread while it has data. It yields to other tasks after each
+    /// [`BUFFER_BYTES`], so a reader can simply read until it gets `Pending`.
+    struct Buffered<S> {
+        #[pin]
+        stream: S,
+        buffer: Vec<u8>,
+        position: usize,
+        // The number of bytes that were read since the last `Pending`.
+        in_turn: usize,
+    }
 }
 
 /// Adds a buffer to the reading direction of a stream.
 pub(crate) fn buffered(stream: impl AsyncRead + AsyncWrite + Send + 'static) -> Socket {
-    let (stream, writer) = split(stream);
-    Box::pin(join(Buffered { stream, buffer: Vec::new(), position: 0, in_turn: 0 }, writer))
+    Box::pin(Buffered { stream, buffer: Vec::new(), position: 0, in_turn: 0 })
 }
 
-impl<S: AsyncRead + Unpin> AsyncBufRead for Buffered<S> {
+impl<S: AsyncRead> AsyncBufRead for Buffered<S> {
     fn poll_fill_buf(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
-        let this = self.get_mut();
-        if this.position == this.buffer.len() {
+        let mut this = self.project();
+        if *this.position == this.buffer.len() {
             if this.buffer.capacity() == 0 {
-                this.buffer = spare::take();
+                *this.buffer = spare::take();
             }
             this.buffer.clear();
-            this.position = 0;
-            let read = if this.in_turn < BUFFER_BYTES {
-                pin!(this.stream.read_buf(&mut this.buffer)).poll(cx)
+            *this.position = 0;
+            let read = if *this.in_turn < BUFFER_BYTES {
+                pin!(this.stream.read_buf(this.buffer)).poll(cx)
             } else {
-                cx.waker().wake_by_ref();
+                yield_task(cx);
                 Poll::Pending
             };
             if read.is_pending() {
-                this.in_turn = 0;
-                spare::put(mem::take(&mut this.buffer));
+                *this.in_turn = 0;
+                spare::put(mem::take(this.buffer));
             }
             let length = ready!(read)?;
-            this.in_turn += length;
+            *this.in_turn += length;
             arrived::add(length);
         }
-        Poll::Ready(Ok(&this.buffer[this.position..]))
+        Poll::Ready(Ok(&this.buffer[*this.position..]))
     }
 
-    fn consume(mut self: Pin<&mut Self>, length: usize) {
-        self.position += length;
+    fn consume(self: Pin<&mut Self>, length: usize) {
+        *self.project().position += length;
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Buffered<S> {
+impl<S: AsyncRead> AsyncRead for Buffered<S> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, out: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         read_buffered(self, cx, out)
+    }
+}
+
+impl<S: AsyncWrite> AsyncWrite for Buffered<S> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.project().stream.poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match parts {
+            // `send` is a cheaper system call than `writev`, which passes through the layer for files.
+            [only] => self.poll_write(cx, only),
+            _ => self.project().stream.poll_write_vectored(cx, parts),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.project().stream.poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.project().stream.poll_shutdown(cx)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Opens the byte streams of clients.
 
-use std::{io, net::SocketAddr};
+use std::{io, net::SocketAddr, sync::Arc};
 
 use socket2::Type;
 use tokio::net::{TcpSocket, TcpStream};
@@ -10,7 +10,7 @@ use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
         Connected,
-        qmux::{self, PROTOCOL, Peer, Role},
+        qmux::{self, PROTOCOL, Peer, Rescuer, Role},
         tls::Versions,
     },
     sys::{sockets, unix},
@@ -37,8 +37,11 @@ pub(in crate::carrier) async fn connect(
         Route::Unix(path) => buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?),
         Route::Stream(open) => buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?),
     };
-    let (connected, mut driver) = qmux::start(socket, peer.clone(), Role::Client, &config.settings().connection);
-    tokio::spawn(async move { driver.run().await });
+    let settings = &config.settings().connection;
+    let (connected, task) = qmux::start(socket, peer.clone(), Role::Client, settings);
+    // A client that serves runs handlers, which may block its runtime.
+    let rescuer = settings.is_duplex.then(|| Arc::new(Rescuer::start()));
+    tokio::spawn(task.run(rescuer));
     Ok(connected)
 }
 

@@ -102,7 +102,8 @@ impl SentLists {
 
     fn add_root(&mut self) {
         if self.nodes.is_empty() {
-            self.nodes.reserve(16);
+            // Each open stream keeps its nodes, and most items have few fields.
+            self.nodes.reserve(4);
             self.nodes.push(Node::new("", NONE));
         }
     }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Serves the stream until it fails. It must stay open, because its end would end the connection.
-pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
+pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
     let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
     let (host, limits) = (&session.host, session.share.limits());
     let mut out = BytesMut::new();
@@ -46,7 +46,7 @@ pub(super) async fn serve(session: &Session, frames: &mut FrameReceiver, mut sen
             send.send(out.split().freeze()).await?;
         }
         tokio::select! {
-            frame = next_ping(frames, &mut send, pings.next_permitted()), if !ended => match frame? {
+            frame = next_ping(&mut frames, &mut send, pings.next_permitted()), if !ended => match frame? {
                 Some(Frame { kind: FrameKind::Ping, payload }) => {
                     put_frame(&mut out, FrameKind::Pong, &payload);
                     pings.record();

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The total size of the messages that the connections of one IO thread have received and sent, without frame headers
+/// The total size of the messages that some connections have received and sent, without frame headers
 /// and metadata.
 #[derive(Debug, Default)]
 #[repr(align(128))]

@@ -1,15 +1,16 @@
 //! The serving half of a session.
 //!
-//! [`streams`] accepts the streams that the caller opens, and serves each in a task: the [`control`] stream, [`lane`]s,
-//! and calls with their [own stream](own_stream). [`watch`] disconnects a caller that stalls, and [`drain`] ends the
-//! session when the server shuts down. If this end makes calls, too, [`duplex`] ends both directions together.
+//! A session is one task. [`streams`] accepts and serves the streams that the caller opens: the [`control`] stream,
+//! [`lane`]s, and calls with their [own stream](own_stream). [`watch`] disconnects a caller that stalls, and [`drain`]
+//! ends the session when the server shuts down. If this end makes calls, too, [`duplex`] ends both directions together.
 
-mod batch_size;
 mod control;
 mod drain;
 mod duplex;
+mod future_set;
 mod lane;
 mod message_bytes;
+mod outlet;
 mod own_stream;
 mod responder;
 mod response_queue;
@@ -25,7 +26,10 @@ use std::{
     time::Duration,
 };
 
-use tokio::{runtime::Handle, time::Instant};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    time::Instant,
+};
 
 #[cfg(feature = "tcp")]
 pub(crate) use drain::stop_grace;
@@ -36,7 +40,7 @@ use crate::{
     MethodKind, PeerIdentity, ServerConfig,
     call::{Origin, Reply, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
-    dispatch::{Gate, Route, Router},
+    dispatch::{ComputeSlots, Gate, Route, Router},
     limits::{Accounts, MemoryReservation, Refusal, ResponseSizes, Share},
     proto::{CloseCode, Compression, Hello, RequestHead, Status},
     reflection::internal::{CallerUsage, Registry},
@@ -44,6 +48,7 @@ use crate::{
 };
 use drain::Drain;
 use message_bytes::MessageBytes;
+use streams::Streams;
 
 /// The services and limits that all serving sessions of a program share.
 pub(crate) struct Host {
@@ -52,6 +57,10 @@ pub(crate) struct Host {
     pub(crate) accounts: Arc<Accounts>,
     /// The runtime of slow handlers, and of all tasks that handlers spawn.
     pub(crate) application: Handle,
+    /// Whether the connections run on `application` as well.
+    pub(crate) shares_runtime: bool,
+    /// The slots for compressing and decompressing, if the runtime is shared.
+    compression_slots: Option<ComputeSlots>,
     pub(crate) message_bytes: PerThread<MessageBytes>,
     /// The number of streaming calls in progress.
     pub(crate) streams: AtomicUsize,
@@ -66,8 +75,17 @@ pub(crate) struct Host {
 impl Host {
     /// Creates a host whose handlers run on the current runtime.
     pub(crate) fn new(config: &ServerConfig, router: Router, registry: Arc<Registry>, node: Arc<AtomicU64>) -> Self {
-        let (settings, application) = (config.settings(), Handle::current());
+        let settings = config.settings();
+        let application = Handle::current();
+        // A single-threaded runtime cannot pass its tasks to another thread while a handler computes.
+        let shares_runtime =
+            settings.io_threads.is_none() && application.runtime_flavor() == RuntimeFlavor::MultiThread;
+        if shares_runtime {
+            router.share_runtime(&application);
+        }
         Self {
+            shares_runtime,
+            compression_slots: shares_runtime.then(|| ComputeSlots::new(&application)),
             router: Arc::new(router),
             registry,
             accounts: Arc::new(Accounts::new(settings.limits.clone(), application.metrics().num_workers())),
@@ -82,7 +100,7 @@ impl Host {
     }
 }
 
-/// The state that the tasks of a connection share.
+/// The state that the streams and handlers of a connection share.
 pub(crate) struct Session {
     host: Arc<Host>,
     carrier: Arc<Connection>,
@@ -98,10 +116,12 @@ pub(crate) struct Session {
     response_sizes: ResponseSizes,
     /// The number of streams on which no request has started.
     unused_streams: AtomicUsize,
+    /// Whether a lane has used up its turn in the current poll of the session.
+    is_turn_over: AtomicBool,
 }
 
 impl Session {
-    /// Creates a session whose tasks run on the current thread. `identity` has the verified names of the peer.
+    /// Creates a session that runs on the current runtime. `identity` has the verified names of the peer.
     pub(crate) fn new(
         host: &Arc<Host>,
         carrier: &Arc<Connection>,
@@ -120,6 +140,7 @@ impl Session {
             duplex,
             response_sizes: ResponseSizes::default(),
             unused_streams: AtomicUsize::new(0),
+            is_turn_over: AtomicBool::new(false),
             host: Arc::clone(host),
             carrier: Arc::clone(carrier),
         })
@@ -127,18 +148,30 @@ impl Session {
 
     /// Serves calls until the connection ends, the server has shut down, or `end` completes. Then closes the
     /// connection.
-    pub(crate) async fn serve(self: &Arc<Self>, acceptor: Acceptor, end: impl Future<Output = CloseCode>) {
-        let code = tokio::select! {
-            code = streams::accept(self, acceptor) => code,
-            reason = watch::misbehaviour(self) => {
-                self.share.log(reason, "");
-                CloseCode::Stalled
+    pub(crate) async fn serve(self: &Arc<Self>, acceptor: Acceptor, end: impl Future<Output = CloseCode> + Send) {
+        let end = async {
+            tokio::select! {
+                reason = watch::misbehaviour(self) => {
+                    self.share.log(reason, "");
+                    CloseCode::Stalled
+                }
+                code = self.drained() => code,
+                code = end => code,
             }
-            code = self.drained() => code,
-            code = end => code,
         };
+        // The streams are dropped after the close, which they would otherwise precede with their resets.
+        let mut streams = Streams::new(self, acceptor, Box::pin(end));
+        let code = streams.serve().await;
         self.share.link.close(code);
         self.share.on_end();
+    }
+
+    /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
+    async fn run_compression<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.host.compression_slots {
+            Some(slots) => slots.acquire(self.share.starts()).await.run(work),
+            None => work(),
+        }
     }
 
     /// Returns the part of the [`Context`](crate::Context) that is the same for all calls on this connection.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
-use super::{Session, reserve_reply, sleep_until_some, streaming};
+use super::{Session, outlet::Outlet, reserve_reply, sleep_until_some, streaming::StreamingCall};
 use crate::{
     Context, ErrorKind, RpcError,
     carrier::{FrameReceiver, SendStream},
@@ -29,13 +29,14 @@ impl From<Reply> for CountedReply {
     }
 }
 
-/// Reads the request, runs the handler and sends its responses.
+/// Reads the request, runs the handler and sends its response. Returns a streaming call once its handler has started,
+/// because this future is several times as large as the state of an open stream.
 pub(super) async fn serve(
-    session: &Session,
+    session: &Arc<Session>,
     arrival: Arrival,
     mut frames: FrameReceiver,
     mut send: SendStream,
-) -> Result<(), RpcError> {
+) -> Result<Option<StreamingCall<'_>>, RpcError> {
     let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
     let Ok(mut stream) = MemoryReservation::of_stream(&session.share) else {
         // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that
@@ -44,10 +45,10 @@ pub(super) async fn serve(
         Reply::status(session.share.refuse_for_memory(), "").head(head.call_id).put(&mut response, &[]);
         put_frame(&mut response, FrameKind::Message, &[]);
         send.send(response.freeze()).await?;
-        return send.finish();
+        return send.finish().map(|()| None);
     };
     let is_streaming = arrival == Arrival::Streaming;
-    let _counted = is_streaming.then(|| CountGuard::begin(&session.host.streams));
+    let counted = is_streaming.then(|| CountGuard::begin(&session.host.streams));
     let open = session.open_call(send.id());
     let compression =
         if is_streaming { Compression::None } else { head.fields.take_compression(session.compression()) };
@@ -60,7 +61,7 @@ pub(super) async fn serve(
     head.fields.metadata = Bytes::new();
     let (route, metadata) = match admitted {
         Ok(admitted) => admitted,
-        Err(refusal) => return respond(session, send, head.call_id, refusal).await,
+        Err(refusal) => return respond(session, send, head.call_id, refusal).await.map(|()| None),
     };
     let deadline = session.deadline(route, &head, Instant::now());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
@@ -72,32 +73,34 @@ pub(super) async fn serve(
     };
     let (message, permit) = match read {
         Ok(read) => read,
-        Err(refusal) => return respond(session, send, head.call_id, session.finish(refusal)).await,
+        Err(refusal) => return respond(session, send, head.call_id, session.finish(refusal)).await.map(|()| None),
     };
     session.count_call(route, &head, Instant::now());
     let context = Context::new(route.name, deadline, route.cancellable, session.origin(), metadata);
     open.start(&context);
     // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.
     let stream = Arc::new(stream);
-    if is_streaming {
+    if let Some(counted) = counted {
         let handler = session.gate.start_streaming(
             route,
             (message, head.fields.encoding),
             context,
             (permit, Arc::clone(&stream)),
         );
-        return streaming::serve(session, &handler, open, frames, send).await;
+        let send = Outlet::new(session, send, &handler.responses);
+        let frames = Box::new(frames);
+        return Ok(Some(StreamingCall { session, frames, send, open, handler, _memory: stream, _counted: counted }));
     }
     let call = EncodedCall::new(route.id, message, head.fields.encoding);
     let CountedReply(reply, _memory) =
         run(session, &mut frames, (route, call, context), permit, Arc::clone(&stream)).await;
-    respond(session, send, head.call_id, session.finish(reply)).await
+    respond(session, send, head.call_id, session.finish(reply)).await.map(|()| None)
 }
 
 /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
 /// that refuses the call, and the outer one a failure of the stream.
 async fn read_request(
-    session: &Session,
+    session: &Arc<Session>,
     frames: &mut FrameReceiver,
     mut permit: CallPermit,
     deadline: Option<Instant>,
@@ -121,11 +124,12 @@ async fn read_request(
     permit.memory.wait_for_server();
     let read = match read.inspect(|message| session.message_bytes.add(message.len(), 0)) {
         Ok(message) if compression != Compression::None => {
-            // This can take milliseconds, so it does not run on the IO thread. The task owns the permit, so that its
-            // memory counts until it has ended.
+            // The task owns the permit, so that its memory counts until it has ended.
+            let owned = Arc::clone(session);
             let task = session.host.application.spawn(async move {
                 let reserve = |length: usize| permit.memory.add(length.saturating_sub(permit.memory.bytes()));
-                Ok((decompress(message, compression, bytes_max, reserve)?, permit))
+                let message = owned.run_compression(|| decompress(message, compression, bytes_max, reserve)).await?;
+                Ok((message, permit))
             });
             let Ok(read) = task.await else { return Ok(Err(Reply::dropped(false))) };
             read
@@ -155,10 +159,11 @@ async fn run(
     stream: Arc<MemoryReservation>,
 ) -> CountedReply {
     let (compression, bytes_max) = (session.compression(), session.response_bytes_max());
-    let mut task = session.gate.start_unary(route, call, context, move |reply| {
+    let handler = session.gate.prepare(route, call, context, Instant::now());
+    let handler = handler.map(move |reply| reply.bounded(bytes_max).compress(compression));
+    let mut task = session.gate.start_unary(handler, move |reply| {
         drop(stream);
-        let reply = reply.bounded(bytes_max).compress(compression);
-        // The response counts from here on, because handlers may return faster than the IO thread sends responses.
+        // The response counts from here on, because handlers may return faster than the session sends responses.
         let reply = reserve_reply(&mut permit.memory, reply.message.as_slice().len(), reply);
         CountedReply(reply, Some(permit.into_memory()))
     });

@@ -2,8 +2,11 @@
 
 use std::{
     future::poll_fn,
+    pin::pin,
     sync::{Arc, atomic::Ordering},
 };
+
+use futures::poll;
 
 use super::{Session, own_stream::send_until_last, reserve_reply, response_queue::ResponseQueue, sleep_until_some};
 use crate::{
@@ -11,7 +14,7 @@ use crate::{
     carrier::SendStream,
     dispatch::ReplyFuture,
     limits::{CallPermit, Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, STREAM_BYTES},
-    proto::{LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
+    proto::{Compression, LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
     service::Reply,
 };
 
@@ -32,28 +35,22 @@ pub(super) struct Responder {
 }
 
 impl Responder {
-    /// Creates a responder that accounts for `request_bytes` until the handler has ended.
+    /// Creates the responder of a call whose handler has started.
     pub(super) fn new(
         session: &Arc<Session>,
         queue: Arc<ResponseQueue>,
         (lane_id, call_id): (u64, u32),
-        request_bytes: usize,
-        started: bool,
+        permit: CallPermit,
     ) -> Self {
-        let (mut permit, mut queued) = (CallPermit::new(&session.share, false), None);
+        let session = Arc::clone(session);
+        Self { session, queue, lane_id, call_id, permit: Some(permit), queued: None, started: true, responded: false }
+    }
+
+    /// Records that the handler has not started, and that its request takes `request_bytes` until then.
+    pub(super) fn wait_for_start(&mut self, request_bytes: usize) {
+        self.started = false;
         if request_bytes > SMALL_MESSAGE_BYTES {
-            permit.memory = MemoryReservation::of_server(&session.share, request_bytes);
-            queued = (!started).then(|| Charge::new(&session.share, Resource::Queued, request_bytes));
-        }
-        Self {
-            session: Arc::clone(session),
-            queue,
-            lane_id,
-            call_id,
-            permit: Some(permit),
-            queued,
-            started,
-            responded: false,
+            self.queued = Some(Charge::new(&self.session.share, Resource::Queued, request_bytes));
         }
     }
 
@@ -61,20 +58,35 @@ impl Responder {
     /// response.
     pub(super) async fn run(mut self, mut handler: ReplyFuture) {
         let method_id = handler.route().id;
-        if let Some(permit) = self.permit.as_mut().filter(|_| !self.started) {
+        if !self.started {
+            let context = handler.context().clone();
             tokio::select! {
                 biased;
-                () = permit.memory.reserve(self.session.response_sizes.expected(method_id)) => {}
+                () = self.reserve_response(&mut handler) => {}
                 // If the call is abandoned, `handler` completes when it is polled below.
-                _ = abandoned(handler.context()) => {}
+                _ = abandoned(&context) => {}
             }
         }
-        (self.started, self.queued) = (true, None);
+        self.started = true;
+        self.queued = None;
         let reply = (&mut handler).await;
         // A larger response is refused, so later calls must not reserve memory for its full size.
         let bytes = reply.message.as_slice().len().min(self.session.response_bytes_max());
         self.session.response_sizes.record(method_id, bytes);
         self.respond(reply, handler.context().clone()).await;
+    }
+
+    /// Waits until there is memory for the response that the handler will probably return.
+    async fn reserve_response(&mut self, handler: &mut ReplyFuture) {
+        // The estimate includes the responses of the calls that computed before this one.
+        poll_fn(|cx| handler.poll_ready(cx)).await;
+        let Some(permit) = &mut self.permit else { return };
+        let mut reserved = pin!(permit.memory.reserve(self.session.response_sizes.expected(handler.route().id)));
+        if poll!(&mut reserved).is_pending() {
+            // The calls of other clients need not wait for this one.
+            handler.release_slot();
+            reserved.await;
+        }
     }
 
     /// Sends the response on the lane, or on a separate stream if it is large.
@@ -124,7 +136,11 @@ impl Responder {
     }
 
     async fn send_on_stream(&mut self, reply: Reply) -> Result<(SendStream, Option<MemoryReservation>), RpcError> {
-        let reply = reply.compress(self.session.compression());
+        let compression = self.session.compression();
+        let reply = match compression == Compression::None {
+            true => reply,
+            false => self.session.run_compression(|| reply.compress(compression)).await,
+        };
         // The stream takes memory even if the compressed response is tiny. This cannot fail, because more memory is
         // already reserved for the uncompressed response.
         self.resize(reply.message.as_slice().len().max(STREAM_BYTES));

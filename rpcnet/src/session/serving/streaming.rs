@@ -1,6 +1,6 @@
 //! Serves a streaming call: moves messages between its stream and its handler.
 //!
-//! The handler runs on the application runtime, and is connected only to two queues. The connection's IO thread moves
+//! The handler runs as a task of the application runtime, and is connected only to two queues. The session moves
 //! messages between the queues and the stream.
 
 use std::{
@@ -14,26 +14,33 @@ use std::{
 use futures::poll;
 use tokio::time::timeout;
 
-use super::{Session, drain::OpenStream};
+use super::{Session, drain::OpenStream, outlet::Outlet};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{BUDGET_STEP_BYTES, ByteBudget, Queue, StreamingHandler, call_cancelled},
-    carrier::{FrameReceiver, SendStream, quic::SentBuffers},
+    carrier::FrameReceiver,
     codec::copy_if_small,
     dispatch::QUEUE_BYTES_MAX,
+    lifecycle::CountGuard,
     limits::{MemoryReservation, Purpose, Share, StreamBudget, out_of_memory},
 };
 
+/// A streaming call whose handler has started.
+pub(super) struct StreamingCall<'a> {
+    pub(super) session: &'a Session,
+    pub(super) frames: Box<FrameReceiver>,
+    pub(super) send: Outlet,
+    pub(super) open: OpenStream<'a>,
+    pub(super) handler: StreamingHandler,
+    pub(super) _memory: Arc<MemoryReservation>,
+    pub(super) _counted: CountGuard<'a>,
+}
+
 /// Moves messages in both directions until the call ends.
-pub(super) async fn serve(
-    session: &Session,
-    handler: &StreamingHandler,
-    open: OpenStream<'_>,
-    mut frames: FrameReceiver,
-    mut send: SendStream,
-) -> Result<(), RpcError> {
+pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
+    let StreamingCall { session, mut frames, send, open, ref handler, .. } = call;
     let (was_stopped, error) = tokio::select! {
-        sent = send_responses(session, &mut send, &handler.responses) => match sent {
+        sent = send_responses(session, &send, &handler.responses) => match sent {
             Ok(()) => {
                 drop(frames);
                 // A shutdown must wait until the client has acknowledged the complete response.
@@ -57,18 +64,17 @@ pub(super) async fn serve(
     // when the sent responses have arrived, if there is memory for them: see `quic::workarounds`.
     let mut budget = StreamBudget::new(&session.share);
     if was_reset && budget.resize(in_transit) {
-        send.acknowledged().await;
+        poll_fn(|cx| send.poll_acknowledged(cx)).await;
     }
     Err(error)
 }
 
 /// Sends the handler's responses until the last one.
-async fn send_responses(session: &Session, send: &mut SendStream, responses: &Queue) -> Result<(), RpcError> {
+async fn send_responses(session: &Session, send: &Outlet, responses: &Queue) -> Result<(), RpcError> {
     let delivered = |before: usize, in_transit: usize| {
         session.share.progress.record(before.saturating_sub(in_transit));
         responses.set_in_transit(in_transit);
     };
-    let mut sent = SentBuffers::default();
     loop {
         let next = poll_fn(|cx| {
             let next = responses.poll_next(cx);
@@ -83,12 +89,11 @@ async fn send_responses(session: &Session, send: &mut SendStream, responses: &Qu
             return Ok(());
         };
         let frames = frames?;
-        sent.add(frames.len(), frames.len());
         send.send(frames).await?;
         session.message_bytes.add(0, responses.take_message_bytes());
         let in_transit = responses.in_transit();
         if in_transit >= BUDGET_STEP_BYTES {
-            delivered(in_transit, sent.held(send.unacknowledged()));
+            delivered(in_transit, send.held_bytes());
         }
     }
 }
@@ -99,10 +104,27 @@ async fn receive_requests(
     frames: &mut FrameReceiver,
     handler: &StreamingHandler,
 ) -> Result<Infallible, RpcError> {
-    let (share, requests) = (&session.share, &handler.requests);
+    let _remaining = RemainingRequests { share: &session.share, requests: &handler.requests };
+    // The future is boxed, because the requests of most calls end long before their responses.
+    Box::pin(read_requests(session, frames, handler)).await?;
+    // A client keeps its half of the stream open until it has the response. If it finishes its half without a reset, it
+    // still expects the response.
+    match frames.next().await? {
+        None => pending().await,
+        Some(frame) => Err(frame.kind.unexpected()),
+    }
+}
+
+/// Passes requests to the handler until their end.
+async fn read_requests(
+    session: &Session,
+    frames: &mut FrameReceiver,
+    handler: &StreamingHandler,
+) -> Result<(), RpcError> {
+    let share = &session.share;
+    let requests = &handler.requests;
     let bytes_max = share.limits().message_bytes_max;
     let mut reservation = MemoryReservation::new(share);
-    let _remaining = RemainingRequests { share, requests };
     loop {
         let room = tokio::select! {
             biased;
@@ -130,7 +152,7 @@ async fn receive_requests(
             }
             Ok(None) => {
                 requests.end(Ok(()));
-                break;
+                return Ok(());
             }
             Err(error) if matches!(error.kind(), ErrorKind::MessageTooLarge | ErrorKind::Overloaded) => {
                 reservation.release();
@@ -149,12 +171,6 @@ async fn receive_requests(
             }
             Err(error) => return Err(error),
         }
-    }
-    // A client keeps its half of the stream open until it has the response. If it finishes its half without a reset, it
-    // still expects the response.
-    match frames.next().await? {
-        None => pending().await,
-        Some(frame) => Err(frame.kind.unexpected()),
     }
 }
 

@@ -1,20 +1,21 @@
-//! Accepts the streams of a connection, and serves each in a task.
+//! Accepts the streams of a connection, and serves all of them in one task.
+//!
+//! So the streams of a connection never run at the same time, connections take turns regardless of their numbers of
+//! streams, and the responses of many handlers reach the carrier together.
 
 use std::{
-    future::pending,
-    pin::{Pin, pin},
+    future::{pending, poll_fn},
+    panic::{AssertUnwindSafe, catch_unwind},
+    pin::pin,
     sync::{Arc, atomic::Ordering},
-    task::Poll,
+    task::{self, Poll, ready},
     time::Duration,
 };
 
-use futures::poll;
-use tokio::{
-    task::{JoinSet, yield_now},
-    time::{sleep, sleep_until, timeout},
-};
+use futures::{FutureExt, future::BoxFuture, poll};
+use tokio::time::{sleep, sleep_until, timeout};
 
-use super::{Session, control, lane::Lane, own_stream};
+use super::{Session, control, future_set::FutureSet, lane::Lane, own_stream, streaming};
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::{Acceptor, FrameReceiver, SendStream, Stream},
@@ -22,88 +23,155 @@ use crate::{
     lifecycle::CountGuard,
     limits::{MemoryReservation, RateLimiter},
     proto::{CloseCode, ProtocolError, StreamKind},
+    sys::{Gather, yield_task},
 };
 
-/// Accepts streams until the connection ends or must be closed.
-pub(super) async fn accept(session: &Arc<Session>, mut acceptor: Acceptor) -> CloseCode {
-    let (share, mut streams) = (&session.share, JoinSet::<Result<(), RpcError>>::new());
-    let mut hello_timeout = pin!(sleep(session.host.hello_timeout));
-    let mut abandoned = RateLimiter::new(ABANDONED_INTERVAL, ABANDONED_BURST);
-    let mut accepted = 0_u32;
-    loop {
-        let next = async {
-            if let Some(earliest) = abandoned.next_permitted() {
-                sleep_until(earliest).await;
+/// The streams of a connection, and its other futures. Each is polled only when it was woken.
+pub(super) struct Streams<'a> {
+    session: &'a Arc<Session>,
+    futures: FutureSet<BoxFuture<'a, Event<'a>>>,
+    /// Counts the calls that the client has abandoned.
+    abandoned: RateLimiter,
+}
+
+/// The result of one of the futures.
+enum Event<'a> {
+    Accepted(Box<(Acceptor, Stream)>),
+    /// This future continues to serve the stream.
+    Continued(BoxFuture<'a, Event<'a>>),
+    StreamEnded(Result<(), RpcError>),
+    HelloDue,
+    Close(CloseCode),
+}
+
+impl<'a> Streams<'a> {
+    /// The connection must be closed when `end` completes.
+    pub(super) fn new(session: &'a Arc<Session>, acceptor: Acceptor, end: BoxFuture<'a, CloseCode>) -> Self {
+        let abandoned = RateLimiter::new(ABANDONED_INTERVAL, ABANDONED_BURST);
+        let mut streams = Self { session, futures: FutureSet::default(), abandoned };
+        streams.futures.push(Box::pin(end.map(Event::Close)));
+        streams.futures.push(Box::pin(sleep(session.host.hello_timeout).map(|()| Event::HelloDue)));
+        streams.accept_next(acceptor);
+        streams
+    }
+
+    /// Serves streams until the connection ends or must be closed.
+    pub(super) async fn serve(&mut self) -> CloseCode {
+        let session = self.session;
+        let mut responses = Gather::default();
+        poll_fn(|cx| {
+            ready!(responses.poll(session.share.has_several_calls(), cx));
+            // Only a bug in this crate can cause a panic here. The connection's state is then unreliable.
+            let polled = catch_unwind(AssertUnwindSafe(|| session.carrier.send_together(|| self.poll_woken(cx))));
+            polled.unwrap_or_else(|_| Poll::Ready(violation(session, "the server has panicked")))
+        })
+        .await
+    }
+
+    fn poll_woken(&mut self, cx: &mut task::Context<'_>) -> Poll<CloseCode> {
+        for _ in 0..POLLS_AT_ONCE {
+            let Some(key) = self.futures.next_woken(cx) else { return Poll::Pending };
+            if let Some((_, event)) = self.futures.poll(key, FutureExt::poll_unpin)
+                && let Some(code) = self.handle(event)
+            {
+                return Poll::Ready(code);
             }
-            acceptor.accept().await
-        };
-        tokio::select! {
-            // Completed tasks are removed first, since they take memory, and a client may end streams quickly.
-            biased;
-            Some(ended) = streams.join_next() => match ended {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) if error.kind() != ErrorKind::Protocol => {
-                    abandoned.record();
-                    if abandoned.is_exceeded() {
-                        share.log("client throttled: it abandons more than 1,000 calls per second", "");
-                    }
-                }
-                Ok(Err(error)) => return violation(session, &error),
-                // Only a bug in this crate can cause a panic here. The connection's state is then unreliable.
-                Err(panic) => return violation(session, &panic),
-            },
-            () = &mut hello_timeout, if session.hello.get().is_none() => {
-                // The hello may have arrived since this wait began.
-                if session.hello.get().is_none() {
-                    share.log("client disconnected: no hello frame within the handshake timeout", "");
-                    return CloseCode::HelloTimeout;
+            if self.session.is_turn_over.load(Ordering::Relaxed) {
+                self.session.is_turn_over.store(false, Ordering::Relaxed);
+                break;
+            }
+        }
+        yield_task(cx);
+        Poll::Pending
+    }
+
+    /// Returns a code if the connection must be closed.
+    fn handle(&mut self, event: Event<'a>) -> Option<CloseCode> {
+        let session = self.session;
+        match event {
+            Event::Accepted(accepted) => self.start(*accepted),
+            Event::Continued(serving) => self.futures.push(serving),
+            Event::StreamEnded(Ok(())) => {}
+            Event::StreamEnded(Err(error)) if error.kind() == ErrorKind::Protocol => {
+                return Some(violation(session, error));
+            }
+            Event::StreamEnded(Err(_)) => self.count_abandoned(),
+            Event::HelloDue if session.hello.get().is_some() => {}
+            Event::HelloDue => {
+                session.share.log("client disconnected: no hello frame within the handshake timeout", "");
+                return Some(CloseCode::HelloTimeout);
+            }
+            Event::Close(code) => return Some(code),
+        }
+        None
+    }
+
+    /// Starts serving a stream, and waiting for the next one.
+    fn start(&mut self, (acceptor, stream): (Acceptor, Stream)) {
+        let session = self.session;
+        let identified = identify(session, stream).map(|identified| match identified {
+            Ok(serving) => Event::Continued(serving),
+            Err(error) => Event::StreamEnded(Err(error)),
+        });
+        self.futures.push(Box::pin(identified));
+        self.accept_next(acceptor);
+    }
+
+    fn accept_next(&mut self, mut acceptor: Acceptor) {
+        let session = self.session;
+        let earliest = self.abandoned.next_permitted();
+        self.futures.push(Box::pin(async move {
+            if let Some(earliest) = earliest {
+                Box::pin(sleep_until(earliest)).await;
+            }
+            match acceptor.accept().await {
+                Ok(Some(stream)) => Event::Accepted(Box::new((acceptor, stream))),
+                Err(error) if error.kind() == ErrorKind::Protocol => Event::Close(violation(session, error)),
+                ended => {
+                    let reason = ended.err().map_or("closed by the client".into(), |error| error.to_string());
+                    let link = &session.share.link;
+                    tracing::debug!(peer = %link.peer_addr(), carrier = %link.carrier(), %reason, "connection ended");
+                    Event::Close(CloseCode::Done)
                 }
             }
-            next = next => {
-                let stream = match next {
-                    Ok(Some(stream)) => stream,
-                    Err(error) if error.kind() == ErrorKind::Protocol => return violation(session, &error),
-                    ended => {
-                        let reason = ended.err().map_or("closed by the client".into(), |error| error.to_string());
-                        let (peer, carrier) = (share.link.peer_addr(), share.link.carrier());
-                        tracing::debug!(%peer, %carrier, %reason, "connection ended");
-                        return CloseCode::Done;
-                    }
-                };
-                streams.spawn(serve(Arc::clone(session), stream));
-                accepted = (accepted + 1) % STREAMS_AT_ONCE;
-                if accepted == 0 {
-                    yield_now().await;
-                }
-            }
+        }));
+    }
+
+    fn count_abandoned(&mut self) {
+        self.abandoned.record();
+        if self.abandoned.is_exceeded() {
+            self.session.share.log("client throttled: it abandons more than 1,000 calls per second", "");
         }
     }
 }
 
-fn violation(session: &Session, error: &dyn std::error::Error) -> CloseCode {
+fn violation(session: &Session, error: impl std::fmt::Display) -> CloseCode {
     session.share.log("client disconnected: protocol violation: ", error);
     CloseCode::Protocol
 }
 
-/// Serves a stream until it ends. An error of the kind `Protocol` closes the connection.
+/// Reads the kind of a stream, and returns the future that serves it. An error of the kind `Protocol` closes the
+/// connection.
 ///
-/// Each kind of stream has a boxed future, because a task has the size of its largest state, and most tasks of a server
-/// are idle lanes and control streams.
-async fn serve(session: Arc<Session>, (receive, send): Stream) -> Result<(), RpcError> {
+/// Each kind has its own future, because most streams of a server are idle lanes and control streams, which are small.
+async fn identify(session: &Arc<Session>, (receive, send): Stream) -> Result<BoxFuture<'_, Event<'_>>, RpcError> {
     let mut frames = FrameReceiver::opened(receive);
     let kind = session.first_data(frames.kind()).await?;
-    let serving: Pin<Box<dyn Future<Output = _> + Send>> = match kind {
+    let arrival = match kind {
         StreamKind::Control if session.has_control_stream.swap(true, Ordering::Relaxed) => {
             return Err(ProtocolError::SecondControlStream.into());
         }
-        StreamKind::Control => Box::pin(control::serve(&session, &mut frames, send)),
+        StreamKind::Control => return Ok(Box::pin(control::serve(session, frames, send).map(Event::StreamEnded))),
         _ if session.hello.get().is_none() => return Err(ProtocolError::StreamBeforeHello.into()),
-        StreamKind::Lane => Box::pin(serve_lane(&session, frames, send)),
-        StreamKind::Call => Box::pin(own_stream::serve(&session, Arrival::Unary, frames, send)),
-        StreamKind::Streaming => Box::pin(own_stream::serve(&session, Arrival::Streaming, frames, send)),
+        StreamKind::Lane => return Ok(Box::pin(serve_lane(session, frames, send).map(Event::StreamEnded))),
+        StreamKind::Call => Arrival::Unary,
+        StreamKind::Streaming => Arrival::Streaming,
         StreamKind::Response => return Err(ProtocolError::UnknownStream { kind: kind.byte() }.into()),
     };
-    serving.await
+    Ok(Box::pin(own_stream::serve(session, arrival, frames, send).map(|served| match served {
+        Ok(Some(call)) => Event::Continued(Box::pin(streaming::serve(call).map(Event::StreamEnded))),
+        ended => Event::StreamEnded(ended.map(drop)),
+    })))
 }
 
 fn serve_lane(
@@ -141,6 +209,12 @@ fn serve_lane(
 }
 
 impl Session {
+    /// Lets other tasks run. The current stream continues after the other woken streams of this connection.
+    pub(super) fn end_turn(&self, cx: &task::Context<'_>) {
+        self.is_turn_over.store(true, Ordering::Relaxed);
+        cx.waker().wake_by_ref();
+    }
+
     /// Waits for the first data on a stream that a client has opened. If nothing arrives within the stall timeout, the
     /// client is disconnected.
     pub(super) async fn first_data<T>(&self, first: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
@@ -168,10 +242,9 @@ impl Session {
     }
 }
 
-/// The number of streams that a connection accepts before the other tasks of its thread run. One packet can open
-/// hundreds of streams, and the tasks of other clients would wait behind theirs (`benches/attacks`,
-/// `reopened-streams`).
-const STREAMS_AT_ONCE: u32 = 8;
+/// The number of polls of a connection's futures before other tasks run. One packet can open hundreds of streams, and
+/// other clients would wait behind them (`benches/attacks`, `reopened-streams`).
+const POLLS_AT_ONCE: usize = 32;
 
 /// The number of calls with their own streams that a client may abandon at once. Afterwards, it may abandon one
 /// call per [`ABANDONED_INTERVAL`]. Starting such a call costs the server more than the client (compare CVE-2023-44487,

@@ -71,9 +71,9 @@ pub async fn over_proxy(idle: Duration) -> (Table<Client>, BlackHole) {
     (started.connect(target, ClientConfig::development().with_idle_timeout(idle)).await, proxy)
 }
 
-/// Starts a server whose handlers run on a different runtime than the client.
+/// Starts a server with an IO thread, whose handlers run on a different runtime than the client.
 pub async fn served_on(handlers: &tokio::runtime::Runtime) -> Table<Client> {
-    let started = start_on(handlers.handle(), Way::new(), |config| config, true).await;
+    let started = start_on(handlers.handle(), Way::new(), |config| config.with_io_threads(1), true).await;
     let target = started.way.target(&started.listener);
     started.connect(target, ClientConfig::development()).await
 }

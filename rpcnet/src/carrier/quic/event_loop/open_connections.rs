@@ -1,4 +1,4 @@
-//! Closes a client's connections when their runtime shuts down.
+//! Closes an endpoint's connections when their runtime shuts down.
 
 use std::sync::{Arc, Weak};
 
@@ -7,7 +7,7 @@ use s2n_quic::connection::Handle;
 
 use crate::{carrier::quic, proto::CloseCode};
 
-/// The open connections of a client's endpoint, which are closed when the endpoint's task is dropped.
+/// The open connections of an endpoint, which are closed when the endpoint's task is dropped.
 ///
 /// A runtime drops its tasks when it ends. Without a close frame, the server would keep the connections until the idle
 /// timeout.
@@ -19,7 +19,9 @@ impl OpenConnections {
     pub(in crate::carrier::quic) fn add(&self, handle: Handle) -> Arc<Handle> {
         let handle = Arc::new(handle);
         let mut handles = self.0.lock();
-        handles.retain(|handle| handle.strong_count() > 0);
+        if handles.len() == handles.capacity() {
+            handles.retain(|handle| handle.strong_count() > 0);
+        }
         handles.push(Arc::downgrade(&handle));
         handle
     }

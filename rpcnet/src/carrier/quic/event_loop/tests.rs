@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{watchdog::Rescue as _, *};
+use super::*;
 
 /// An endpoint that records when it is polled. Each command sets its timeout.
 struct ScriptedEndpoint {

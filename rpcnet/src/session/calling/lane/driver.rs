@@ -3,16 +3,13 @@
 use std::{
     future::Future,
     mem,
-    pin::{Pin, pin},
+    pin::Pin,
     sync::Arc,
     task::{self, Poll, ready},
 };
 
 use bytes::Bytes;
-use tokio::{
-    task::yield_now,
-    time::{Instant, Sleep, sleep_until},
-};
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{Exchange, Lane, tasks_dropped};
 use crate::{
@@ -21,6 +18,7 @@ use crate::{
     carrier::{Path, ReceiveStream, SendStream},
     proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, StreamKind, read_load},
     session::calling::{load_reports::LoadReports, permits::draining_error},
+    sys::{Gather, yield_task},
 };
 
 pub(crate) struct Driver {
@@ -49,7 +47,12 @@ impl Driver {
 
     /// Runs until the lane fails or the server ends it. All calls of the lane have ended when this method returns.
     pub(crate) async fn run(&mut self) -> RpcError {
-        let error = std::future::poll_fn(|cx| self.poll_drive(cx)).await;
+        let mut requests = Gather::default();
+        let drive = std::future::poll_fn(|cx| {
+            ready!(requests.poll(self.exchange.has_several_calls, cx));
+            self.poll_drive(cx)
+        });
+        let error = drive.await;
         self.lane.close(&error);
         error
     }
@@ -159,7 +162,10 @@ impl Driver {
                 }
                 self.unsent = mem::take(&mut self.exchange.batch).freeze();
             }
-            ready!(self.send.poll_send(&mut self.unsent, cx))?;
+            match self.exchange.has_several_calls {
+                true => ready!(self.send.poll_send(&mut self.unsent, cx))?,
+                false => ready!(self.send.poll_send_now(&mut self.unsent, cx))?,
+            }
             sent = true;
         }
     }
@@ -186,12 +192,6 @@ impl Drop for Driver {
         // If the runtime has dropped the task, callers must not wait for it.
         self.lane.close(&tasks_dropped());
     }
-}
-
-/// Schedules the current task after the tasks that are ready now, and after the runtime has checked for packets.
-fn yield_task(cx: &mut task::Context<'_>) {
-    // The first poll of `yield_now` schedules the task.
-    let _ = pin!(yield_now()).poll(cx);
 }
 
 /// The maximum number of frames to read before callers can run.

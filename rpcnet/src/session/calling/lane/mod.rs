@@ -172,6 +172,7 @@ impl Lane {
         if !state_ref.driver.as_ref().is_some_and(|driver| driver.will_wake(cx.waker())) {
             state_ref.driver = Some(cx.waker().clone());
         }
+        exchange.has_several_calls = state_ref.pending.has_several();
         exchange.next_due = state_ref.pending.next_due();
         let freed = state_ref.pending.take_freed();
         drop(state);
@@ -344,6 +345,8 @@ pub(crate) struct Exchange {
     pub(crate) is_deferred: bool,
     /// How many more times the lane may hold back a small amount of data.
     deferrals_left: u8,
+    /// Output: whether other callers may add requests soon, which can share a packet with this batch.
+    pub(crate) has_several_calls: bool,
     /// Output: the time at which the next call expires.
     pub(crate) next_due: Option<Instant>,
     /// A buffer for wakers. It is kept here so that its memory is reused.

@@ -218,6 +218,11 @@ impl Pending {
         }
     }
 
+    /// Returns whether more than one id is in use.
+    pub(crate) fn has_several(&self) -> bool {
+        self.slots.len() - self.free.len() > 1
+    }
+
     /// Returns the time at which [`Pending::expire`] must be called next.
     pub(crate) fn next_due(&self) -> Option<Instant> {
         self.earliest

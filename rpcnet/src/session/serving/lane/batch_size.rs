@@ -1,4 +1,4 @@
-//! Decides whether a [lane](super::lane) sends its responses at the end of a turn, or first serves more requests.
+//! Decides whether a [lane](super) sends its responses at the end of a turn, or first serves more requests.
 //!
 //! A turn has room for only five calls with ten structs each, and sending a batch costs both sides as much as one or
 //! two of them. But the client must get responses early enough to work while the server does. So a batch ends once it

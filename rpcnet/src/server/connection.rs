@@ -1,0 +1,42 @@
+//! Serves one connection of any carrier.
+
+use std::sync::Arc;
+
+use super::{ServerShared, certificates, peers::Reverse};
+use crate::{
+    PeerIdentity,
+    carrier::{Connected, tls::ClientCertificate},
+    limits::Link,
+    proto::CloseCode,
+    session::serving::Session,
+};
+
+/// Serves a connection until either end closes it. `identity` is that of a client without a certificate.
+pub(super) async fn serve(
+    (connection, mut acceptor): Connected,
+    identity: Option<PeerIdentity>,
+    shared: Arc<ServerShared>,
+) {
+    let (accounts, counted) = (&shared.host.accounts, shared.life().open_connection());
+    if counted.number() > accounts.limits.max_connections {
+        // Several threads may each have admitted a client when there was room for only one more.
+        accounts.refuse_connection(connection.peer_addr());
+        return connection.close(CloseCode::Done);
+    }
+    let certificate = ClientCertificate::new(&shared.config, connection.take_certificates());
+    let identity = certificate.as_ref().map(|client| client.identity.clone()).or(identity);
+    let calls_clients = shared.config.settings().connection.is_duplex;
+    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone()));
+    let session = Session::new(&shared.host, &connection, identity, reverse.as_ref().map(Reverse::duplex));
+    let aged = certificates::replace_when_old(&shared, &session, connection.peer_addr(), certificate.as_ref());
+    let Some(reverse) = reverse else { return session.serve(acceptor, aged).await };
+    let requests = acceptor.split_off();
+    let end = async {
+        tokio::select! {
+            code = aged => code,
+            code = reverse.run(&session, (Arc::clone(&connection), acceptor)) => code,
+        }
+    };
+    // The future is boxed, so that the connections of other servers stay small.
+    Box::pin(session.serve(requests, end)).await;
+}

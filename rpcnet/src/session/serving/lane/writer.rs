@@ -1,0 +1,191 @@
+//! Passes the responses of a lane to the carrier in batches, and accounts for their memory until they have arrived.
+
+use std::{
+    mem,
+    task::{self, Poll, ready},
+};
+
+use bytes::Bytes;
+
+use super::{BATCH_BYTES_MAX, UNCOUNTED_BYTES_MAX, free_if_large};
+use crate::{
+    RpcError,
+    carrier::{SendStream, quic::SentBuffers},
+    limits::{CallPermit, MemoryReservation, Resource},
+    proto::{FrameBuffer, put_load},
+    service::Reply,
+    session::serving::{Session, response_queue::CompletedCalls},
+};
+
+/// The sending half of a lane.
+pub(super) struct Writer<'a> {
+    session: &'a Session,
+    send: SendStream,
+    /// Responses of the current batch.
+    out: FrameBuffer,
+    /// The part of the last batch that the carrier has not accepted yet.
+    unsent: Bytes,
+    /// The permits of calls whose responses have not been passed to the carrier yet.
+    permits: Vec<CallPermit>,
+    /// The bytes of messages that have not been added to the server's total yet.
+    message_bytes: usize,
+    /// The batches that were passed to the carrier.
+    sent: SentBuffers,
+    /// The number of bytes that have been passed to the carrier but not acknowledged, as of the last check.
+    in_transit: usize,
+    /// The memory reserved for response bytes that are unsent or in transit, if there are many.
+    reservation: MemoryReservation,
+    load_report: LoadReport,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LoadReport {
+    /// The client has not asked for load reports.
+    Unwanted,
+    Sent,
+    /// A call has ended since the last report.
+    Due,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(session: &'a Session, send: SendStream) -> Self {
+        let wants_load_reports = session.hello.get().is_some_and(|hello| hello.wants_load_reports());
+        Self {
+            session,
+            send,
+            out: FrameBuffer::default(),
+            unsent: Bytes::new(),
+            permits: Vec::new(),
+            message_bytes: 0,
+            sent: SentBuffers::default(),
+            in_transit: 0,
+            reservation: MemoryReservation::new(&session.share),
+            load_report: if wants_load_reports { LoadReport::Sent } else { LoadReport::Unwanted },
+        }
+    }
+
+    pub(super) fn stream_id(&self) -> u64 {
+        self.send.id()
+    }
+
+    /// Returns the size of the current batch.
+    pub(super) fn batch_bytes(&self) -> usize {
+        self.out.len()
+    }
+
+    /// Returns the size at which a batch is full. A client that has used up its share of the memory gets smaller ones.
+    pub(super) fn batch_bytes_max(&self) -> usize {
+        let is_short_of_memory = self.reservation.bytes() > 0 && !self.session.share.has_room();
+        if is_short_of_memory { UNCOUNTED_BYTES_MAX } else { BATCH_BYTES_MAX }
+    }
+
+    /// Returns the size of the messages that were added since the last call of this method.
+    pub(super) fn take_message_bytes(&mut self) -> usize {
+        mem::take(&mut self.message_bytes)
+    }
+
+    /// Adds a response to the batch.
+    #[inline]
+    pub(super) fn put(&mut self, call_id: u32, reply: &Reply) {
+        let message = reply.message.as_slice();
+        self.message_bytes += message.len();
+        reply.head(call_id).put(self.out.end(), message);
+    }
+
+    /// Keeps the permit of a call until the carrier has its response.
+    pub(super) fn keep_until_sent(&mut self, permit: CallPermit) {
+        self.permits.push(permit);
+    }
+
+    /// Moves the responses and permits of calls to the batch.
+    pub(super) fn put_completed(&mut self, completed: &mut CompletedCalls) {
+        if !completed.frames.is_empty() {
+            self.out.end().extend_from_slice(&completed.frames);
+            completed.frames.clear();
+        }
+        self.message_bytes += mem::take(&mut completed.message_bytes);
+        self.permits.append(&mut completed.permits);
+        if self.load_report == LoadReport::Sent && !completed.call_ids.is_empty() {
+            self.load_report = LoadReport::Due;
+        }
+    }
+
+    /// Passes all responses to the carrier. Returns `Pending` while the carrier accepts no more data.
+    pub(super) fn poll_flush(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), RpcError>> {
+        loop {
+            if self.unsent.is_empty() {
+                self.put_load_report();
+                if self.out.is_empty() {
+                    self.release_sent(cx);
+                    return Poll::Ready(Ok(()));
+                }
+                let batch = self.out.take();
+                self.sent.add(batch.len(), batch.capacity());
+                self.unsent = batch.freeze();
+            }
+            ready!(self.poll_room(cx));
+            let bytes = self.unsent.len();
+            ready!(self.send.poll_send(&mut self.unsent, cx))?;
+            self.in_transit += bytes;
+        }
+    }
+
+    /// Adds the number of calls of other connections to a batch, if the client wants to know it.
+    fn put_load_report(&mut self) {
+        match self.load_report {
+            LoadReport::Unwanted => return,
+            LoadReport::Sent if self.out.is_empty() => return,
+            LoadReport::Sent | LoadReport::Due => self.load_report = LoadReport::Sent,
+        }
+        // The result is approximate, because the counters may change while they are read.
+        let calls = self.session.share.usage(Resource::Calls);
+        let others = calls.server.saturating_sub(calls.connection);
+        put_load(self.out.end(), u32::try_from(others).unwrap_or(u32::MAX));
+    }
+
+    /// Releases the permits of the responses that the carrier has, and the memory of the acknowledged ones.
+    fn release_sent(&mut self, cx: &mut task::Context<'_>) {
+        self.permits.clear();
+        free_if_large(&mut self.permits);
+        if self.in_transit >= self.session.uncounted_bytes_max() || self.reservation.bytes() > 0 {
+            let bytes = self.send.unacknowledged();
+            self.note_in_transit(bytes);
+        }
+        if self.reservation.bytes() > 0 && self.send.poll_acknowledged(cx).is_ready() {
+            self.note_in_transit(0);
+        }
+    }
+
+    /// Waits while the client's unacknowledged responses exceed its share of the server's memory. A lane without
+    /// unacknowledged bytes may always send.
+    fn poll_room(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        if self.in_transit < self.session.uncounted_bytes_max() {
+            return Poll::Ready(());
+        }
+        let bytes = self.send.unacknowledged();
+        self.note_in_transit(bytes);
+        if self.in_transit > 0 && !self.session.share.has_room_to_send() {
+            ready!(self.send.poll_acknowledged(cx));
+            self.note_in_transit(0);
+        }
+        Poll::Ready(())
+    }
+
+    /// Records how many of the bytes passed to the carrier are still unacknowledged.
+    fn note_in_transit(&mut self, bytes: usize) {
+        self.session.share.progress.record(self.in_transit.saturating_sub(bytes));
+        self.in_transit = bytes;
+        let held = self.sent.held(bytes + self.unsent.len());
+        self.reservation.force(if held < self.session.uncounted_bytes_max() { 0 } else { held });
+    }
+
+    /// Frees the buffer for batches if it is empty and large.
+    pub(super) fn free_buffer(&mut self) {
+        self.out.free(self.session.uncounted_bytes_max());
+    }
+
+    /// Ends the stream, and waits until the client has acknowledged all responses or the connection is lost.
+    pub(super) async fn close(&mut self) {
+        self.send.close().await;
+    }
+}

@@ -1,0 +1,294 @@
+//! Servers whose connections share a multi-threaded runtime with their handlers.
+
+use std::{
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use rpcnet::{Client, ClientConfig, ErrorKind, Executed, RpcError, Server, ServerBuilder, ServerConfig};
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::Semaphore,
+    task::{JoinSet, coop::consume_budget},
+};
+
+use crate::common::{
+    self, Event, ProbeClient, TEST_TIMEOUT,
+    carriers::{Way, on_each},
+    development,
+    proxy::Proxy,
+};
+
+/// A runtime that can be dropped by a task of another one.
+struct Application(Option<Runtime>);
+
+impl Application {
+    fn with_workers(workers: usize) -> Self {
+        let runtime =
+            Builder::new_multi_thread().worker_threads(workers).thread_name("application").enable_all().build();
+        Self(Some(runtime.expect("a runtime")))
+    }
+
+    async fn run<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> T {
+        self.0.as_ref().expect("not dropped").spawn(future).await.expect("no panic")
+    }
+
+    async fn start(&self, server: ServerBuilder) -> Server {
+        self.run(server.start()).await.expect("a free port")
+    }
+}
+
+impl Drop for Application {
+    fn drop(&mut self) {
+        self.0.take().expect("dropped once").shutdown_background();
+    }
+}
+
+/// A place at which threads block until the test lets them pass.
+#[derive(Clone)]
+struct Barrier {
+    /// Gets a permit for each thread that arrives.
+    arrived: Arc<Semaphore>,
+    passes: Arc<Mutex<mpsc::Receiver<()>>>,
+    pass: mpsc::Sender<()>,
+}
+
+impl Barrier {
+    fn new() -> Self {
+        let (pass, passes) = mpsc::channel();
+        Self { arrived: Arc::new(Semaphore::new(0)), passes: Arc::new(Mutex::new(passes)), pass }
+    }
+
+    fn block(&self) {
+        self.arrived.add_permits(1);
+        self.passes.lock().recv_timeout(TEST_TIMEOUT).expect("the test lets the thread pass");
+    }
+
+    async fn wait_for(&self, threads: u32) {
+        self.arrived.acquire_many(threads).await.expect("never closed").forget();
+    }
+
+    fn let_pass(&self, threads: usize) {
+        (0..threads).for_each(|_| self.pass.send(()).expect("the receiver lives"));
+    }
+}
+
+/// Returns a server whose method `compute` blocks at `barrier`.
+fn computing_server(barrier: &Barrier) -> ServerBuilder {
+    let barrier = barrier.clone();
+    let compute = move |_| {
+        barrier.block();
+        async { Ok(thread::current().name().unwrap_or_default().to_owned()) }
+    };
+    let server = Server::builder(development().build().expect("valid"));
+    server.register("compute", compute).register("echo", async |bytes| Ok(bytes))
+}
+
+#[tokio::test]
+async fn server_answers_while_handlers_compute_on_all_workers() {
+    const WORKERS: usize = 2;
+    const CALLS: usize = 5;
+    let application = Application::with_workers(WORKERS);
+    let barrier = Barrier::new();
+    let server = application.start(computing_server(&barrier)).await;
+    let client = common::raw_client(&server).await;
+    let mut calls = JoinSet::new();
+    for _ in 0..CALLS {
+        let client = client.clone();
+        calls.spawn(async move { client.call("compute", "").await });
+    }
+    barrier.wait_for(WORKERS as u32).await;
+    common::until("all calls have arrived", || server.calls_in_flight() == CALLS).await;
+
+    let newcomer = common::raw_client(&server).await;
+    assert_eq!(newcomer.call("echo", "abc").await.expect("a response"), "abc");
+    assert_eq!(barrier.arrived.available_permits(), 0, "only as many handlers compute as there are workers");
+
+    barrier.let_pass(CALLS);
+    for thread in calls.join_all().await {
+        assert_eq!(thread.expect("a response"), "application");
+    }
+}
+
+#[tokio::test]
+async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
+    const COMPUTING: Duration = Duration::from_millis(200);
+    let application = Application::with_workers(1);
+    let barrier = Barrier::new();
+    let server = application.start(computing_server(&barrier)).await;
+    let client = common::raw_client(&server).await;
+    let call = tokio::spawn(async move { client.call("compute", "").await });
+    barrier.wait_for(1).await;
+    let compute = async {
+        tokio::time::sleep(COMPUTING).await;
+        barrier.let_pass(1);
+    };
+    let monitor = server.monitor();
+    let (delay, ()) = tokio::join!(biased; monitor.measure_scheduling_delay(), compute);
+    assert!(delay >= COMPUTING, "{delay:?}");
+    call.await.expect("no panic").expect("a response");
+}
+
+#[tokio::test]
+async fn call_that_expires_while_others_compute_never_runs() {
+    let application = Application::with_workers(1);
+    let barrier = Barrier::new();
+    let server = application.start(computing_server(&barrier)).await;
+    let client = common::raw_client(&server).await;
+    let caller = client.clone();
+    let first = tokio::spawn(async move { caller.call("compute", "").await });
+    barrier.wait_for(1).await;
+
+    let error = client.call_with_timeout("compute", "", Duration::from_millis(500)).await.expect_err("too late");
+    assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+    assert_ne!(error.executed(), Executed::Yes);
+    common::until("the call has ended", || server.calls_in_flight() == 1).await;
+
+    barrier.let_pass(1);
+    first.await.expect("no panic").expect("a response");
+    assert_eq!(barrier.arrived.available_permits(), 0);
+}
+
+#[tokio::test]
+async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
+    let application = Application::with_workers(1);
+    let spin = async |_| -> Result<&str, RpcError> {
+        loop {
+            consume_budget().await;
+        }
+    };
+    let server = application.start(Server::builder(development().build().expect("valid")).register("spin", spin)).await;
+    let client = common::raw_client(&server).await;
+    let error = client.call_with_timeout("spin", "", Duration::from_millis(200)).await.expect_err("it never ends");
+    assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+    common::until("the handler is dropped", || server.calls_in_flight() == 0).await;
+}
+
+#[tokio::test]
+async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() {
+    const LARGE: usize = 80_000;
+    const CALLS: usize = 10;
+    let application = Application::with_workers(1);
+    let barrier = Barrier::new();
+    let blocking = barrier.clone();
+    let fetch = move |_| {
+        blocking.block();
+        async { Ok(vec![7_u8; LARGE]) }
+    };
+    // There is memory for three responses.
+    let config = development().with_max_message_size(100_000).with_max_memory_for_messages(300_000);
+    let server = application.start(Server::builder(config.build().expect("valid")).register("fetch", fetch)).await;
+    let proxy = Proxy::to(server.local_addr());
+    let client = common::raw_client_over(&proxy, common::relaxed_client()).await;
+    let mut calls = JoinSet::new();
+    for _ in 0..CALLS {
+        let client = client.clone();
+        calls.spawn(async move { client.call("fetch", "").await });
+    }
+    common::until("all calls have arrived", || server.calls_in_flight() == CALLS).await;
+
+    proxy.swallow(true);
+    barrier.let_pass(CALLS);
+    common::until("a response waits", || server.monitor().load().memory_for_messages >= LARGE).await;
+    // In this time, the other handlers would run if they did not wait for memory.
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    proxy.swallow(false);
+    for response in calls.join_all().await {
+        assert_eq!(response.expect("no response is discarded").len(), LARGE);
+    }
+}
+
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Calls a method that returns after another task has blocked the server's only worker for two idle timeouts.
+async fn call_while_blocked(client: &Client, barrier: &Barrier) {
+    let unblock = async {
+        barrier.wait_for(1).await;
+        tokio::time::sleep(2 * IDLE_TIMEOUT).await;
+        barrier.let_pass(1);
+    };
+    let (response, ()) = tokio::join!(client.call("block", ""), unblock);
+    assert_eq!(response.expect("the connection stays open"), "done");
+}
+
+fn blocked_server(config: ServerConfig, barrier: &Barrier) -> ServerBuilder {
+    let barrier = barrier.clone();
+    Server::builder(config).register("block", move |_| {
+        let barrier = barrier.clone();
+        async move { Ok(tokio::spawn(async move { barrier.block() }).await.map_or("panicked", |()| "done")) }
+    })
+}
+
+fn impatient_client() -> ClientConfig {
+    ClientConfig::development().with_idle_timeout(IDLE_TIMEOUT).build().expect("valid")
+}
+
+#[test]
+fn connection_stays_open_while_other_tasks_block_all_workers() {
+    on_each(async || {
+        let way = Way::new();
+        let application = Application::with_workers(1);
+        let barrier = Barrier::new();
+        let config = way.configure(development()).build().expect("valid");
+        let server = Arc::new(application.start(blocked_server(config, &barrier)).await);
+        let client = Client::connect(way.target(&server), impatient_client()).await.expect("a server");
+        call_while_blocked(&client, &barrier).await;
+    });
+}
+
+#[test]
+fn connection_of_a_serving_client_stays_open_while_its_workers_are_blocked() {
+    on_each(async || {
+        let way = Way::new();
+        let config = way.configure(development()).with_calls_to_clients(true).build().expect("valid");
+        let hub = Arc::new(Server::builder(config).start().await.expect("a free port"));
+        let application = Application::with_workers(1);
+        let barrier = Barrier::new();
+        let config = ServerConfig::without_port().build().expect("valid");
+        let device = Arc::new(application.start(blocked_server(config, &barrier)).await);
+        let (connecting, target) = (Arc::clone(&device), way.target(&hub));
+        let connected = application.run(async move { connecting.connect(target, impatient_client()).await }).await;
+        let _client = connected.expect("a hub");
+        let peer = hub.wait_for_peer(|_| true).await.expect("the device");
+        call_while_blocked(&peer.client, &barrier).await;
+    });
+}
+
+#[test]
+fn server_ends_with_its_runtime_and_closes_its_connections() {
+    on_each(async || {
+        let way = Way::new();
+        let application = Application::with_workers(1);
+        let (service, mut observer) = common::probe();
+        let config = way.configure(development()).build().expect("valid");
+        let server = Arc::new(application.start(Server::builder(config).service(service)).await);
+        let client = Client::connect(way.target(&server), common::relaxed_client().build().expect("valid")).await;
+        let call = tokio::spawn(ProbeClient::new(client.expect("a server")).wait());
+        observer.expect(Event::Started).await;
+        drop(application);
+        observer.expect(Event::Dropped).await;
+        let error = common::rpc(call.await.expect("no panic"));
+        assert!(matches!(error.kind(), ErrorKind::Connection | ErrorKind::Internal), "{error}");
+        assert_ne!(error.executed(), Executed::No, "{error}");
+        server.stopped().await;
+    });
+}
+
+#[cfg(feature = "tcp")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stopped_server_leaves_no_socket_and_no_task_on_the_runtime() {
+    let addr = common::own_addr();
+    let config = development().with_bind_addr(addr).with_tcp_fallback(true).with_calls_to_clients(true);
+    let (server, _, client) = common::serve(config).await;
+    let target = format!("tcp://{}", server.local_addr());
+    let over_tcp =
+        Client::connect(target, ClientConfig::development().build().expect("valid")).await.expect("a server");
+    server.shutdown_now().await;
+    std::net::UdpSocket::bind(server.local_addr()).expect("the UDP port is free");
+    std::net::TcpStream::connect(server.local_addr()).expect_err("nothing listens");
+    drop((server, client, over_tcp));
+    let runtime = tokio::runtime::Handle::current().metrics();
+    common::until("all tasks have ended", || runtime.num_alive_tasks() == 0).await;
+}
