@@ -16,6 +16,8 @@ fn main() {
         .method(method("document", "Document", "crate::records::Document", "crate::records::Document").build())
         .method(method("embedding", "Embedding", "crate::records::Embedding", "crate::records::Embedding").build())
         .method(method("ticks", "Ticks", SIZE, "crate::records::Tick").server_streaming().build())
+        .method(method("find", "Find", "crate::service::Query", "crate::service::Page").build())
+        .method(method("tokens", "Tokens", "crate::service::Pace", "crate::service::Token").server_streaming().build())
         .build();
     Builder::new().compile(&[service]);
     #[cfg(feature = "more-peers")]

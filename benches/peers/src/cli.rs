@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 
+use crate::placement::Placement;
 use crate::systems::SystemName;
 
 /// Compares rpcnet with tonic and tarpc on this machine.
@@ -37,6 +38,15 @@ pub(crate) struct Options {
     /// Connects server and client by a veth pair with an MTU of 1,500 bytes, instead of loopback. Needs root.
     #[arg(long)]
     pub(crate) veth: bool,
+    /// The cores of the server and the client.
+    #[arg(long, default_value_t = Placement::Apart)]
+    pub(crate) placement: Placement,
+    /// The tokio runtime of both processes. `#[tokio::main]` is multi-threaded.
+    #[arg(long, default_value_t = Flavor::Multi)]
+    pub(crate) runtime: Flavor,
+    /// Also counts the system calls of servers in the part `service`, which slows them down. Needs perf and root.
+    #[arg(long)]
+    pub(crate) system_calls: bool,
     /// Compares rpcnet with the version in another build of this program, instead of with other systems.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["growth", "parts", "systems", "plot"])]
     pub(crate) baseline: Option<PathBuf>,
@@ -72,12 +82,12 @@ pub(crate) struct Options {
 /// A part of the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
+    /// Handlers that wait for Redis or another service, and streams of tokens. Needs `redis-server`.
+    Service,
     /// Echo calls with each payload size and each number of calls in flight.
     Grid,
     /// Lists of structs, a nested document, a list of numbers, and a stream of small structs.
     Records,
-    /// One call at a time, with client and server on separate cores.
-    Apart,
     /// CPU-bound handlers, with one and two server threads.
     Compute,
     /// Payloads of 1 KiB and 16 KiB with the packet size of Ethernet.
@@ -88,7 +98,7 @@ pub(crate) enum Part {
     Large,
     /// Small calls with background traffic of large messages on the same connection.
     Mixed,
-    /// Server memory per idle connection.
+    /// Memory per idle connection and per open stream.
     Idle,
     /// Small calls with and without an interceptor, metrics and spans on the server. Only measured if `--parts`
     /// contains it.
@@ -98,9 +108,9 @@ pub(crate) enum Part {
 impl Part {
     /// The parts of a run without `--parts`.
     const DEFAULT: [Self; 9] = [
+        Self::Service,
         Self::Grid,
         Self::Records,
-        Self::Apart,
         Self::Compute,
         Self::Mtu,
         Self::Stream,
@@ -189,6 +199,10 @@ pub(crate) enum Work {
     Embedding,
     /// The server returns an endless stream of small structs.
     Ticks,
+    /// The handler waits for its backend, and returns a page of articles.
+    Find,
+    /// The server returns an endless stream of tokens, with pauses between them.
+    Tokens,
 }
 
 /// The layers around a server's handlers. Each layer does the same work in all systems.
@@ -210,6 +224,15 @@ pub(crate) struct ServeArgs {
     /// Options that all child processes share.
     #[command(flatten)]
     pub(crate) common: CommonArgs,
+    /// The Redis server that the handler queries.
+    #[arg(long)]
+    pub(crate) redis: Option<SocketAddr>,
+    /// The server to which the handler passes its calls.
+    #[arg(long)]
+    pub(crate) next: Option<SocketAddr>,
+    /// The workers among which the handler balances its calls.
+    #[arg(long)]
+    pub(crate) worker: Vec<SocketAddr>,
 }
 
 /// Options of a client process that generates load.
@@ -233,6 +256,15 @@ pub(crate) struct LoadArgs {
     /// The number of orders, sections or numbers in a typed message.
     #[arg(long, default_value_t = 0)]
     pub(crate) records: usize,
+    /// The average pause between two calls of a caller, or two tokens of a stream.
+    #[arg(long, default_value_t = 0)]
+    pub(crate) pause_ms: u64,
+    /// The process ids of the servers behind the first one. Their work counts as the server's.
+    #[arg(long)]
+    pub(crate) backend_pid: Vec<u32>,
+    /// Counts the system calls of the servers.
+    #[arg(long)]
+    pub(crate) system_calls: bool,
     /// The duration of the warm-up in seconds.
     #[arg(long, value_parser = seconds)]
     pub(crate) warm_up: Duration,
@@ -253,6 +285,9 @@ pub(crate) struct HoldArgs {
     /// The number of connections.
     #[arg(long)]
     pub(crate) connections: usize,
+    /// The number of streams whose memory is measured instead of that of the connections.
+    #[arg(long)]
+    pub(crate) streams: Option<usize>,
 }
 
 /// The server process that a client connects to.
@@ -286,7 +321,7 @@ macro_rules! display {
         }
     )*};
 }
-display!(Flavor, Layers, Part, SystemName, Work);
+display!(Flavor, Layers, Part, Placement, SystemName, Work);
 
 /// Parses a number of seconds, which may have a fractional part.
 fn seconds(text: &str) -> Result<Duration, String> {

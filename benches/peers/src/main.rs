@@ -10,6 +10,7 @@ mod parent;
 mod placement;
 mod probe;
 mod records;
+mod service;
 mod systems;
 
 use std::process::ExitCode;

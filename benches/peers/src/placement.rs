@@ -5,17 +5,18 @@
 //! core. Without a fixed placement, latencies would depend on the scheduler's choice.
 
 use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
 /// The placement of server and client on the available cores.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Placement {
-    /// Both processes run on the same core, which is best if they run alternately.
+    /// Both processes run on the same core.
     OneCore,
-    /// The processes run on separate cores, which is best for two busy threads.
+    /// The processes run on separate cores, as on two machines.
     Apart,
     /// The scheduler chooses the cores.
     Free,
@@ -68,11 +69,11 @@ impl Cores {
     }
 }
 
-/// Restricts this process to one core. Call it before starting other threads.
-pub(crate) fn stay_on(core: usize) -> Result<()> {
+/// Restricts the main thread of a process to one core, and the threads that it starts later.
+pub(crate) fn pin(pid: u32, core: usize) -> Result<()> {
     let mut cores = CpuSet::new();
     cores.set(core)?;
-    sched_setaffinity(Pid::this(), &cores).with_context(|| format!("staying on core {core}"))
+    sched_setaffinity(Pid::from_raw(pid.cast_signed()), &cores).with_context(|| format!("pinning to core {core}"))
 }
 
 #[cfg(test)]

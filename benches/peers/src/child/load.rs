@@ -12,15 +12,19 @@ use hdrhistogram::Histogram;
 use tokio::task::JoinSet;
 
 use super::flow::Flow;
+use super::system_calls::SystemCalls;
 use super::{Latency, LoadReport, check, connect_many, setup};
 use crate::cli::{LoadArgs, Work};
 use crate::message::{COMPUTE_MICROS, Message, payload};
 use crate::probe;
 use crate::records::{Document, Embedding, Orders};
+use crate::service::{self, ARTICLES, Pace, Query};
 use crate::systems::{Caller, System};
 
 /// Runs the warm-up and the measurement, and returns the results.
 pub(super) async fn run<S: System>(args: &LoadArgs) -> Result<LoadReport> {
+    let servers = [&[args.server.server_pid], &args.backend_pid[..]].concat();
+    let mut system_calls = args.system_calls.then(|| SystemCalls::attach(&servers)).transpose()?;
     let clients = connect_many::<S>(&args.server, &setup(&args.common), args.connections).await?;
     let phase = Arc::new(Phase::default());
     let mut tasks = JoinSet::new();
@@ -30,11 +34,13 @@ pub(super) async fn run<S: System>(args: &LoadArgs) -> Result<LoadReport> {
     }
     let flow = args.common.flow_bytes.map(|bytes| Flow::start(&clients[0], bytes, &phase));
     tokio::time::sleep(args.warm_up).await;
-    let before = Usage::now(args.server.server_pid)?;
+    let before = Usage::now(&servers)?;
+    system_calls.iter_mut().try_for_each(|calls| calls.set_counting(true))?;
     phase.set(Phase::MEASURING);
     tokio::time::sleep(args.seconds).await;
     phase.set(Phase::STOPPED);
-    let after = Usage::now(args.server.server_pid)?;
+    system_calls.iter_mut().try_for_each(|calls| calls.set_counting(false))?;
+    let after = Usage::now(&servers)?;
     let server_memory_bytes = probe::memory_of(args.server.server_pid)?;
 
     let flow_bytes_per_second = match flow {
@@ -51,6 +57,9 @@ pub(super) async fn run<S: System>(args: &LoadArgs) -> Result<LoadReport> {
         client_cpu_us: (after.client - before.client).as_secs_f64() * 1e6,
         server_cpu_us: (after.server - before.server).as_secs_f64() * 1e6,
         server_memory_bytes,
+        thread_switches: Some(after.thread_switches.saturating_sub(before.thread_switches)),
+        packets: Some(after.packets - before.packets),
+        system_calls: system_calls.map(SystemCalls::finish).transpose()?,
     })
 }
 
@@ -90,12 +99,13 @@ struct Task {
     payload: Bytes,
     work: Work,
     records: usize,
+    pause_ms: u64,
 }
 
 impl Task {
     fn of(args: &LoadArgs, index: usize) -> Self {
         let (first_id, payload) = ((index as u64) << 32, payload(args.payload_bytes as u64));
-        Self { first_id, payload, work: args.common.work, records: args.records }
+        Self { first_id, payload, work: args.common.work, records: args.records, pause_ms: args.pause_ms }
     }
 
     async fn run<C: Caller>(self, client: C, phase: Arc<Phase>) -> Result<Tally> {
@@ -103,10 +113,12 @@ impl Task {
         match self.work {
             Work::Items => self.receive_until_stopped(client, phase).await,
             Work::Ticks => Self::receive_ticks_until_stopped(client, phase).await,
+            Work::Tokens => self.receive_tokens_until_stopped(client, phase).await,
+            Work::Find if self.pause_ms > 0 => self.call_with_pauses_until_stopped(client, phase).await,
             Work::Orders => Self::call_until_stopped(Orders::of(records), first_id, client, phase).await,
             Work::Document => Self::call_until_stopped(Document::of(records), first_id, client, phase).await,
             Work::Embedding => Self::call_until_stopped(Embedding::of(records), first_id, client, phase).await,
-            Work::Echo | Work::Compute | Work::Upload | Work::Download => {
+            Work::Echo | Work::Compute | Work::Upload | Work::Download | Work::Find => {
                 Self::call_until_stopped(self, first_id, client, phase).await
             }
         }
@@ -133,6 +145,37 @@ impl Task {
             started = ended;
         }
         Ok(Tally { count: latencies.len() as u64, latencies })
+    }
+
+    /// Waits for a part of a pause, so that the tasks do not start at the same time.
+    async fn stagger(&self) {
+        tokio::time::sleep(Duration::from_millis((self.first_id >> 32) % self.pause_ms.max(1))).await;
+    }
+
+    async fn call_with_pauses_until_stopped(mut self, mut client: impl Caller, phase: Arc<Phase>) -> Result<Tally> {
+        self.stagger().await;
+        let mut latencies = Vec::new();
+        for id in (self.first_id..).take_while(|_| !phase.is_over()) {
+            let started = Instant::now();
+            self.once(&mut client, id).await?;
+            if phase.is_measured() {
+                latencies.push(u32::try_from(started.elapsed().as_nanos()).unwrap_or(u32::MAX));
+            }
+            tokio::time::sleep(service::pause(self.pause_ms, id)).await;
+        }
+        Ok(Tally { count: latencies.len() as u64, latencies })
+    }
+
+    async fn receive_tokens_until_stopped(self, mut client: impl Caller, phase: Arc<Phase>) -> Result<Tally> {
+        self.stagger().await;
+        let mut tokens = client.tokens(Pace { pause_ms: self.pause_ms }).await?;
+        let mut count = 0;
+        for index in (0..).take_while(|_| !phase.is_over()) {
+            let token = tokens.next().await.context("the endless stream has ended")??;
+            ensure!(token.index == index, "received token {} instead of {index}", token.index);
+            count += u64::from(phase.is_measured());
+        }
+        Ok(Tally { count, latencies: Vec::new() })
     }
 
     async fn receive_until_stopped<C: Caller>(self, mut client: C, phase: Arc<Phase>) -> Result<Tally> {
@@ -191,6 +234,10 @@ impl Request for Task {
         let length = self.payload.len();
         match self.work {
             Work::Compute => client.compute(COMPUTE_MICROS).await,
+            Work::Find => {
+                let page = client.find(Query::of(id)).await?;
+                check((id, ARTICLES), (page.customer, page.articles.len()))
+            }
             Work::Upload => {
                 let arrived = client.upload(Message { id, payload: self.payload.clone() }).await?;
                 ensure!(arrived == length as u64, "received {arrived} instead of {length} bytes");
@@ -230,16 +277,24 @@ impl Phase {
     }
 }
 
-/// The processor time used by the client and the server.
+/// The resources that the client and the servers have used.
 struct Usage {
     at: Instant,
     client: Duration,
     server: Duration,
+    thread_switches: u64,
+    packets: u64,
 }
 
 impl Usage {
-    fn now(server_pid: u32) -> Result<Self> {
-        Ok(Self { client: probe::own_cpu()?, server: probe::cpu_of(server_pid)?, at: Instant::now() })
+    fn now(servers: &[u32]) -> Result<Self> {
+        Ok(Self {
+            at: Instant::now(),
+            client: probe::own_cpu()?,
+            server: servers.iter().copied().map(probe::cpu_of).sum::<Result<_>>()?,
+            thread_switches: servers.iter().copied().map(probe::thread_switches_of).sum::<Result<_>>()?,
+            packets: probe::packets_around(servers[0])?,
+        })
     }
 }
 

@@ -4,6 +4,7 @@ mod flow;
 mod hold;
 mod load;
 mod serve;
+mod system_calls;
 
 use std::io::Read;
 use std::time::Duration;
@@ -42,6 +43,12 @@ pub(crate) struct LoadReport {
     pub(crate) server_cpu_us: f64,
     /// The memory used by the server at the end of the measurement.
     pub(crate) server_memory_bytes: u64,
+    /// How often the server's threads got a core.
+    pub(crate) thread_switches: Option<u64>,
+    /// The packets in the server's network namespace, including its backend's.
+    pub(crate) packets: Option<u64>,
+    /// The system calls of the server.
+    pub(crate) system_calls: Option<u64>,
 }
 
 /// Percentiles of the latency in microseconds.
@@ -55,22 +62,18 @@ pub(crate) struct Latency {
     pub(crate) p999_us: f64,
 }
 
-/// The memory used by idle connections.
+/// The memory of each idle connection or open stream, in bytes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct HoldReport {
-    /// The memory that the server uses for all idle connections, in bytes.
     pub(crate) server_bytes: f64,
-    /// The memory that the client uses for all idle connections, in bytes.
     pub(crate) client_bytes: f64,
-    /// The number of connections.
-    pub(crate) connections: usize,
 }
 
 /// Runs a command in a child process, and prints the results for the parent process to stdout.
 pub(crate) fn run(command: &ChildCommand) -> Result<()> {
     // Threads inherit the CPU affinity, so it must be set before any thread starts.
     if let Some(core) = command.common().core {
-        placement::stay_on(core)?;
+        placement::pin(std::process::id(), core)?;
     }
     exit_with_parent();
     rlimit::increase_nofile_limit(OPEN_FILES_WANTED).context("raising the limit of open files")?;

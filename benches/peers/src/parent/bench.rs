@@ -7,6 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::network::Network;
 use super::plan::Plan;
+use super::redis::Redis;
 use crate::certificates::Certificates;
 use crate::cli::Options;
 use crate::placement::Cores;
@@ -15,6 +16,9 @@ use crate::placement::Cores;
 pub(super) struct Bench {
     pub(super) certificates: Certificates,
     pub(super) cores: Cores,
+    /// `None` unless a scenario needs it.
+    pub(super) redis: Option<Redis>,
+    pub(super) counts_system_calls: bool,
     pub(super) network: Network,
     progress: ProgressBar,
 }
@@ -23,9 +27,13 @@ impl Bench {
     /// Generates certificates, determines the available cores, and creates the network.
     pub(super) fn new(options: &Options, plan: &Plan) -> Result<Self> {
         let network = if options.veth { Network::veth()? } else { Network::loopback() };
+        let cores = Cores::of_this_process()?;
+        let redis = plan.needs_redis().then(|| Redis::start(&network, options.placement.client_core(&cores)));
         Ok(Self {
             certificates: Certificates::mint()?,
-            cores: Cores::of_this_process()?,
+            cores,
+            redis: redis.transpose()?,
+            counts_system_calls: options.system_calls,
             network,
             progress: progress(plan),
         })
@@ -47,9 +55,9 @@ impl Bench {
     }
 }
 
-/// Creates the progress bar for the pilot trials and all rounds.
+/// Creates the progress bar for all rounds.
 fn progress(plan: &Plan) -> ProgressBar {
-    let total = plan.trials() + plan.measurements();
+    let total = plan.measurements();
     let template = "{elapsed_precise} [{bar:30}] {pos}/{len} {wide_msg}";
     let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
     ProgressBar::new(total as u64).with_style(style)

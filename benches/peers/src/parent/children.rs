@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 use super::bench::Bench;
 use super::network::Side;
 use super::plan::{Arrangement, Cell};
+use super::scenarios::Backend;
 use crate::child::{HoldReport, LoadReport, Ready};
 use crate::cli::Flavor;
 
@@ -21,8 +22,15 @@ pub(super) fn measure(
     bench: &Bench,
     (warm_up, measure): (Duration, Duration),
 ) -> Result<LoadReport> {
-    let server = ServerChild::start(cell, arrangement, bench)?;
+    let (server, backends) = ServerChild::start_with_backends(cell, arrangement, bench)?;
     let mut command = server.client("load", cell, arrangement, bench)?;
+    for backend in &backends {
+        argument(&mut command, "--backend-pid", backend.process.child.id());
+    }
+    if let Some(scenario) = cell.scenario {
+        argument(&mut command, "--pause-ms", scenario.pause_ms);
+        command.args(bench.counts_system_calls.then_some("--system-calls"));
+    }
     argument(&mut command, "--in-flight", cell.in_flight);
     argument(&mut command, "--payload-bytes", cell.payload_bytes);
     if cell.records > 0 {
@@ -33,10 +41,13 @@ pub(super) fn measure(
     report(command).with_context(|| format!("{}'s client failed", cell.name()))
 }
 
-/// Runs a server and a client with idle connections, with the parameters in `cell`.
+/// Runs a server and a client with idle connections, or with open streams if `cell` has calls in flight.
 pub(super) fn hold(cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<HoldReport> {
-    let server = ServerChild::start(cell, arrangement, bench)?;
-    let command = server.client("hold", cell, arrangement, bench)?;
+    let server = ServerChild::start(cell, arrangement, bench, &[])?;
+    let mut command = server.client("hold", cell, arrangement, bench)?;
+    if cell.in_flight > 0 {
+        argument(&mut command, "--streams", cell.in_flight);
+    }
     report(command).with_context(|| format!("{}'s idle connections failed", cell.name()))
 }
 
@@ -47,10 +58,30 @@ struct ServerChild {
 }
 
 impl ServerChild {
-    /// Starts a server with the parameters in `cell` and waits until it reports its port.
-    fn start(cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<Self> {
+    /// Starts a server, and the servers that its handler calls. All of them share the server's core.
+    fn start_with_backends(cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<(Self, Vec<Self>)> {
+        let start = |backends: &[_]| Self::start(cell, arrangement, bench, backends);
+        let (option, count) = match cell.scenario.map_or(Backend::None, |scenario| scenario.backend) {
+            Backend::None => return Ok((start(&[])?, Vec::new())),
+            Backend::Redis => {
+                let redis = bench.redis.as_ref().context("Redis is not running")?;
+                return Ok((start(&[("--redis", redis.address)])?, Vec::new()));
+            }
+            Backend::Next => ("--next", 1),
+            Backend::Workers(count) => ("--worker", count),
+        };
+        let backends = (0..count).map(|_| start(&[])).collect::<Result<Vec<_>>>()?;
+        let options: Vec<_> = backends.iter().map(|backend| (option, backend.address)).collect();
+        Ok((start(&options)?, backends))
+    }
+
+    /// Starts a server with the parameters in `cell` and the options for its `backends`, and waits for its port.
+    fn start(cell: &Cell, arrangement: Arrangement, bench: &Bench, backends: &[(&str, SocketAddr)]) -> Result<Self> {
         let core = arrangement.placement.server_core(&bench.cores);
         let mut command = command("serve", Side::Server, cell, arrangement.server, core, bench)?;
+        for (option, address) in backends {
+            argument(&mut command, option, address);
+        }
         if let Some(threads) = cell.server_threads {
             // rpcnet uses the first variable, and tokio the second.
             command.env("RPCNET_SERVER_THREADS", threads.to_string());
@@ -123,13 +154,13 @@ fn parse<T: DeserializeOwned>(line: &str) -> Result<T> {
 }
 
 /// A child process with pipes for its input and output.
-struct ChildProcess {
-    child: Child,
-    stdout: ChildStdout,
+pub(super) struct ChildProcess {
+    pub(super) child: Child,
+    pub(super) stdout: ChildStdout,
 }
 
 impl ChildProcess {
-    fn spawn(mut command: Command) -> Result<Self> {
+    pub(super) fn spawn(mut command: Command) -> Result<Self> {
         // The child exits when its stdin is closed, which also happens if this process terminates.
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().context("spawning a child process")?;

@@ -16,6 +16,8 @@ pub(super) struct Row {
     section: Section,
     /// The name of the system, with a suffix for variants such as `rpcnet-mtu-1500`.
     system: String,
+    /// The name of a service's scenario.
+    scenario: Option<&'static str>,
     work: Work,
     payload_bytes: usize,
     records: usize,
@@ -56,10 +58,11 @@ pub(super) fn rows(outcomes: &[Outcome], idle: &[Idle]) -> Vec<Row> {
 fn row(outcome: &Outcome, measured: &Measured, idle: &[Idle]) -> Row {
     let Measured { cell, arrangement, rounds } = measured;
     let medians = Medians::of(measured);
-    let weight = idle.iter().find(|idle| idle.system == cell.system);
+    let weight = idle.iter().find(|idle| idle.cell.system == cell.system && !idle.is_of_streams());
     Row {
         section: outcome.section,
         system: cell.name(),
+        scenario: cell.scenario.map(|scenario| scenario.name),
         work: cell.work,
         payload_bytes: cell.payload_bytes,
         records: cell.records,

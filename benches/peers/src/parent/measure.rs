@@ -24,8 +24,8 @@ pub(super) struct Measured {
 }
 
 /// Runs all comparisons in several rounds.
-pub(super) fn run(plan: &Plan, arrangements: &[Vec<Arrangement>], bench: &Bench) -> Result<Vec<Outcome>> {
-    let mut outcomes = unmeasured(plan, arrangements);
+pub(super) fn run(plan: &Plan, bench: &Bench) -> Result<Vec<Outcome>> {
+    let mut outcomes = unmeasured(plan);
     let times = (plan.timing.warm_up, plan.timing.measure);
     for round in 0..plan.timing.rounds {
         for outcome in &mut outcomes {
@@ -43,18 +43,17 @@ pub(super) fn run(plan: &Plan, arrangements: &[Vec<Arrangement>], bench: &Bench)
     Ok(outcomes)
 }
 
-fn unmeasured(plan: &Plan, arrangements: &[Vec<Arrangement>]) -> Vec<Outcome> {
-    let contender = |(cell, arrangement): (&Cell, &Arrangement)| Measured {
+fn unmeasured(plan: &Plan) -> Vec<Outcome> {
+    let contender = |cell: &Cell| Measured {
         cell: cell.clone(),
-        arrangement: *arrangement,
+        arrangement: cell.arrangement.unwrap_or(plan.arrangement),
         rounds: Vec::new(),
     };
     plan.comparisons
         .iter()
-        .zip(arrangements)
-        .map(|(comparison, arrangements)| Outcome {
+        .map(|comparison| Outcome {
             section: comparison.section,
-            contenders: comparison.contenders.iter().zip(arrangements).map(contender).collect(),
+            contenders: comparison.contenders.iter().map(contender).collect(),
         })
         .collect()
 }

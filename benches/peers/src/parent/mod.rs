@@ -6,10 +6,11 @@ mod idle;
 mod json;
 mod measure;
 mod network;
-mod pilot;
 mod plan;
 mod plot;
+mod redis;
 mod report;
+mod scenarios;
 mod stats;
 
 use anyhow::{Context, Result, ensure};
@@ -30,8 +31,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     report::opening(options, &plan);
 
     let bench = Bench::new(options, &plan)?;
-    let arrangements = pilot::run(&plan, &bench)?;
-    let outcomes = measure::run(&plan, &arrangements, &bench)?;
+    let outcomes = measure::run(&plan, &bench)?;
     let weighs = !options.growth && options.baseline.is_none() && options.parts.contains(&Part::Idle);
     let idle = if weighs { idle::run(options, &bench)? } else { Vec::new() };
     bench.clear();

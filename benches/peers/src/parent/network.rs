@@ -34,6 +34,7 @@ impl Network {
         for (namespace, address) in [server, client].iter().zip(ADDRESSES) {
             ip(&format!("-netns {namespace} address add {address}/24 dev eth0"))?;
             ip(&format!("-netns {namespace} link set eth0 mtu 1500 up"))?;
+            ip(&format!("-netns {namespace} link set lo up"))?;
         }
         Ok(network)
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::Serialize;
 
+use super::scenarios::{self, Backend, Scenario};
 use crate::cli::{Flavor, Layers, Options, Part, Work};
 use crate::placement::Placement;
 use crate::systems::SystemName;
@@ -17,6 +18,8 @@ pub(super) struct Plan {
     pub(super) comparisons: Vec<Comparison>,
     /// The duration and number of measurements.
     pub(super) timing: Timing,
+    /// The arrangement of all cells that have none of their own.
+    pub(super) arrangement: Arrangement,
 }
 
 /// The duration and number of measurements of each cell.
@@ -25,10 +28,6 @@ pub(super) struct Timing {
     pub(super) rounds: usize,
     pub(super) warm_up: Duration,
     pub(super) measure: Duration,
-    /// The duration of a pilot trial.
-    pub(super) pilot: Duration,
-    /// The number of pilot trials for each arrangement.
-    pub(super) pilot_trials: usize,
 }
 
 /// Contenders that are compared with each other. The first one is the reference.
@@ -42,9 +41,9 @@ pub(super) struct Comparison {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Section {
+    Service,
     Grid,
     Records,
-    Apart,
     Compute,
     Mtu,
     Stream,
@@ -60,9 +59,9 @@ pub(super) enum Section {
 
 impl Section {
     pub(super) const ALL: [Self; 12] = [
+        Self::Service,
         Self::Grid,
         Self::Records,
-        Self::Apart,
         Self::Compute,
         Self::Mtu,
         Self::Stream,
@@ -93,7 +92,8 @@ pub(super) struct Cell {
     pub(super) server_threads: Option<usize>,
     /// The layers around the server's handlers.
     pub(super) layers: Option<Layers>,
-    /// The arrangement of runtimes and cores. `None` if the pilot selects it.
+    pub(super) scenario: Option<Scenario>,
+    /// The arrangement of runtimes and cores, if the part needs a particular one.
     pub(super) arrangement: Option<Arrangement>,
     /// Another build of this program, which runs the server and the client.
     pub(super) baseline: Option<PathBuf>,
@@ -114,7 +114,7 @@ impl Arrangement {
 }
 
 impl Cell {
-    fn echo(system: SystemName, payload_bytes: usize, in_flight: usize) -> Self {
+    pub(super) fn echo(system: SystemName, payload_bytes: usize, in_flight: usize) -> Self {
         Self {
             system,
             work: Work::Echo,
@@ -126,6 +126,7 @@ impl Cell {
             mtu: None,
             server_threads: None,
             layers: None,
+            scenario: None,
             arrangement: None,
             baseline: None,
         }
@@ -163,18 +164,9 @@ impl Cell {
             Work::Echo => 2.0,
             Work::Upload | Work::Download | Work::Items => 1.0,
             Work::Compute | Work::Orders | Work::Document | Work::Embedding | Work::Ticks => 0.0,
+            Work::Find | Work::Tokens => 0.0,
         };
         self.payload_bytes as f64 * ways
-    }
-
-    /// Returns the arrangements from which the pilot selects the best one.
-    pub(super) fn arrangements(&self) -> Vec<Arrangement> {
-        match (self.arrangement, self.system) {
-            (Some(fixed), _) => vec![fixed],
-            // The UDP echo has a single call in flight, so a second thread would only add wake-ups.
-            (None, SystemName::Udp) => vec![ONE_CORE, A_CORE_EACH],
-            (None, _) => vec![ONE_CORE, A_CORE_EACH, ALL_CORES],
-        }
     }
 }
 
@@ -186,13 +178,12 @@ impl Plan {
             None if options.growth => growth(options),
             None => comparison(options),
         };
-        Self { comparisons, timing: Timing::of(options) }
+        let arrangement = Arrangement::new(options.runtime, options.runtime, options.placement);
+        Self { comparisons, timing: Timing::of(options), arrangement }
     }
 
-    /// Returns the number of measurements in the pilot.
-    pub(super) fn trials(&self) -> usize {
-        let choices = self.cells().map(|cell| cell.arrangements().len());
-        choices.filter(|&choices| choices > 1).sum::<usize>() * self.timing.pilot_trials
+    pub(super) fn needs_redis(&self) -> bool {
+        self.cells().any(|cell| cell.scenario.is_some_and(|scenario| scenario.backend == Backend::Redis))
     }
 
     /// Returns the number of measurements in all rounds.
@@ -209,9 +200,9 @@ impl Timing {
     fn of(options: &Options) -> Self {
         let millis = Duration::from_millis;
         let timing = if options.quick {
-            Self { rounds: 3, warm_up: millis(100), measure: millis(230), pilot: millis(90), pilot_trials: 1 }
+            Self { rounds: 3, warm_up: millis(100), measure: millis(230) }
         } else {
-            Self { rounds: 5, warm_up: millis(500), measure: millis(2_000), pilot: millis(500), pilot_trials: 2 }
+            Self { rounds: 5, warm_up: millis(300), measure: millis(2_000) }
         };
         // Two versions differ less than two systems, and a confidence interval needs at least eight rounds.
         let rounds = if options.baseline.is_some() { 15 } else { timing.rounds };
@@ -225,6 +216,9 @@ impl Timing {
 
 fn comparison(options: &Options) -> Vec<Comparison> {
     let mut comparisons = Vec::new();
+    if options.parts.contains(&Part::Service) {
+        comparisons.extend(scenarios::comparisons(options));
+    }
     if options.parts.contains(&Part::Grid) {
         for &payload in &options.payloads {
             for &in_flight in &options.in_flight {
@@ -234,9 +228,6 @@ fn comparison(options: &Options) -> Vec<Comparison> {
     }
     if options.parts.contains(&Part::Records) {
         comparisons.extend(records(options));
-    }
-    if options.parts.contains(&Part::Apart) {
-        comparisons.push(apart(options));
     }
     if options.parts.contains(&Part::Compute) {
         comparisons.extend(computing(options));
@@ -295,12 +286,6 @@ fn records(options: &Options) -> Vec<Comparison> {
     // A quick run only measures 100 orders.
     let messages = if options.quick { &messages[2..3] } else { &messages[..] };
     messages.iter().map(comparison).collect()
-}
-
-/// Measures single calls with client and server on separate cores, as on two machines.
-fn apart(options: &Options) -> Comparison {
-    let cell = |system| Cell { arrangement: Some(A_CORE_EACH), ..Cell::echo(system, 64, 1) };
-    Comparison { section: Section::Apart, contenders: with_floor(options).into_iter().map(cell).collect() }
 }
 
 /// Returns the systems and a plain UDP echo, whose latency is the lower bound.
@@ -390,7 +375,7 @@ fn large(options: &Options) -> Vec<Comparison> {
     works.iter().map(comparison).collect()
 }
 
-/// Measures small calls with and without background traffic for each system, on separate cores and on all cores.
+/// Measures small calls with and without background traffic for each system.
 fn mixed(options: &Options) -> Vec<Comparison> {
     let with_flow = |system: &SystemName| system.is_rpcnet() || matches!(system, SystemName::Tonic);
     let mut systems: Vec<_> = streaming(options).filter(with_flow).collect();
@@ -400,13 +385,12 @@ fn mixed(options: &Options) -> Vec<Comparison> {
     } else if !systems.is_empty() {
         systems.push(SystemName::Quic);
     }
-    let comparison = |(system, arrangement)| {
-        let beside = Cell { flow_bytes: Some(FLOW_BYTES), arrangement: Some(arrangement), ..Cell::echo(system, 64, 8) };
-        let alone = Cell { flow_bytes: None, ..beside.clone() };
+    let comparison = |system| {
+        let alone = Cell::echo(system, 64, 8);
+        let beside = Cell { flow_bytes: Some(FLOW_BYTES), ..alone.clone() };
         Comparison { section: Section::Mixed, contenders: vec![alone, beside] }
     };
-    let arrangements = [A_CORE_EACH, ALL_CORES];
-    systems.iter().flat_map(|&system| arrangements.map(|arrangement| comparison((system, arrangement)))).collect()
+    systems.into_iter().map(comparison).collect()
 }
 
 /// Measures small calls with layers around the server's handlers. The reference of each system is the same system
@@ -442,27 +426,21 @@ fn growth(options: &Options) -> Vec<Comparison> {
     connections.into_iter().chain(payloads).collect()
 }
 
-/// Compares rpcnet in this program with rpcnet in another build, with echo calls and with 100 orders. Each arrangement
-/// is a separate comparison, because a change may help in one and harm in another.
+/// Compares rpcnet in this program with rpcnet in another build, with echo calls and with 100 orders.
 fn baseline(options: &Options, program: &Path) -> Vec<Comparison> {
     let echoes = options.payloads.iter().flat_map(|&payload| {
         options.in_flight.iter().map(move |&in_flight| Cell::echo(SystemName::Rpcnet, payload, in_flight))
     });
     let orders = Cell { work: Work::Orders, records: 100, ..Cell::echo(SystemName::Rpcnet, 0, 64) };
-    let mut comparisons = Vec::new();
-    for cell in echoes.chain([orders]) {
-        for arrangement in cell.arrangements() {
-            let own = Cell { arrangement: Some(arrangement), ..cell.clone() };
-            let other = Cell { baseline: Some(program.to_owned()), ..own.clone() };
-            comparisons.push(Comparison { section: Section::Baseline, contenders: vec![own, other] });
-        }
-    }
-    comparisons
+    let comparison = |own: Cell| {
+        let other = Cell { baseline: Some(program.to_owned()), ..own.clone() };
+        Comparison { section: Section::Baseline, contenders: vec![own, other] }
+    };
+    echoes.chain([orders]).map(comparison).collect()
 }
 
-const ONE_CORE: Arrangement = Arrangement::new(Flavor::Current, Flavor::Current, Placement::OneCore);
-const A_CORE_EACH: Arrangement = Arrangement::new(Flavor::Current, Flavor::Current, Placement::Apart);
-const ALL_CORES: Arrangement = Arrangement::new(Flavor::Multi, Flavor::Multi, Placement::Free);
+const ONE_CORE: Arrangement = Arrangement::new(Flavor::Multi, Flavor::Multi, Placement::OneCore);
+const A_CORE_EACH: Arrangement = Arrangement::new(Flavor::Multi, Flavor::Multi, Placement::Apart);
 /// The arrangement used to compare different numbers of server threads.
 const COMPUTING: Arrangement = Arrangement::new(Flavor::Multi, Flavor::Current, Placement::Free);
 const FLOW_BYTES: u64 = 64 << 20;
@@ -505,42 +483,37 @@ mod tests {
     }
 
     #[test]
-    fn all_systems_except_udp_are_tried_on_the_same_cores_and_runtimes() {
-        for plan in [plan(&["--parts", "grid"]), plan(&["--growth"])] {
-            for cell in plan.cells().filter(|cell| cell.system != SystemName::Udp) {
-                assert_eq!(cell.arrangements(), [ONE_CORE, A_CORE_EACH, ALL_CORES], "{cell:?}");
-            }
+    fn all_contenders_of_a_comparison_have_the_same_arrangement() {
+        let plan = plan(&["--placement", "free"]);
+        assert_eq!(plan.arrangement, Arrangement::new(Flavor::Multi, Flavor::Multi, Placement::Free));
+        for Comparison { contenders, .. } in plan.comparisons {
+            assert!(contenders.iter().all(|cell| cell.arrangement == contenders[0].arrangement), "{contenders:?}");
         }
     }
 
     #[test]
-    fn the_udp_echo_is_tried_on_one_and_two_cores() {
-        let plan = plan(&["--parts", "grid"]);
-        let floors: Vec<_> = plan.cells().filter(|cell| cell.system == SystemName::Udp).collect();
-        assert_eq!(floors.len(), 1);
-        assert_eq!(floors[0].arrangements(), [ONE_CORE, A_CORE_EACH]);
+    fn the_service_is_compared_with_its_peers_and_bare_quic() {
+        use SystemName::{Quic, Rpcnet, RpcnetTcp, Tarpc, Tonic};
+        let plan = plan(&["--parts", "service"]);
+        let systems = |name| {
+            let is_of_scenario = |cell: &&Cell| cell.scenario.is_some_and(|scenario| scenario.name == name);
+            plan.cells().filter(is_of_scenario).map(|cell| cell.system).collect::<Vec<_>>()
+        };
+        assert_eq!(systems("redis-paced"), [Rpcnet, RpcnetTcp, Tonic, Tarpc, Quic]);
+        assert_eq!(systems("tokens-8x100"), [Rpcnet, RpcnetTcp, Tonic, Quic]);
+        assert_eq!(systems("director-3"), [Rpcnet, RpcnetTcp]);
     }
 
     #[test]
-    fn single_calls_are_also_measured_on_separate_cores() {
-        use SystemName::{Rpcnet, Tarpc, Tonic, Udp};
-        for arguments in [&[][..], &["--quick"]] {
-            let plan = plan(arguments);
-            let mut apart = plan.comparisons.iter().filter(|comparison| comparison.section == Section::Apart);
-            let contenders = &apart.next().unwrap().contenders;
-            assert!(apart.next().is_none());
-            assert_eq!(contenders.iter().map(|cell| cell.system).collect::<Vec<_>>(), [Rpcnet, Tonic, Tarpc, Udp]);
-            for cell in contenders {
-                assert_eq!((cell.payload_bytes, cell.in_flight), (64, 1));
-                assert_eq!(cell.arrangements(), [A_CORE_EACH]);
-            }
-        }
+    fn only_the_service_needs_redis() {
+        assert!(plan(&["--parts", "service"]).needs_redis());
+        assert!(!plan(&["--parts", "grid,records"]).needs_redis());
     }
 
     #[test]
     fn a_baseline_is_measured_with_the_same_settings() {
         let plan = plan(&["--baseline", "before", "--payloads", "64", "--in-flight", "1,64"]);
-        assert_eq!((plan.comparisons.len(), plan.trials()), (9, 0));
+        assert_eq!(plan.comparisons.len(), 3);
         for Comparison { contenders, .. } in plan.comparisons {
             assert_eq!(contenders[0].baseline, None);
             assert_eq!(contenders[1], Cell { baseline: Some("before".into()), ..contenders[0].clone() });
@@ -552,9 +525,8 @@ mod tests {
         let plan = plan(&["--quick"]);
         let timing = plan.timing;
         let spawning = Duration::from_millis(70);
-        let total = (timing.warm_up + timing.measure + spawning) * u32::try_from(plan.measurements()).unwrap()
-            + (timing.warm_up + timing.pilot + spawning) * u32::try_from(plan.trials()).unwrap();
+        let total = (timing.warm_up + timing.measure + spawning) * u32::try_from(plan.measurements()).unwrap();
         // The rest of the two minutes is for the handshakes of idle connections and for slower machines.
-        assert!(total < Duration::from_secs(90), "{total:?}");
+        assert!(total < Duration::from_secs(100), "{total:?}");
     }
 }

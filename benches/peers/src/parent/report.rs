@@ -7,8 +7,9 @@ use procfs::{CpuInfo, Current};
 use super::idle::Idle;
 use super::measure::{Measured, Outcome};
 use super::plan::{Arrangement, Cell, Plan, Section};
-use super::stats::{Medians, Ratios, Spread};
+use super::stats::{self, Medians, Merit, Ratios, Spread};
 use crate::cli::{Options, Work};
+use crate::systems::SystemName;
 
 /// Prints the parameters of the run.
 pub(super) fn opening(options: &Options, plan: &Plan) {
@@ -43,13 +44,16 @@ pub(super) fn section(section: Section, outcomes: &[Outcome]) {
     let mut table = new_table(&columns.iter().map(|column| column.heading).collect::<Vec<_>>());
     for outcome in &outcomes {
         for measured in &outcome.contenders {
-            let row = Row::of(section, outcome, measured);
+            let row = Row::of(outcome, measured);
             table.add_row(columns.iter().map(|column| (column.cell)(&row)));
         }
     }
     println!("\n{}\n\n{table}", title(section));
+    if section == Section::Service {
+        return println!("Ratios: calls or items per second of the servers' CPU time. Median (lowest to highest).");
+    }
     println!(
-        "Ratios: {}. Median of the rounds (lowest to highest). Above 1 means that the reference is better.",
+        "Ratios: {}, except in the columns \"over\". Median (lowest to highest). Above 1 means that it is better.",
         compared(&outcomes)
     );
 }
@@ -64,22 +68,28 @@ fn compared(outcomes: &[&Outcome]) -> String {
     }
 }
 
-/// Prints the memory used by idle connections.
+/// Prints the memory used by idle connections and by open streams.
 pub(super) fn idle(weights: &[Idle]) {
+    let (streams, connections): (Vec<_>, Vec<_>) = weights.iter().partition(|idle| idle.is_of_streams());
+    memory(&connections, |cell| format!("idle connection, with {} connections", cell.connections));
+    memory(&streams, |cell| format!("open stream, with {} on {} connections", cell.in_flight, cell.connections));
+}
+
+fn memory(weights: &[&Idle], unit: fn(&Cell) -> String) {
     let Some(first) = weights.first() else {
         return;
     };
     let mut table = new_table(&["system", "server KiB", "server / first row", "client KiB", "client / first row"]);
     for idle in weights {
         table.add_row([
-            idle.system.to_string(),
+            idle.cell.name(),
             format!("{:.1}", idle.server_bytes() / 1_024.0),
             format!("{:.2}", idle.server_bytes() / first.server_bytes()),
             format!("{:.1}", idle.client_bytes() / 1_024.0),
             format!("{:.2}", idle.client_bytes() / first.client_bytes()),
         ]);
     }
-    println!("\nMemory per idle connection, with {} connections\n\n{table}", first.connections);
+    println!("\nMemory per {}\n\n{table}", unit(&first.cell));
 }
 
 fn new_table(headings: &[&str]) -> Table {
@@ -93,20 +103,32 @@ fn new_table(headings: &[&str]) -> Table {
 
 /// The data of a row.
 struct Row<'a> {
-    section: Section,
+    outcome: &'a Outcome,
     measured: &'a Measured,
     medians: Medians,
     ratios: Option<Ratios>,
 }
 
 impl<'a> Row<'a> {
-    fn of(section: Section, outcome: &Outcome, measured: &'a Measured) -> Self {
+    fn of(outcome: &'a Outcome, measured: &'a Measured) -> Self {
         let (medians, ratios) = (Medians::of(measured), Ratios::of(outcome, measured));
-        Self { section, measured, medians, ratios }
+        Self { outcome, measured, medians, ratios }
     }
 
     fn ratio(&self, figure: fn(Ratios) -> Spread) -> String {
         self.ratios.map(figure).map_or_else(String::new, spread)
+    }
+
+    /// Compares a variant of rpcnet with another system of its comparison.
+    fn over(&self, system: SystemName) -> String {
+        let merit: Merit = match self.outcome.section {
+            Section::Service => stats::calls_per_server_cpu_second,
+            _ => stats::calls_per_second,
+        };
+        let other = self.outcome.contenders.iter().find(|other| other.cell.system == system);
+        let own = self.measured.cell.system;
+        let other = other.filter(|_| own.is_rpcnet() || own == SystemName::Quic && system != own);
+        other.map_or_else(String::new, |other| spread(stats::over(self.measured, other, merit)))
     }
 
     fn megabytes_per_second(&self) -> f64 {
@@ -125,10 +147,30 @@ struct Column {
 fn columns(section: Section) -> Vec<Column> {
     let column = |heading, cell| Column { heading, cell };
     let mut columns = vec![
-        column("", |row| setting(row.section, &row.measured.cell)),
+        column("", |row| setting(row.outcome.section, &row.measured.cell)),
         column("system", |row| row.measured.cell.name()),
         column("runtime", |row| runtime(row.measured.arrangement)),
     ];
+    if matches!(section, Section::Service | Section::Grid | Section::Records | Section::Stream | Section::Large) {
+        columns.extend([
+            column("over tonic", |row| row.over(SystemName::Tonic)),
+            column("over tarpc", |row| row.over(SystemName::Tarpc)),
+            column("over bare QUIC", |row| row.over(SystemName::Quic)),
+        ]);
+    }
+    if section == Section::Service {
+        columns.extend([
+            column("calls/s", |row| figure(row.medians.calls_per_second, 0)),
+            column("p50 us", |row| figure(row.medians.p50_us, 0)),
+            column("p99 us", |row| figure(row.medians.p99_us, 0)),
+            column("client CPU us", |row| figure(row.medians.client_cpu_us_per_call, 1)),
+            column("server CPU us", |row| figure(row.medians.server_cpu_us_per_call, 1)),
+            column("system calls", |row| figure(row.medians.system_calls_per_call, 2)),
+            column("packets", |row| figure(row.medians.packets_per_call, 2)),
+            column("thread switches", |row| figure(row.medians.thread_switches_per_call, 2)),
+        ]);
+        return columns;
+    }
     if section == Section::Large {
         columns.push(column("MB/s", |row| format!("{:.0}", row.megabytes_per_second())));
     }
@@ -172,6 +214,11 @@ fn columns(section: Section) -> Vec<Column> {
     columns
 }
 
+/// Formats a value, which is NaN if it was not measured.
+fn figure(value: f64, decimals: usize) -> String {
+    if value.is_nan() { String::new() } else { format!("{value:.decimals$}") }
+}
+
 fn runtime(arrangement: Arrangement) -> String {
     let Arrangement { server, client, placement } = arrangement;
     let flavors = if server == client { server.to_string() } else { format!("{server}/{client}") };
@@ -185,19 +232,14 @@ fn spread(spread: Spread) -> String {
 
 fn setting(section: Section, cell: &Cell) -> String {
     match section {
+        Section::Service => cell.scenario.map_or("", |scenario| scenario.name).to_owned(),
         Section::Connections => format!("{} connections", cell.connections),
         Section::Compute => format!("{} in flight", cell.in_flight),
         Section::Records => records(cell),
         Section::Baseline if cell.work == Work::Orders => records(cell),
         Section::Stream => format!("{} items", size(cell.payload_bytes)),
         Section::Large => format!("{} of {}, {} in flight", large(cell.work), size(cell.payload_bytes), cell.in_flight),
-        Section::Grid
-        | Section::Apart
-        | Section::Mtu
-        | Section::Mixed
-        | Section::Layers
-        | Section::Payloads
-        | Section::Baseline => {
+        Section::Grid | Section::Mtu | Section::Mixed | Section::Layers | Section::Payloads | Section::Baseline => {
             format!("{}, {} in flight", size(cell.payload_bytes), cell.in_flight)
         }
     }
@@ -228,7 +270,7 @@ fn title(section: Section) -> &'static str {
     match section {
         Section::Grid => "Echo, one connection",
         Section::Records => "Echo of typed messages, one connection. For the stream, calls are items",
-        Section::Apart => "One call at a time, client and server on separate cores",
+        Section::Service => "An ordinary service. Costs are per call, and for streams, calls are items",
         Section::Compute => "Handlers that compute 200 us each, one connection: two server threads compared to one",
         Section::Mtu => "Echo on one connection. The names of rpcnet's variants contain the path MTU",
         Section::Stream => "One stream of items from the server",

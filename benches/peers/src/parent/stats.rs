@@ -60,6 +60,9 @@ pub(super) struct Medians {
     pub(super) server_cpu_us_per_call: f64,
     pub(super) server_memory_bytes: f64,
     pub(super) flow_bytes_per_second: f64,
+    pub(super) thread_switches_per_call: f64,
+    pub(super) packets_per_call: f64,
+    pub(super) system_calls_per_call: f64,
 }
 
 impl Medians {
@@ -75,6 +78,9 @@ impl Medians {
             server_cpu_us_per_call: median_of(|report| report.server_cpu_us / report.calls as f64),
             server_memory_bytes: median_of(|report| report.server_memory_bytes as f64),
             flow_bytes_per_second: median_of(|report| report.flow_bytes_per_second.unwrap_or(f64::NAN)),
+            thread_switches_per_call: median_of(|report| per_call(report, report.thread_switches)),
+            packets_per_call: median_of(|report| per_call(report, report.packets)),
+            system_calls_per_call: median_of(|report| per_call(report, report.system_calls)),
         }
     }
 }
@@ -110,13 +116,30 @@ impl Ratios {
     }
 }
 
-/// Returns the median number of calls per second and its range over the rounds.
-pub(super) fn rate(measured: &Measured) -> Spread {
-    Spread::of(&measured.rounds.iter().map(calls_per_second).collect::<Vec<_>>())
+/// A figure of a measurement, for which more is better.
+pub(super) type Merit = fn(&LoadReport) -> f64;
+
+/// Returns the median of a figure and its range over the rounds.
+pub(super) fn spread(measured: &Measured, merit: Merit) -> Spread {
+    Spread::of(&measured.rounds.iter().map(merit).collect::<Vec<_>>())
 }
 
-fn calls_per_second(report: &LoadReport) -> f64 {
+/// Returns the figure of `measured` divided by that of `other`, within each round.
+pub(super) fn over(measured: &Measured, other: &Measured, merit: Merit) -> Spread {
+    let rounds = measured.rounds.iter().zip(&other.rounds);
+    Spread::of(&rounds.map(|(own, other)| merit(own) / merit(other)).collect::<Vec<_>>())
+}
+
+pub(super) fn calls_per_second(report: &LoadReport) -> f64 {
     report.calls as f64 / report.seconds
+}
+
+pub(super) fn calls_per_server_cpu_second(report: &LoadReport) -> f64 {
+    report.calls as f64 / report.server_cpu_us * 1e6
+}
+
+fn per_call(report: &LoadReport, count: Option<u64>) -> f64 {
+    count.map_or(f64::NAN, |count| count as f64 / report.calls as f64)
 }
 
 fn latency(report: &LoadReport, figure: fn(Latency) -> f64) -> f64 {
@@ -140,6 +163,9 @@ mod tests {
             client_cpu_us: calls as f64 * 4.0,
             server_cpu_us: calls as f64 * 5.0,
             server_memory_bytes: 1_000,
+            thread_switches: None,
+            packets: None,
+            system_calls: None,
         };
         Measured {
             cell: Cell::idle(system, 1),
@@ -174,6 +200,7 @@ mod tests {
         let expected = Spread { median: 3.0, min: 2.0, max: 3.0 };
         assert_eq!(ratios.calls_per_second, expected);
         assert_eq!(ratios.p50, expected);
+        assert_eq!(over(&outcome.contenders[0], &outcome.contenders[1], calls_per_second), expected);
     }
 
     #[test]

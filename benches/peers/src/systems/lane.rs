@@ -150,4 +150,4 @@ impl State {
     }
 }
 
-const HEADER_BYTES: usize = 8;
+pub(super) const HEADER_BYTES: usize = 8;

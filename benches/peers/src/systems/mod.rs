@@ -6,6 +6,7 @@ mod connectrpc;
 mod irpc;
 mod lane;
 mod quic;
+mod quic_service;
 mod rpcnet;
 mod tarpc;
 mod tls;
@@ -18,20 +19,21 @@ use std::net::SocketAddr;
 use anyhow::{Result, anyhow, bail};
 use clap::ValueEnum;
 use futures::Stream;
-use futures::stream::Empty;
+use futures::stream::{BoxStream, Empty};
 use serde::{Deserialize, Serialize};
 
 use crate::certificates::CertificatePaths;
 use crate::cli::{Layers, Work};
 use crate::message::Message;
 use crate::records::{Document, Embedding, Orders, Tick};
+use crate::service::{Backend, Pace, Page, Query, Token};
 
 #[cfg(feature = "more-peers")]
 pub(crate) use self::connectrpc::Connectrpc;
 #[cfg(feature = "more-peers")]
 pub(crate) use self::irpc::Irpc;
 pub(crate) use self::quic::Quic;
-pub(crate) use self::rpcnet::{OverQuic, OverReverse, OverTcp, OverUnix, Rpcnet};
+pub(crate) use self::rpcnet::{OverQuic, OverReverse, OverTcp, OverUnix, Rpcnet, RpcnetCluster};
 pub(crate) use self::tarpc::Tarpc;
 pub(crate) use self::tonic::Tonic;
 pub(crate) use self::udp::Udp;
@@ -52,6 +54,11 @@ pub(crate) trait System: 'static {
 
     /// Opens a connection.
     fn connect(server: SocketAddr, setup: &Setup) -> impl Future<Output = Result<Self::Client>> + Send;
+
+    /// Returns a backend that balances its calls among `workers`.
+    fn balance(_workers: &[SocketAddr], _: &Setup) -> impl Future<Output = Result<Backend>> {
+        async { bail!("directors are not supported") }
+    }
 }
 
 /// The calls that a system's client can make. By default, only `echo` and `compute` are supported.
@@ -99,6 +106,16 @@ pub(crate) trait Caller: Clone + Send + Sync + 'static {
     fn ticks(&mut self) -> impl Future<Output = Result<impl Stream<Item = Result<Tick>> + Send>> + Send {
         async { Err::<Empty<Result<Tick>>, _>(anyhow!("typed messages are not supported")) }
     }
+
+    /// Calls a handler that waits for its backend.
+    fn find(&mut self, _: Query) -> impl Future<Output = Result<Page>> + Send {
+        async { bail!("the ordinary service is not supported") }
+    }
+
+    /// Requests an endless stream of tokens.
+    fn tokens(&mut self, _: Pace) -> impl Future<Output = Result<BoxStream<'static, Result<Token>>>> + Send {
+        async { bail!("streams are not supported") }
+    }
 }
 
 /// The measurement parameters that the server and the client share.
@@ -136,6 +153,9 @@ pub(crate) enum SystemName {
     /// rpcnet over a QUIC connection that the called side has opened.
     #[serde(rename = "rpcnet-reverse")]
     RpcnetReverse,
+    /// rpcnet over QUIC, through a `ClusterClient` with one worker.
+    #[serde(rename = "rpcnet-cluster")]
+    RpcnetCluster,
     /// tonic, with gRPC over HTTP/2 and TLS.
     Tonic,
     /// tarpc, with bincode over TLS.
@@ -160,13 +180,14 @@ impl SystemName {
 
     /// Returns whether the system is rpcnet, on any carrier.
     pub(crate) fn is_rpcnet(self) -> bool {
-        matches!(self, Self::Rpcnet | Self::RpcnetTcp | Self::RpcnetUnix | Self::RpcnetReverse)
+        matches!(self, Self::Rpcnet | Self::RpcnetTcp | Self::RpcnetUnix | Self::RpcnetReverse | Self::RpcnetCluster)
     }
 
     /// Returns the frameworks. The first one is the reference.
     pub(crate) fn frameworks() -> Vec<Self> {
         vec![
             Self::Rpcnet,
+            Self::RpcnetTcp,
             Self::Tonic,
             Self::Tarpc,
             #[cfg(feature = "more-peers")]
@@ -200,6 +221,10 @@ macro_rules! with_system {
             }
             $crate::systems::SystemName::RpcnetReverse => {
                 type $S = $crate::systems::Rpcnet<$crate::systems::OverReverse>;
+                $body
+            }
+            $crate::systems::SystemName::RpcnetCluster => {
+                type $S = $crate::systems::RpcnetCluster;
                 $body
             }
             $crate::systems::SystemName::Tonic => {

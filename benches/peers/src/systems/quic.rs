@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Error, Result, ensure};
 use bytes::Bytes;
 use futures::Stream;
-use futures::stream;
+use futures::stream::{self, BoxStream, StreamExt};
 use s2n_quic::client::Connect;
 use s2n_quic::connection::{Connection, Handle};
 use s2n_quic::provider::io::tokio::Provider as Io;
@@ -20,10 +20,12 @@ use s2n_quic::stream::{BidirectionalStream, ReceiveStream, SendStream};
 use s2n_quic::{Client, Server};
 
 use super::lane::Lane;
+use super::quic_service::{Frames, answer_queries, send_tokens};
 use super::{Caller, Setup, System};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
 use crate::message::{Message, payload};
+use crate::service::{Pace, Page, Query, Token};
 
 /// s2n-quic 1.91 with rustls, and with the same windows, buffers and packet sizes as rpcnet.
 pub(crate) struct Quic;
@@ -107,6 +109,17 @@ impl Caller for QuicClient {
         Ok(Message { id: 0, payload: whole.into() })
     }
 
+    async fn find(&mut self, query: Query) -> Result<Page> {
+        let page = self.lane.echo(&bincode::serialize(&query)?.into()).await?;
+        Ok(bincode::deserialize(&page)?)
+    }
+
+    async fn tokens(&mut self, pace: Pace) -> Result<BoxStream<'static, Result<Token>>> {
+        let frames = Frames::new(self.call(number(pace.pause_ms)).await?);
+        let next = |mut frames: Frames| async move { Ok(frames.next().await?.map(|(_, token)| (token, frames))) };
+        Ok(stream::try_unfold(frames, next).boxed())
+    }
+
     /// Reads the response as items of `bytes` bytes each.
     async fn items(&mut self, bytes: u64) -> Result<impl Stream<Item = Result<Message>> + Send> {
         let answer = self.call(number(bytes)).await?;
@@ -182,6 +195,8 @@ async fn answer(stream: BidirectionalStream, work: Work) -> Result<()> {
                 answer.send(chunk.clone()).await?;
             }
         }
+        Work::Find => return answer_queries(Frames::new(request), answer).await,
+        Work::Tokens => send_tokens(Pace { pause_ms: read_number(&mut request).await? }, &mut answer).await?,
         _ => echo(&mut request, &mut answer).await?,
     }
     Ok(answer.finish()?)

@@ -6,11 +6,13 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use anyhow::{Context, Error, Result, ensure};
+use futures::stream::BoxStream;
 use rpcnet::interceptors::{Call, TraceCalls};
 use rpcnet::metrics::CallMetrics;
 use rpcnet::prelude::*;
-use rpcnet::{Carrier, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream};
+use rpcnet::{Carrier, Channel, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream};
 use rpcnet_admin::Metrics;
+use rpcnet_cluster::{ClusterChannel, ClusterClient, Filter, StaticWorkers};
 use serde::{Deserialize, Serialize};
 
 use super::{Caller, Setup, System};
@@ -18,6 +20,7 @@ use crate::certificates::SERVER_NAME;
 use crate::cli::Layers;
 use crate::message::{Items, Message, compute, payload};
 use crate::records::{Document, Embedding, Orders, Tick};
+use crate::service::{self, Backend, Pace, Page, Query, Token};
 
 /// The service definition for rpcnet.
 #[rpcnet::service]
@@ -40,6 +43,10 @@ pub(crate) trait Echo {
     async fn embedding(&self, embedding: Embedding) -> Result<Embedding, EchoError>;
     /// Returns an endless stream of small structs.
     async fn ticks(&self) -> Result<impl Stream<Item = Result<Tick, EchoError>>, EchoError>;
+    /// Waits for the backend, and returns a page of articles.
+    async fn find(&self, query: Query) -> Result<Page, EchoError>;
+    /// Returns an endless stream of tokens.
+    async fn tokens(&self, pace: Pace) -> Result<impl Stream<Item = Result<Token, EchoError>>, EchoError>;
 }
 
 /// The error type of the handler, which never fails.
@@ -178,16 +185,46 @@ impl<C: Over> System for Rpcnet<C> {
         if C::IS_REVERSE {
             return connect_reverse::<C>(server, setup).await.map(EchoClient::new);
         }
-        let target = match C::CARRIER {
-            Carrier::Tcp => Target::from(format!("tcp://{server}")),
-            Carrier::Unix => Target::unix(socket_path(setup)),
-            _ => Target::from(server),
-        };
+        let target = target::<C>(server, setup);
         EchoClient::connect(target, client_config::<C>(setup)?).await.context("connecting with rpcnet")
+    }
+
+    async fn balance(workers: &[SocketAddr], setup: &Setup) -> Result<Backend> {
+        connect_cluster::<C>(workers, setup).await.map(Backend::next)
     }
 }
 
-impl Caller for EchoClient {
+fn target<C: Over>(server: SocketAddr, setup: &Setup) -> Target {
+    match C::CARRIER {
+        Carrier::Tcp => Target::from(format!("tcp://{server}")),
+        Carrier::Unix => Target::unix(socket_path(setup)),
+        _ => Target::from(server),
+    }
+}
+
+async fn connect_cluster<C: Over>(workers: &[SocketAddr], setup: &Setup) -> Result<EchoClient<ClusterChannel>> {
+    let source = StaticWorkers::from_targets(workers.iter().map(|worker| target::<C>(*worker, setup)));
+    let channel = ClusterClient::new(source, client_config::<C>(setup)?).channel(Filter::any());
+    channel.wait_for_workers(workers.len()).await.context("connecting to the workers")?;
+    Ok(EchoClient::new(channel))
+}
+
+/// rpcnet over QUIC, with a `ClusterClient` in place of a `Client`.
+pub(crate) struct RpcnetCluster;
+
+impl System for RpcnetCluster {
+    type Client = EchoClient<ClusterChannel>;
+
+    async fn serve(setup: &Setup) -> Result<SocketAddr> {
+        Rpcnet::<OverQuic<0>>::serve(setup).await
+    }
+
+    async fn connect(server: SocketAddr, setup: &Setup) -> Result<Self::Client> {
+        connect_cluster::<OverQuic<0>>(&[server], setup).await
+    }
+}
+
+impl<C: Channel> Caller for EchoClient<C> {
     async fn echo(&mut self, message: Message) -> Result<Message> {
         Ok(Self::echo(self, message).await?)
     }
@@ -224,6 +261,14 @@ impl Caller for EchoClient {
 
     async fn ticks(&mut self) -> Result<impl Stream<Item = Result<Tick>> + Send> {
         Ok(Self::ticks(self).await?.map(|item| item.map_err(Error::new)))
+    }
+
+    async fn find(&mut self, query: Query) -> Result<Page> {
+        Ok(Self::find(self, query).await?)
+    }
+
+    async fn tokens(&mut self, pace: Pace) -> Result<BoxStream<'static, Result<Token>>> {
+        Ok(Box::pin(Self::tokens(self, pace).await?.map(|item| item.map_err(Error::new))))
     }
 }
 
@@ -273,6 +318,14 @@ impl Echo for Handler {
 
     async fn ticks(&self) -> Result<impl Stream<Item = Result<Tick, EchoError>>, EchoError> {
         Ok(stream::iter((0..).map(|sequence| Ok(Tick::at(sequence)))))
+    }
+
+    async fn find(&self, query: Query) -> Result<Page, EchoError> {
+        Ok(service::find(query).await)
+    }
+
+    async fn tokens(&self, pace: Pace) -> Result<impl Stream<Item = Result<Token, EchoError>>, EchoError> {
+        Ok(service::tokens(pace).map(Ok))
     }
 }
 

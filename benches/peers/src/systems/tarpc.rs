@@ -21,6 +21,7 @@ use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
 use crate::message::{Message, compute};
 use crate::records::{Document, Embedding, Orders};
+use crate::service::{self, Page, Query};
 
 /// The service definition for tarpc.
 #[tarpc::service]
@@ -30,6 +31,7 @@ pub(crate) trait Echo {
     async fn orders(orders: Orders) -> Orders;
     async fn document(document: Document) -> Document;
     async fn embedding(embedding: Embedding) -> Embedding;
+    async fn find(query: Query) -> Page;
 }
 
 /// tarpc 0.38 over tokio-rustls.
@@ -42,7 +44,7 @@ impl System for Tarpc {
         let acceptor = TlsAcceptor::from(Arc::new(tls::server(&setup.certificates)?));
         let listener = TcpListener::bind(setup.local).await?;
         let address = listener.local_addr()?;
-        tokio::spawn(accept(listener, acceptor, setup.work == Work::Compute));
+        tokio::spawn(accept(listener, acceptor, matches!(setup.work, Work::Compute | Work::Find)));
         Ok(address)
     }
 
@@ -83,34 +85,38 @@ impl Caller for EchoClient {
     async fn embedding(&mut self, embedding: Embedding) -> Result<Embedding> {
         Ok(Self::embedding(self, context::current(), embedding).await?)
     }
+
+    async fn find(&mut self, query: Query) -> Result<Page> {
+        Ok(Self::find(self, context::current(), query).await?)
+    }
 }
 
 /// Spawns a task for each connection.
-async fn accept(listener: TcpListener, acceptor: TlsAcceptor, computes: bool) {
+async fn accept(listener: TcpListener, acceptor: TlsAcceptor, spawns: bool) {
     loop {
         let Ok((tcp, _)) = listener.accept().await else {
             continue;
         };
         let acceptor = acceptor.clone();
         tokio::spawn(async move {
-            if let Err(error) = serve_connection(tcp, acceptor, computes).await {
+            if let Err(error) = serve_connection(tcp, acceptor, spawns).await {
                 eprintln!("tarpc's server lost a connection: {error:#}");
             }
         });
     }
 }
 
-/// Handles the requests of a connection. CPU-bound handlers are spawned, like in tarpc's examples, to use all cores.
-/// Other handlers run on the task of the connection, which increases the throughput by up to 20%. At most
+/// Handles the requests of a connection. Handlers that compute or wait are spawned, like in tarpc's examples.
+/// Echo handlers run on the task of the connection, which increases the throughput by up to 20%. At most
 /// `HANDLERS_POLLED_MAX` of them run concurrently. Without this limit, the p99 latency with 512 calls in flight is 15
 /// ms, compared to 3 ms with the limit or with spawned handlers.
-async fn serve_connection(tcp: TcpStream, acceptor: TlsAcceptor, computes: bool) -> Result<()> {
+async fn serve_connection(tcp: TcpStream, acceptor: TlsAcceptor, spawns: bool) -> Result<()> {
     tcp.set_nodelay(true)?;
     let stream = acceptor.accept(tcp).await?;
     let transport = serde_transport::new(framed(stream), Bincode::default());
     let config = server::Config { pending_response_buffer: CALLS_MAX };
     let requests = BaseChannel::new(config, transport).execute(Handler.serve());
-    if computes {
+    if spawns {
         requests
             .for_each(|request| async {
                 tokio::spawn(request);
@@ -152,6 +158,10 @@ impl Echo for Handler {
 
     async fn embedding(self, _: context::Context, embedding: Embedding) -> Embedding {
         embedding
+    }
+
+    async fn find(self, _: context::Context, query: Query) -> Page {
+        service::find(query).await
     }
 }
 

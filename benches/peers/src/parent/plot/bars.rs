@@ -69,8 +69,7 @@ fn draw_panel(area: &Area<'_>, panel: &Panel, systems: &[&str]) -> Result<()> {
     area.draw(&PathElement::new([(MARGIN, BOTTOM), (right, BOTTOM)], INK.stroke_width(1)))?;
     let mut x = MARGIN + SLOT / 2;
     for group in &panel.groups {
-        let width = SLOT * i32::try_from(group.bars.len())?;
-        area.draw(&Text::new(group.label.as_str(), (x + width / 2, BOTTOM + 8), style(15, HPos::Center)))?;
+        area.draw(&Text::new(group.label.as_str(), (x + 3, BOTTOM + 8), style(15, HPos::Left)))?;
         for bar in &group.bars {
             let Spread { median, min, max } = bar.value;
             let corners = [(x + 3, height(median)), (x + SLOT - 3, BOTTOM)];
@@ -126,8 +125,8 @@ fn style(size: u32, horizontal: HPos) -> TextStyle<'static> {
 }
 
 const FRAMEWORKS: [&str; 3] = ["rpcnet", "tonic", "tarpc"];
-const SLOT: i32 = 30;
-const SLOTS_MIN: i32 = 12;
+const SLOT: i32 = 36;
+const SLOTS_MIN: i32 = 9;
 const MARGIN: i32 = 20;
 const TITLE: i32 = 12;
 const TOP: i32 = 60;

@@ -8,17 +8,17 @@ use anyhow::{Context, Result};
 
 use self::bars::{Bar, Group, Panel};
 use super::measure::{Measured, Outcome};
-use super::plan::Section;
+use super::plan::{Cell, Section};
 use super::report::{large, records, size};
-use super::stats::{Spread, rate};
+use super::stats::{Merit, Spread, calls_per_second, calls_per_server_cpu_second, spread};
 use crate::cli::Work;
 
-/// Writes a chart for typed messages and opaque bytes, and one for streams and large messages.
+/// Writes an overview, a chart for typed messages and opaque bytes, and one for streams and large messages.
 pub(super) fn write(folder: &Path, outcomes: &[Outcome]) -> Result<()> {
     std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
     let large = [streams(outcomes), large_messages(outcomes)].into_iter().flatten().collect();
     let unary: Vec<_> = typed(outcomes).chain(grid(outcomes)).collect();
-    for (name, panels) in [("unary.svg", unary), ("streams.svg", large)] {
+    for (name, panels) in [("overview.svg", overview(outcomes)), ("unary.svg", unary), ("streams.svg", large)] {
         let path = folder.join(name);
         // Keeps the existing charts of parts that were not measured.
         if !panels.is_empty() {
@@ -26,6 +26,26 @@ pub(super) fn write(folder: &Path, outcomes: &[Outcome]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns the ordinary service and the tokens beside rpcnet's best case, if all of them were measured.
+fn overview(outcomes: &[Outcome]) -> Vec<Panel> {
+    let panel = |title: &str, label: &str, is_wanted: &dyn Fn(&Cell) -> bool| {
+        let outcome = outcomes.iter().find(|outcome| is_wanted(&outcome.contenders[0].cell))?;
+        let groups = vec![group_by(label.to_owned(), outcome, calls_per_server_cpu_second, |_| 1e-3)];
+        Some(Panel { title: title.to_owned(), groups })
+    };
+    let is = |name| move |cell: &Cell| cell.scenario.is_some_and(|scenario| scenario.name == name);
+    let is_best_case = |cell: &Cell| (cell.work, cell.payload_bytes, cell.in_flight) == (Work::Echo, 64, 64);
+    let calls = "thousand calls per CPU second";
+    let items = "thousand items per CPU second";
+    let panels = [
+        panel("100 clients, handler queries Redis", calls, &is("redis-paced")),
+        panel("Best case: echo, 64 calls in flight", calls, &is_best_case),
+        panel("Tokens, 200 clients with a stream each", items, &is("tokens-200x1")),
+        panel("Tokens, 100 streams per connection", items, &is("tokens-8x100")),
+    ];
+    panels.into_iter().collect::<Option<_>>().unwrap_or_default()
 }
 
 /// Returns a panel for each typed message.
@@ -75,9 +95,13 @@ fn of_section(outcomes: &[Outcome], section: Section) -> impl Iterator<Item = &O
 /// Returns a group with one bar for each framework of a comparison. `unit` returns the factor that converts calls per
 /// second to the unit of the chart.
 fn group(label: String, outcome: &Outcome, unit: impl Fn(&Measured) -> f64) -> Group {
+    group_by(label, outcome, calls_per_second, unit)
+}
+
+fn group_by(label: String, outcome: &Outcome, merit: Merit, unit: impl Fn(&Measured) -> f64) -> Group {
     let is_framework = |measured: &&Measured| measured.cell.system.is_framework();
     let bar = |measured: &Measured| {
-        let (unit, Spread { median, min, max }) = (unit(measured), rate(measured));
+        let (unit, Spread { median, min, max }) = (unit(measured), spread(measured, merit));
         Bar { label: measured.cell.name(), value: Spread { median: median * unit, min: min * unit, max: max * unit } }
     };
     Group { label, bars: outcome.contenders.iter().filter(is_framework).map(bar).collect() }

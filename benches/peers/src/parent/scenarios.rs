@@ -1,0 +1,79 @@
+//! The scenarios of an ordinary service.
+
+use super::plan::{Cell, Comparison, Section};
+use crate::cli::{Options, Work};
+use crate::systems::SystemName;
+
+/// The load on a service, and the backend of its handler.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Scenario {
+    pub(super) name: &'static str,
+    pub(super) backend: Backend,
+    work: Work,
+    connections: usize,
+    /// The total number of callers or streams.
+    callers: usize,
+    /// The average pause between two calls of a caller, or two tokens of a stream.
+    pub(super) pause_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Backend {
+    None,
+    Redis,
+    /// Another server of the same system, which answers at once.
+    Next,
+    /// This many servers, among which a `ClusterClient` balances the calls.
+    Workers(usize),
+}
+
+impl Scenario {
+    const fn calls(name: &'static str, backend: Backend, clients: usize, pause_ms: u64) -> Self {
+        Self { name, backend, work: Work::Find, connections: clients, callers: clients, pause_ms }
+    }
+
+    const fn tokens(name: &'static str, connections: usize, streams_each: usize) -> Self {
+        let callers = connections * streams_each;
+        Self { name, backend: Backend::None, work: Work::Tokens, connections, callers, pause_ms: 20 }
+    }
+
+    fn supports(&self, system: SystemName) -> bool {
+        match (system, self.backend) {
+            (SystemName::Rpcnet | SystemName::RpcnetTcp, _) => true,
+            (_, Backend::Workers(_)) => false,
+            (SystemName::Tonic | SystemName::Quic, _) => true,
+            (SystemName::Tarpc, _) => self.work == Work::Find,
+            _ => false,
+        }
+    }
+}
+
+const SCENARIOS: [Scenario; 8] = [
+    Scenario::calls("redis-paced", Backend::Redis, 100, 50),
+    Scenario::calls("redis-1x1", Backend::Redis, 1, 0),
+    Scenario::calls("redis-64x1", Backend::Redis, 64, 0),
+    Scenario::calls("chain-1x1", Backend::Next, 1, 0),
+    Scenario::tokens("tokens-200x1", 200, 1),
+    Scenario::tokens("tokens-8x100", 8, 100),
+    Scenario::calls("director-1", Backend::Workers(1), 16, 0),
+    Scenario::calls("director-3", Backend::Workers(3), 16, 0),
+];
+
+/// Returns a comparison for each scenario, with bare QUIC as the bound for rpcnet over QUIC.
+pub(super) fn comparisons(options: &Options) -> Vec<Comparison> {
+    let mut systems = options.systems.clone();
+    if systems.contains(&SystemName::Rpcnet) && !systems.contains(&SystemName::Quic) && !options.quick {
+        systems.push(SystemName::Quic);
+    }
+    let comparison = |scenario: &Scenario| {
+        let cell = |system| Cell {
+            work: scenario.work,
+            connections: scenario.connections,
+            scenario: Some(*scenario),
+            ..Cell::echo(system, 0, scenario.callers)
+        };
+        let contenders = systems.iter().copied().filter(|system| scenario.supports(*system)).map(cell).collect();
+        Comparison { section: Section::Service, contenders }
+    };
+    SCENARIOS.iter().map(comparison).collect()
+}
