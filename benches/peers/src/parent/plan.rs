@@ -200,7 +200,7 @@ impl Timing {
     fn of(options: &Options) -> Self {
         let millis = Duration::from_millis;
         let timing = if options.quick {
-            Self { rounds: 3, warm_up: millis(100), measure: millis(230) }
+            Self { rounds: 3, warm_up: millis(100), measure: millis(190) }
         } else {
             Self { rounds: 5, warm_up: millis(300), measure: millis(2_000) }
         };
@@ -527,6 +527,6 @@ mod tests {
         let spawning = Duration::from_millis(70);
         let total = (timing.warm_up + timing.measure + spawning) * u32::try_from(plan.measurements()).unwrap();
         // The rest of the two minutes is for the handshakes of idle connections and for slower machines.
-        assert!(total < Duration::from_secs(100), "{total:?}");
+        assert!(total < Duration::from_secs(90), "{total:?}");
     }
 }

@@ -116,7 +116,7 @@ impl<'a> Row<'a> {
     }
 
     fn ratio(&self, figure: fn(Ratios) -> Spread) -> String {
-        self.ratios.map(figure).map_or_else(String::new, spread)
+        self.ratios.map(figure).filter(|ratio| !ratio.median.is_nan()).map_or_else(String::new, spread)
     }
 
     /// Compares a variant of rpcnet with another system of its comparison.
@@ -189,9 +189,9 @@ fn columns(section: Section) -> Vec<Column> {
     }
     if !items {
         columns.extend([
-            column("p50 us", |row| format!("{:.1}", row.medians.p50_us)),
-            column("p99 us", |row| format!("{:.1}", row.medians.p99_us)),
-            column("p99.9 us", |row| format!("{:.1}", row.medians.p999_us)),
+            column("p50 us", |row| figure(row.medians.p50_us, 1)),
+            column("p99 us", |row| figure(row.medians.p99_us, 1)),
+            column("p99.9 us", |row| figure(row.medians.p999_us, 1)),
             column("p50 ratio", |row| row.ratio(|ratios| ratios.p50)),
             column("p99 ratio", |row| row.ratio(|ratios| ratios.p99)),
         ]);
