@@ -330,3 +330,13 @@ async fn caller_that_never_reads_a_stream_is_disconnected_after_four_stall_timeo
     served.task.await.expect("no panic");
     assert!((120 * SECOND..=135 * SECOND).contains(&start.elapsed()), "{:?}", start.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn dropped_session_closes_its_connection_instead_of_resetting_streams() {
+    let (caller, served) = connect().await;
+    let call = caller.call("wait", "", TIMEOUT);
+    sleep(SECOND).await;
+    served.task.abort();
+    let error = call.await.expect("no panic").expect_err("the session is gone");
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe), "{error}");
+}

@@ -159,11 +159,10 @@ impl Session {
                 code = end => code,
             }
         };
-        // The streams are dropped after the close, which they would otherwise precede with their resets.
         let mut streams = Streams::new(self, acceptor, Box::pin(end));
-        let code = streams.serve().await;
-        self.share.link.close(code);
-        self.share.on_end();
+        // The guard is dropped before the streams, whose resets would otherwise precede the close.
+        let mut closing = CloseOnDrop { share: &self.share, code: CloseCode::Done };
+        closing.set_code(streams.serve().await);
     }
 
     /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
@@ -225,6 +224,25 @@ impl Session {
             self.host.accounts.refusals.count_status(reply.status);
         }
         reply.bounded(self.response_bytes_max())
+    }
+}
+
+/// Closes a session's connection, also if the session is dropped because its runtime ends.
+struct CloseOnDrop<'a> {
+    share: &'a Share,
+    code: CloseCode,
+}
+
+impl CloseOnDrop<'_> {
+    fn set_code(&mut self, code: CloseCode) {
+        self.code = code;
+    }
+}
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        self.share.link.close(self.code);
+        self.share.on_end();
     }
 }
 
