@@ -1,33 +1,27 @@
-//! Tests handlers that run on an IO thread of the server, and block it or wait.
+//! Tests code that blocks an IO thread of the server, and calls that wait there.
+//!
+//! A handler runs on that thread only after many polls of a few microseconds, which a busy machine never allows. So the
+//! tests run their own tasks there.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-        mpsc,
-    },
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures::future::join_all;
-use parking_lot::Mutex;
-use rpcnet::{Client, ClientConfig, RpcError, Server, ServerConfigBuilder};
-use tokio::{sync::Semaphore, task::JoinHandle};
+use rpcnet::{Client, ClientConfig, Server, ServerConfigBuilder};
+use tokio::sync::{Semaphore, oneshot};
 
 use crate::common::{self, TEST_TIMEOUT, development};
 
-/// The time for which the handler blocks its thread. It is longer than clients need to detect a dead path: 0.4 s, or
+/// The time for which the thread is blocked. It is longer than clients need to detect a dead path: 0.4 s, or
 /// 1.1 s if a client sends only pings.
 const BLOCKED: Duration = Duration::from_millis(1500);
 
-/// A server with one IO thread, which the method `look_up` blocks when it first runs there.
+/// A server with one IO thread.
 struct BlockableServer {
     server: Server,
-    is_blocked: Arc<AtomicBool>,
-    /// Unblocks the thread.
-    release: mpsc::Sender<()>,
     /// Each permit lets one call of `wait` return. The response is a copy of the request.
     may_end: Arc<Semaphore>,
 }
@@ -38,19 +32,10 @@ impl BlockableServer {
     }
 
     async fn start_with(config: ServerConfigBuilder) -> Self {
-        let (release, blocked_until) = mpsc::channel::<()>();
-        let blocked_until = Mutex::new(blocked_until);
-        let (is_blocked, may_end) = (Arc::new(AtomicBool::new(false)), Arc::new(Semaphore::new(0)));
-        let (told, ends) = (Arc::clone(&is_blocked), Arc::clone(&may_end));
+        let may_end = Arc::new(Semaphore::new(0));
+        let ends = Arc::clone(&may_end);
         let server = Server::builder(config.with_io_threads(1).build().expect("valid"))
             .register("discard", |_| async { Ok("") })
-            .register("look_up", move |_| {
-                let is_on_io_thread = thread::current().name().is_some_and(|name| name.starts_with("rpcnet-io"));
-                if is_on_io_thread && !told.swap(true, Ordering::SeqCst) {
-                    let _ = blocked_until.lock().recv_timeout(TEST_TIMEOUT);
-                }
-                async { Ok("found") }
-            })
             .register("wait", move |request| {
                 let ends = Arc::clone(&ends);
                 async move {
@@ -61,21 +46,20 @@ impl BlockableServer {
             .start()
             .await
             .expect("a free port");
-        Self { server, is_blocked, release, may_end }
+        Self { server, may_end }
     }
 
-    /// Calls `look_up` until it blocks the IO thread. Returns a task that makes another call.
-    async fn block(&self, caller: Client) -> JoinHandle<Result<Bytes, RpcError>> {
-        // After some fast calls, the server runs the handler on the IO thread.
-        let is_blocked = Arc::clone(&self.is_blocked);
-        let calls = tokio::spawn(async move {
-            while !is_blocked.load(Ordering::SeqCst) {
-                caller.call("look_up", "").await?;
-            }
-            caller.call("look_up", "").await
+    /// Blocks the IO thread until the returned sender is dropped.
+    async fn block(&self) -> mpsc::Sender<()> {
+        let (release, released) = mpsc::channel();
+        let (blocked, is_blocked) = oneshot::channel();
+        self.server.monitor().spawn_on_io_thread(async move {
+            blocked.send(thread::current()).expect("the test waits");
+            let _ = released.recv();
         });
-        common::until("a call runs on the IO thread", || self.is_blocked.load(Ordering::SeqCst)).await;
-        calls
+        let thread = is_blocked.await.expect("the task runs");
+        assert!(thread.name().is_some_and(|name| name.starts_with("rpcnet-io")), "{thread:?}");
+        release
     }
 }
 
@@ -85,13 +69,14 @@ async fn blocking_handler_does_not_disconnect_other_clients() {
     let config = ClientConfig::development().build().expect("valid");
     let [caller, bystander] = [0, 1].map(|_| Client::connect(blockable.server.local_addr(), config.clone()));
     let (caller, bystander) = (caller.await.expect("connected"), bystander.await.expect("connected"));
-    // On a busy machine, the server needs many calls to find a handler fast.
-    let waiting = tokio::spawn(async move { bystander.call_with_timeout("wait", "done", 2 * TEST_TIMEOUT).await });
-    let calls = blockable.block(caller).await;
+    let waiting = tokio::spawn(async move { bystander.call_with_timeout("wait", "done", TEST_TIMEOUT).await });
+    common::until("the call arrives", || blockable.server.calls_in_flight() == 1).await;
+    let blocked = blockable.block().await;
+    let late = tokio::spawn(async move { caller.call("discard", "").await });
     tokio::time::sleep(BLOCKED).await;
-    blockable.release.send(()).expect("the handler waits");
+    drop(blocked);
     blockable.may_end.add_permits(1);
-    assert_eq!(calls.await.expect("no panic").expect("late, but answered"), "found");
+    late.await.expect("no panic").expect("late, but answered");
     assert_eq!(waiting.await.expect("no panic").expect("its connection is open"), "done");
 }
 
@@ -101,14 +86,13 @@ async fn responses_count_towards_the_memory_limit_before_they_are_sent() {
     const BYTES: usize = 1 << 20;
     let blockable = BlockableServer::start().await;
     let (server, client) = (&blockable.server, common::raw_client(&blockable.server).await);
-    let caller = client.clone();
-    let waiting = tokio::spawn(async move { join_all((0..CALLS).map(|_| caller.call("wait", vec![7; BYTES]))).await });
+    let waiting = tokio::spawn(async move { join_all((0..CALLS).map(|_| client.call("wait", vec![7; BYTES]))).await });
     common::until("the requests arrive", || server.monitor().total_request_bytes() == (CALLS * BYTES) as u64).await;
-    let _calls = blockable.block(client).await;
+    let blocked = blockable.block().await;
     blockable.may_end.add_permits(CALLS);
     common::until("the handlers end", || server.calls_in_flight() == 0).await;
     let counted = server.monitor().load().memory_for_messages;
-    blockable.release.send(()).expect("the handler waits");
+    drop(blocked);
     assert!(counted >= CALLS * BYTES, "{counted}");
     for response in waiting.await.expect("no panic") {
         assert_eq!(response.expect("a response").len(), BYTES);
@@ -126,11 +110,11 @@ async fn request_that_arrives_while_the_thread_is_blocked_counts_only_once() {
     for _ in 0..20 {
         client.call("discard", vec![7; LARGE]).await.expect("a response");
     }
-    let _calls = blockable.block(client.clone()).await;
+    let blocked = blockable.block().await;
     let late = tokio::spawn(async move { client.call("discard", vec![7; LARGE]).await });
     // Within this time, the whole request reaches the server's socket.
     tokio::time::sleep(Duration::from_millis(200)).await;
-    blockable.release.send(()).expect("the handler waits");
+    drop(blocked);
     late.await.expect("no panic").expect("there is enough memory");
 }
 
@@ -139,31 +123,22 @@ async fn request_that_arrives_while_the_thread_is_blocked_counts_only_once() {
 async fn waiting_calls_do_not_wake_the_io_thread() {
     use std::{fs, future::pending};
 
+    use rpcnet::RpcError;
     use tokio::task::JoinSet;
 
     // There is memory for three messages of this size.
     const LARGE: usize = 80_000;
     let config = development().with_io_threads(1).with_max_message_size(100_000).with_max_memory_for_messages(300_000);
     let server = Server::builder(config.build().expect("valid"))
-        .register("thread", |_| async {
-            // This must be fast, since the server runs only fast handlers on an IO thread.
-            let is_on_io_thread = thread::current().name().is_some_and(|name| name.starts_with("rpcnet-io"));
-            let path = || fs::read_link("/proc/thread-self").expect("a link").display().to_string();
-            Ok(if is_on_io_thread { path() } else { String::new() })
-        })
         .register("wait", |_| pending::<Result<&str, RpcError>>())
         .register("fetch", |_| async { Ok(vec![7_u8; LARGE]) })
         .start()
         .await
         .expect("a free port");
     let client = common::raw_client(&server).await;
-    // After some fast calls, the server runs the handler on the IO thread.
-    let status = loop {
-        let thread = client.call("thread", "").await.expect("a response");
-        if !thread.is_empty() {
-            break format!("/proc/{}/status", String::from_utf8_lossy(&thread));
-        }
-    };
+    let (sender, thread) = oneshot::channel();
+    server.monitor().spawn_on_io_thread(async { drop(sender.send(fs::read_link("/proc/thread-self"))) });
+    let status = format!("/proc/{}/status", thread.await.expect("the task runs").expect("a link").display());
     let sleeps = || {
         let status = fs::read_to_string(&status).expect("the thread runs");
         let sleeps = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));

@@ -4,15 +4,14 @@ use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use futures::poll;
 use rpcnet::{
-    Channel, ClientConfig, ErrorKind, Executed, RpcError,
+    Channel, ErrorKind, Executed, RpcError, Server, ServerConfig,
     interceptors::{Call, Interceptor, Next, Success},
 };
 use rpcnet_cluster::ClusterClient;
 use tokio::sync::Notify;
 
-use super::limited_workers::{Limit, client_of, client_of_infos, describe, occupy, occupy_by, workers};
-use super::proxy::Proxy;
-use super::workers::{WorkClient, connected, rpc, serve_at};
+use super::limited_workers::{Limit, client_of, occupy_by, workers};
+use super::workers::{WorkClient, WorkServer, Worker, connected, rpc, serve_at};
 use crate::common::{until, within};
 
 /// The deadline of the calls. The hedged attempt is sent after half of it, and the other half is enough for the rest of
@@ -35,31 +34,36 @@ async fn hedged_attempts_skip_workers_at_their_limit() {
     assert_eq!(seen.now().hedges, 1);
 }
 
+/// Refuses a call when the test says so.
+struct RefuseLater(Arc<Notify>);
+
+impl Interceptor for RefuseLater {
+    async fn intercept(&self, _: &mut Call, _: impl Next) -> Result<Success, RpcError> {
+        self.0.notified().await;
+        Err(RpcError::overloaded("the test refuses the call"))
+    }
+}
+
 #[tokio::test]
 async fn refused_hedge_after_a_lost_first_attempt_reports_maybe_executed() {
-    let workers = workers(&[("a", Limit::Default), ("b", Limit::One)]).await;
-    let _occupied = occupy(&workers[1]).await;
-    let proxy = Proxy::to(workers[1].1.local_addr());
-    let infos = vec![describe(&workers[0].0, workers[0].1.local_addr()), describe(&workers[1].0, proxy.addr())];
-    // With this interval, the client does not give up the interrupted path to the second worker.
-    let config = ClientConfig::development().with_timeout(DEADLINE).with_in_flight_probe_interval(DEADLINE);
-    let (builder, seen) = client_of_infos(infos, config.build().expect("valid"));
+    let mut workers = workers(&[("a", Limit::Default)]).await;
+    let (second, refuse) = (Worker::new("b"), Arc::new(Notify::new()));
+    let server = Server::builder(ServerConfig::development().build().expect("valid"));
+    let server = server.interceptor(RefuseLater(Arc::clone(&refuse))).service(WorkServer::new(second.clone()));
+    workers.push((second, server.start().await.expect("a free port")));
+    let (builder, seen) = client_of(&workers);
     let cluster = builder.with_hedging(true).start();
-    let client = connected(&cluster, "", 2).await;
+    let client = connected(&cluster, "", 2).await.with_timeout(DEADLINE);
     let call = tokio::spawn(client.wait());
     until("the call to arrive", || workers[0].0.begun() == 1).await;
-    // After the first attempt is lost, the hedged attempt arrives at a worker that refuses it.
-    proxy.swallow(true);
     until("the hedged attempt", || has_call_in_flight(&cluster, "b")).await;
     within("the first worker to stop", workers[0].1.shutdown_now()).await;
     seen.until("the first attempt to fail", |seen| seen.attempts == 1).await;
-    // The server's go-away message shows the client that the path works again.
-    workers[1].1.start_draining();
-    proxy.swallow(false);
+    refuse.notify_one();
     let error = rpc(within("an error", call).await.expect("no panic"));
-    assert!(matches!(error.kind(), ErrorKind::Overloaded | ErrorKind::Draining), "{error}");
+    assert_eq!(error.kind(), ErrorKind::Overloaded, "{error}");
     assert_eq!((error.executed(), error.worker()), (Executed::Maybe, Some("b")), "{error}");
-    assert_eq!(workers[1].0.begun(), 1, "the call that occupies it");
+    assert_eq!(workers[1].0.begun(), 0);
 }
 
 #[tokio::test]
