@@ -1,7 +1,8 @@
 """Calls and serves rpcnet services. `rpcnet gen python` writes the typed clients and handlers that use this package."""
 
 from ._blocking import BlockingClient, BlockingStream, BlockingStub
-from ._call import Context, Method, Service
+from ._call import Context, Method, Schema, Service
+from ._classes import is_set
 from ._client import Client, Stub
 from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
@@ -11,4 +12,4 @@ from ._worker import Worker
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "RpcError"]
-__all__ += ["Context", "Method", "Pairs", "Service", "Some", "UnknownVariant", "Worker"]
+__all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

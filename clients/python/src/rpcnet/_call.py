@@ -22,6 +22,15 @@ _FAILURES = (ValueError, TypeError, OverflowError, RecursionError)
 _CLASSES = {bytes([error_class]): error_class for error_class in ErrorClass}
 
 
+@dataclass(frozen=True)
+class Schema:
+    """The version of a service that a module was generated from. Generated code creates these."""
+
+    service_id: int
+    fingerprint: int
+    description: str  # JSON
+
+
 @dataclass
 class Method(Generic[T]):
     """A method whose value or items have the type `T`. Generated code creates these."""
@@ -38,6 +47,7 @@ class Method(Generic[T]):
     timeout: float | None = None
     resume: str | None = None  # The argument that says where the stream continues.
     cursor: str | None = None  # The attribute of the items that `resume` is set to. Otherwise, it counts the items.
+    schema: Schema | None = None
 
     def arguments(self, value: Any, encodes: bool) -> Any:
         """The codec of the arguments, as a sequence."""

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from . import _schemas
 from ._attempts import Attempt
 from ._call import Call
 from ._connection import Connection, before_deadline
@@ -21,7 +22,10 @@ async def perform(
     while True:
         connection = reconnector.usable() or await _wait_for_connection(reconnector, call)
         attempt = new_attempt(connection, call)
+        schema = call.method.schema
         try:
+            if schema and connection.fingerprints.get(schema.service_id, schema.fingerprint) != schema.fingerprint:
+                await _schemas.check(connection, call, schema)
             await attempt.send()
             is_hedged = may_hedge and call.method.idempotent and attempt.can_repeat
             if is_hedged and await attempt.is_overtaken() and call.count_attempt(Executed.MAYBE):

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
+from dataclasses import dataclass
 from time import monotonic
 from typing import Protocol, TypeVar
 
@@ -48,6 +49,16 @@ class InFlight(Protocol):
         """Returns whether the call can end while the task or thread `closer` waits for it."""
 
 
+@dataclass
+class Comparison:
+    """The comparison of one of the client's schemas with the server's version."""
+
+    refused: dict[str, str] | None = None  # The reason for each method that must not be called, once it is known.
+    task: asyncio.Task[None] | None = None
+    has_failed: bool = False
+    calls: int = 0  # The calls before the result was known.
+
+
 class Connection:
     """Has a `refusal` once it takes no more calls, and closes itself after the last one.
 
@@ -67,6 +78,8 @@ class Connection:
         self.refusal: RpcError | None = None
         self.retired = asyncio.Event()
         self.is_replaced = False
+        self.fingerprints: dict[int, int] = {}
+        self.comparisons: dict[int, Comparison] = {}
         self._on_change = on_change
         self._changed = Signal()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -80,11 +93,12 @@ class Connection:
         bytes_max = self.config.max_message_size
         serves = bool(self.session.handlers)
         self._control = await self.mux.open()
-        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves))
+        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wants_schemas=True))
         sent_at = monotonic()
         _, hello = await Reader(self._control).read(wire.HELLO)
         self.mux.liveness.on_round_trip(monotonic() - sent_at)
         calls_max, peer_bytes_max, is_duplex = wire.read_hello(hello)
+        self.fingerprints = wire.read_fingerprints(hello)
         self._request_bytes_max = min(peer_bytes_max, bytes_max)
         self._control.write(b"", is_last=not (serves and is_duplex))
 

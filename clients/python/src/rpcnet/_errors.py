@@ -4,6 +4,7 @@ from enum import Enum, IntEnum
 from typing import Generic, TypeVar
 
 E = TypeVar("E")
+_TEXT_MAX = 1024
 
 
 class Executed(Enum):
@@ -118,10 +119,15 @@ _FAILURES: dict[int, tuple[ErrorKind, str]] = {
 }
 
 
+def printable(text: str) -> str:
+    """Returns the start of a peer's text, without the characters that could forge lines of a log."""
+    return "".join(c if c.isprintable() else " " for c in text[:_TEXT_MAX])
+
+
 def from_status(status: int, detail: bytes = b"") -> RpcError:
     """Returns the error for a status other than OK and APPLICATION."""
     kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
-    text = "".join(c if c.isprintable() else " " for c in detail[:1024].decode(errors="replace"))
+    text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
     executed = {1: Executed.NO, 2: Executed.YES}.get(status >> 4, Executed.MAYBE)
     return RpcError(kind, executed, f"{message} ({text})" if text else message)
 

@@ -38,6 +38,7 @@ METADATA_FIELD = 0x01
 CLASS_FIELD = 0x07
 PART_BYTES = 64 << 10
 _HEAD_BYTES = 16 << 10
+_SCHEMAS = 1 << 1
 _DUPLEX = 1 << 4
 U32_MAX = 0xFFFF_FFFF
 U32 = Struct("<I")
@@ -45,6 +46,8 @@ _PREFIX_BYTES = U32.size  # The type and the length of a frame.
 REQUEST_HEAD = Struct("<IIQ")
 RESPONSE_HEAD = Struct("<IB")
 _HELLO = Struct("<4sHHIQI")
+_NODE_AND_SCHEMAS = Struct("<QH")
+_SCHEMA = Struct("<QQ")
 _FIELD = Struct("<BH")
 _NO_FIELDS = b"\x00"
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
@@ -67,8 +70,9 @@ def unpack(layout: Struct, payload: bytes, at: int = 0) -> tuple[Any, ...]:
     return layout.unpack_from(payload, at)
 
 
-def hello(calls_max: int, message_bytes_max: int, is_duplex: bool) -> bytes:
-    return frame(HELLO, _HELLO.pack(b"rpcn", 1, 1, calls_max, message_bytes_max, _DUPLEX * is_duplex))
+def hello(calls_max: int, message_bytes_max: int, is_duplex: bool, wants_schemas: bool = False) -> bytes:
+    features = _DUPLEX * is_duplex | _SCHEMAS * wants_schemas
+    return frame(HELLO, _HELLO.pack(b"rpcn", 1, 1, calls_max, message_bytes_max, features))
 
 
 def read_hello(payload: bytes) -> tuple[int, int, bool]:
@@ -79,6 +83,15 @@ def read_hello(payload: bytes) -> tuple[int, int, bool]:
         what = f"its hello is not for rpcnet/1, but for the versions {lowest} to {highest}"
         raise Violation(what, CloseCode.NO_COMMON_VERSION)
     return calls_max, message_bytes_max, bool(features & _DUPLEX)
+
+
+def read_fingerprints(hello: bytes) -> dict[int, int]:
+    """Returns the fingerprint of each service that a server's hello lists."""
+    start = _HELLO.size + _NODE_AND_SCHEMAS.size
+    if len(hello) < start:
+        return {}
+    _, count = unpack(_NODE_AND_SCHEMAS, hello, _HELLO.size)
+    return dict(unpack(_SCHEMA, hello, start + index * _SCHEMA.size) for index in range(count))
 
 
 def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_class: int | None = None) -> bytes:

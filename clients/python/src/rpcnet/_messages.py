@@ -11,6 +11,10 @@ _PACKER_BYTES = 1024
 _idle_packers: list[Any] = []
 
 
+class Mismatch(ValueError):
+    """A value that does not fit its type. The text never contains the value."""
+
+
 @dataclass(frozen=True)
 class Some(Generic[T_co]):
     """A present optional value whose own type includes `None`. `Some(None)` differs from `None`, as in Rust."""

@@ -1,25 +1,27 @@
 """Converts between Python's values and serde's. Generated code combines these codecs as the schema prescribes."""
 
 import struct
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
+from itertools import repeat
 from typing import Any
 
+from . import _classes, _messages, _native
 from ._messages import Pairs, Some, UnknownVariant, to_map
+
+Mismatch = _messages.Mismatch
+Renamed = _classes.Renamed
+tracks_unset = _classes.tracks_unset
 
 # Converts a value for the wire if the second argument is true, and from the wire otherwise.
 Codec = Callable[[Any, bool], Any]
 # How data is read. `_STRICT` requires the fields that Rust requires. `_RUST` also makes Rust's conversions.
 _LENIENT, _STRICT, _RUST = range(3)
 _READING = ContextVar("rpcnet.reading", default=_LENIENT)
-
-
-class Mismatch(ValueError):
-    """A value that does not fit its type. The text never contains the value."""
 
 
 def _check(value: Any, cls: Any, what: str, length: int | None = None) -> Any:
@@ -75,6 +77,56 @@ U8, U16, U32, U64, U128 = (_integer(0, (1 << bits) - 1) for bits in (8, 16, 32, 
 I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (7, 15, 31, 63, 127))
 F32, F64 = _float(struct.Struct("<f")), _float(struct.Struct("<d"))
 _SEQUENCES = (list, tuple, bytes)
+_BYTE_MAX = 255
+
+# The first arguments of `native`.
+UUID = _native.UUID
+URL = _native.URL
+IP = _native.IP
+DATETIME = _native.DATETIME
+NAIVE_DATETIME = _native.NAIVE_DATETIME
+DATE = _native.DATE
+TIME = _native.TIME
+DURATION = _native.DURATION
+ISO_DURATION = _native.ISO_DURATION
+SYSTEM_TIME = _native.SYSTEM_TIME
+DECIMAL = _native.DECIMAL
+BIG_DECIMAL = _native.BIG_DECIMAL
+
+
+def _string_or_number(value: Any, encodes: bool) -> Any:
+    return _check(value, (str, int, float), "str") if encodes else _string(value, encodes)
+
+
+STR_OR_NUMBER: Codec = _string_or_number
+
+
+def native(conversion: _native.Conversion, plain: Codec, is_received: bool = False) -> Codec:
+    """A value of the standard library, or one of `plain`. With `is_received`, received values are converted."""
+
+    def convert(value: Any, encodes: bool) -> Any:
+        if encodes and isinstance(value, conversion.classes):
+            return conversion.to_wire(value)
+        value = plain(value, encodes)
+        if encodes or not is_received:
+            return value
+        try:
+            return conversion.from_wire(value)
+        except (ValueError, ArithmeticError):
+            raise Mismatch(f"the value has no form as a {conversion.name} in Python") from None
+
+    return convert
+
+
+def one_of(values: Sequence[int]) -> Codec:
+    """An enum that is encoded as an integer."""
+
+    def convert(value: Any, _: bool) -> Any:
+        if _check(value, int, "int") not in values:
+            raise Mismatch(f"expected one of {values}")
+        return value
+
+    return convert
 
 
 def lazy(describe: Callable[[], Codec]) -> Codec:
@@ -103,13 +155,63 @@ def option(inner: Codec) -> Codec:
     return convert
 
 
+def _is_byte(codec: Codec) -> bool:
+    """Returns whether a type has the values of `u8`, as its newtypes do."""
+
+    def accepts(number: int) -> bool:
+        with suppress(Mismatch):
+            codec(number, True)
+            return True
+        return False
+
+    return accepts(_BYTE_MAX) and not accepts(_BYTE_MAX + 1)
+
+
+def _items(codecs: Iterable[Codec], items: Iterable[Any], encodes: bool) -> list[Any]:
+    converted: list[Any] = []
+    try:
+        for codec, item in zip(codecs, items):
+            converted.append(codec(item, encodes))
+    except Mismatch as error:
+        raise Mismatch(f"{len(converted)}: {error}") from None
+    return converted
+
+
+def _check_sequence(value: Any, what: str, length: int | None, codecs: Iterable[Codec], encodes: bool) -> Any:
+    # Each byte would become a number, although the caller may have meant the memory of larger ones.
+    if encodes and isinstance(value, bytes) and not all(map(_is_byte, codecs)):
+        raise Mismatch(f"expected {what}, got bytes")
+    return _check(value, _SEQUENCES, what, length)
+
+
 def list_of(inner: Codec, length: int | None = None) -> Codec:
-    return lambda value, encodes: [inner(item, encodes) for item in _check(value, _SEQUENCES, "list", length)]
+    def convert(value: Any, encodes: bool) -> Any:
+        return _items(repeat(inner), _check_sequence(value, "list", length, (inner,), encodes), encodes)
+
+    return convert
+
+
+def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
+    """A `set`, or a sequence of `plain`. With `is_received`, received values are sets."""
+    sequence = list_of(inner)
+
+    def convert(value: Any, encodes: bool) -> Any:
+        if encodes and isinstance(value, set | frozenset):
+            return sequence(list(value), encodes)
+        if encodes or not is_received:
+            return plain(value, encodes)
+        items = sequence(value, encodes)
+        unique = set(items)
+        if len(unique) < len(items):
+            raise Mismatch("the set has items that are equal in Python")
+        return unique
+
+    return convert
 
 
 def tuple_of(*parts: Codec) -> Codec:
     def convert(value: Any, encodes: bool) -> Any:
-        return tuple(part(item, encodes) for part, item in zip(parts, _check(value, _SEQUENCES, "tuple", len(parts))))
+        return tuple(_items(parts, _check_sequence(value, "tuple", len(parts), parts, encodes), encodes))
 
     return convert
 
@@ -141,6 +243,7 @@ class Field:
     claims: Sequence[str] | None = None  # The keys that a flattened value takes. Without them, it sees all others.
     written_as: str | None = None
     aliases: Sequence[str] = ()
+    clearable: bool = False  # Rust may write `Some(None)` for the `None` of a field that is set.
 
 
 class Fields:
@@ -187,6 +290,8 @@ class Fields:
                 claimed = {key: rest.pop(key) for key in field.claims or () if key in rest}
                 found[field.attribute] = dict(rest) if field.claims is None else claimed
             try:
+                if field.clearable and isinstance(found.get(field.attribute), Some):
+                    found[field.attribute] = None
                 if field.attribute in found:
                     values[field.attribute] = field.codec(found[field.attribute], False)
                 elif not field.optional and not (field.omitted and _READING.get() == _LENIENT):

@@ -1,0 +1,62 @@
+"""Parts of generated classes: fields that can be unset, and members of enums that have a new name."""
+
+import dataclasses
+import functools
+import sys
+import warnings
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+def is_set(value: object, attribute: str) -> bool:
+    """Returns whether a field of a generated class is sent or was received, even if it is `None`.
+
+    This matters for a "double option", which tells `None` from a missing field.
+    """
+    return getattr(value, attribute) is not None or attribute not in getattr(value, "__absent__", ())
+
+
+def tracks_unset(*attributes: str) -> Callable[[type[T]], type[T]]:
+    """Makes a dataclass remember which of these fields were never given a value, so that they are not sent."""
+
+    def decorate(cls: Any) -> Any:
+        initialize = cls.__init__
+        positional = [field.name for field in dataclasses.fields(cls)]
+
+        @functools.wraps(initialize)
+        def __init__(self: Any, /, *arguments: Any, **keywords: Any) -> None:
+            initialize(self, *arguments, **keywords)
+            given = {*positional[: len(arguments)], *keywords}
+            caller = sys._getframe(1)
+            if caller.f_globals is vars(dataclasses):
+                # `dataclasses.replace` passes all fields of the original, which is its first parameter.
+                given -= set(caller.f_locals[caller.f_code.co_varnames[0]].__absent__)
+            self.__absent__ = [attribute for attribute in attributes if attribute not in given]
+
+        def __setattr__(self: Any, name: str, value: Any) -> None:
+            object.__setattr__(self, name, value)
+            if name in self.__absent__:
+                self.__absent__ = [attribute for attribute in self.__absent__ if attribute != name]
+
+        cls.__init__ = __init__
+        cls.__setattr__ = __setattr__
+        # For instances that a library creates without the constructor, `None` means unset.
+        cls.__absent__ = attributes
+        return cls
+
+    return decorate
+
+
+class Renamed:
+    """The earlier name of an enum's member."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def __get__(self, _: object, owner: type[T]) -> T:
+        message = f"use `{owner.__name__}.{self._name}`: this name changes its meaning when variants are added"
+        warnings.warn(message, DeprecationWarning, stacklevel=2)
+        member: T = getattr(owner, self._name)
+        return member
