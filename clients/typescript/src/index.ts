@@ -10,7 +10,7 @@ export { Float, SOME_NULL } from "./codec/msgpack.js";
 export type { Codec } from "./codec/values.js";
 export { ApplicationError, type ErrorClass, type ErrorKind, type Executed, RpcError } from "./errors.js";
 export { Metadata, type MetadataInit } from "./metadata.js";
-export { Method } from "./method.js";
+export { Method, type Schema } from "./method.js";
 export { type Context, type Items, route, type Service } from "./session/handler.js";
 export type { CallOptions, ClientOptions } from "./settings.js";
 export type { ResponseStream } from "./streaming.js";

@@ -4,6 +4,13 @@ import { pack, unpack } from "./codec/msgpack.js";
 import type { Codec } from "./codec/values.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
 
+/** The version of a service that a module was generated from. */
+export interface Schema {
+  service: bigint;
+  fingerprint: bigint;
+  description: { name: string; [part: string]: unknown };
+}
+
 /** The properties of a method with arguments `A`, a value or items `R`, an error `E`, and requests `Q`. */
 export interface Definition<A, R, E, Q> {
   name: string; // `Service.method`
@@ -16,6 +23,7 @@ export interface Definition<A, R, E, Q> {
   idempotent?: boolean;
   timeout?: number; // In milliseconds.
   resume?(args: A, item: R): A; // Returns the arguments with which a stream continues after an item.
+  schema?: Schema;
 }
 
 /** A method of a service, as generated code describes it. */

@@ -70,6 +70,10 @@ export const [i8, i16, i32] = [7, 15, 31].map((bits) => small(-(2 ** bits), 2 **
 export const [u64, u128] = [64n, 128n].map((bits) => big(0n, 1n << bits));
 export const [i64, i128] = [63n, 127n].map((bits) => big(-1n << bits, 1n << bits));
 
+/** Returns the codec of an enum that is encoded as an integer. */
+export const oneOf = <const T extends number>(values: T[]): Codec<T> =>
+  checked<T>(`one of ${values.join(", ")}`, (value) => values.includes(value), i32.decode);
+
 export const f64: Codec<number> = {
   encode: (value) => (typeof value === "number" ? new Float(value) : expected("a number")),
   decode(wire) {
@@ -83,6 +87,11 @@ export const f32: Codec<number> = {
     return overflows ? expected("a number in the range of f32") : new Float32(f64.encode(value));
   },
   decode: f64.decode,
+};
+/** The codec of a decimal, which arrives as a string. */
+export const stringOrNumber: Codec<string | number> = {
+  encode: (value) => (typeof value === "string" ? string.encode(value) : opaque.encode(value)),
+  decode: string.decode,
 };
 export const bytes: Codec<Uint8Array> = {
   encode: (value) => (value instanceof Uint8Array ? value : expected("a Uint8Array")),
@@ -102,6 +111,12 @@ export const option = <T>(content: Codec<T>): Codec<T | null> => ({
     if (value !== undefined) own.forEach((key) => taken.add(key));
     return value ?? null;
   },
+});
+
+/** Returns the codec of a "double option", for which Rust may write `Some(None)` in place of null. */
+export const clearable = <T>(single: Codec<T | null>): Codec<T | null> => ({
+  encode: single.encode,
+  decode: (wire) => (wire === SOME_NULL ? null : single.decode(wire)),
 });
 
 /** Returns the codec of an `Option` whose content can be null. `Some(value)` is `{ some: value }`. */

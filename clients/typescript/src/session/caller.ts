@@ -6,9 +6,10 @@ import type { Stream } from "../qmux/stream.js";
 import { BIDIRECTIONAL } from "../qmux/wire.js";
 import type { Attempt, Call, Head } from "./call.js";
 import type { Connection } from "./connection.js";
-import { CANCEL, eachFrame, Failed, type Hello, LANE, nextFrame, putFrame, putMessage, readKind } from "./frames.js";
+import { CANCEL, eachFrame, Failed, LANE, nextFrame, type PeerHello, putFrame, putMessage, readKind } from "./frames.js";
 import { readMessage, readResponse, Refused, REQUEST, RESPONSE, type Response, StreamKind } from "./frames.js";
 import { Permits } from "./permits.js";
+import { Comparison } from "./schemas.js";
 
 /** A call on the lane that has no response yet. `end` is the offset at which its request ends. */
 type Pending = { resolve(response: Response): void; reject(error: unknown): void; end: number };
@@ -28,10 +29,11 @@ export class Caller {
   readonly #lane: Stream;
   readonly #pending: (Pending | undefined)[] = [];
   readonly #freeIds: number[] = [];
+  readonly #comparisons = new Map<bigint, Comparison>();
 
   constructor(
     readonly connection: Connection,
-    readonly peer: Hello,
+    readonly peer: PeerHello,
     streamsMax: number,
   ) {
     // Streaming calls may last forever, so they leave streams for large calls, and those that the peer withholds.
@@ -54,6 +56,8 @@ export class Caller {
 
   /** Makes one attempt of a small unary call. */
   async unary(attempt: Attempt, message: Uint8Array): Promise<Response> {
+    const checking = this.#checkVersion(attempt);
+    if (checking) await checking;
     const waiting = this.#unaryPermits.acquire(attempt);
     if (waiting) await waiting;
     const head = this.#admit(attempt, message, this.#unaryPermits);
@@ -78,6 +82,8 @@ export class Caller {
   /** Starts one attempt of a streaming call, or of a large unary call. */
   async open(attempt: Attempt, message: Uint8Array, isUnary: boolean): Promise<Exchange> {
     const permits = isUnary ? this.#unaryPermits : this.#streamPermits;
+    const checking = this.#checkVersion(attempt);
+    if (checking) await checking;
     const waiting = permits.acquire(attempt);
     if (waiting) await waiting;
     const head = this.#admit(attempt, message, permits);
@@ -92,6 +98,17 @@ export class Caller {
     };
     attempt.interrupt = (error) => close(withExecuted(error, "maybe"));
     return { caller: this, stream, end: stream.outgoing.length, close };
+  }
+
+  /** If the server has another version of the service, returns a promise that rejects if the call would lose data. */
+  #checkVersion(attempt: Attempt): Promise<void> | undefined {
+    const { schema } = attempt.call.method.definition;
+    if (!schema || (this.peer.fingerprints.get(schema.service) ?? schema.fingerprint) === schema.fingerprint) return;
+    const comparison = this.#comparisons.get(schema.fingerprint) ?? new Comparison(this, schema);
+    this.#comparisons.set(schema.fingerprint, comparison);
+    // A connection that drains stays open for the call.
+    this.active++;
+    return comparison.check(attempt).finally(() => this.#leave());
   }
 
   /** Counts an attempt, and returns its head. Releases its permit if it cannot be sent. */

@@ -115,7 +115,7 @@ export class Connection implements MuxEvents, SocketEvents {
   async #greet(): Promise<void> {
     const { routes, maxMessageSize } = this.settings;
     this.#control.write().uint(StreamKind.control, 1);
-    putHello(this.#control, { callsMax: 0, messageBytesMax: maxMessageSize, isDuplex: routes !== undefined });
+    putHello(this.#control, { callsMax: 0, messageBytesMax: maxMessageSize, isDuplex: routes !== undefined }, true);
     const hello = await readHello(this.#control);
     if (!hello)
       return this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);

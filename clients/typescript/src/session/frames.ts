@@ -28,6 +28,8 @@ const HEAD_BYTES_MAX = 16 * 1024;
 const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + HEAD_BYTES_MAX;
 const MAGIC = utf8.encode("rpcn");
 const VERSION = 1;
+const NODE_BYTES = 8;
+const SCHEMAS = 1 << 1;
 const DUPLEX = 1 << 4;
 const METADATA = 0x01;
 const ERROR_CLASS = 0x07;
@@ -35,6 +37,8 @@ export const NO_FIELDS = Uint8Array.of(0);
 
 export type Frame = { type: number; payload: Reader };
 export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boolean };
+/** The hello of a peer, with the fingerprint of each service that it lists. */
+export type PeerHello = Hello & { fingerprints: Map<bigint, bigint> };
 export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
@@ -107,19 +111,34 @@ export function putMessage(stream: Stream, message: Uint8Array): void {
   putFrame(stream, MESSAGE, message.length).push(message);
 }
 
-export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello): void {
+export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, wantsSchemas = false): void {
   const out = putFrame(stream, HELLO, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
-  out.uint(messageBytesMax, 8).uint(isDuplex ? DUPLEX : 0, 4);
+  out.uint(messageBytesMax, 8).uint((isDuplex ? DUPLEX : 0) | (wantsSchemas ? SCHEMAS : 0), 4);
 }
 
 /** Reads the peer's hello. Returns `undefined` if there is no common version. */
-export async function readHello(stream: Stream): Promise<Hello | undefined> {
+export async function readHello(stream: Stream): Promise<PeerHello | undefined> {
   const { payload } = await nextFrame(stream, HELLO);
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
   if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
   const callsMax = payload.uint(4);
   const messageBytesMax = payload.uint(8);
-  return { callsMax, messageBytesMax, isDuplex: payload.left >= 4 && (payload.uint(4) & DUPLEX) !== 0 };
+  const isDuplex = payload.left >= 4 && (payload.uint(4) & DUPLEX) !== 0;
+  return { callsMax, messageBytesMax, isDuplex, fingerprints: readFingerprints(payload) };
+}
+
+function readFingerprints(hello: Reader): Map<bigint, bigint> {
+  const fingerprints = new Map<bigint, bigint>();
+  if (hello.left < NODE_BYTES + 2) return fingerprints;
+  hello.take(NODE_BYTES);
+  for (let count = hello.uint(2); count > 0; count--) fingerprints.set(readId(hello), readId(hello));
+  return fingerprints;
+}
+
+/** Reads a hash of 64 bits. */
+export function readId(reader: Reader): bigint {
+  const low = BigInt(reader.uint(4));
+  return (BigInt(reader.uint(4)) << 32n) | low;
 }
 
 /** Encodes the flags and the fields of a head. */

@@ -5,7 +5,7 @@ import { statusError, Violation } from "../errors.js";
 import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
 import type { Method } from "../method.js";
 import { DELAY_MAX } from "../timers.js";
-import { encodeFields, Failed, readFields } from "./frames.js";
+import { encodeFields, Failed, readFields, readId } from "./frames.js";
 
 /** What a handler knows about its call. */
 export interface Context {
@@ -50,9 +50,7 @@ export class Invocation implements Context {
   constructor(head: Reader, send: (status: number, fields: Uint8Array, message: Uint8Array) => void) {
     this.id = head.uint(4);
     const timeLeft = head.uint(4);
-    const low = BigInt(head.uint(4));
-    const high = BigInt(head.uint(4));
-    this.methodId = (high << 32n) | low;
+    this.methodId = readId(head);
     const fields = readFields(head);
     const metadata = decodeMetadata(fields.metadata ?? EMPTY);
     if (!metadata) throw new Violation("a request has invalid metadata");

@@ -1,0 +1,76 @@
+// Asks a server with another version of a service which methods would lose data, as docs/WIRE.md describes.
+
+import { struct } from "../codec/index.js";
+import { bool, list, opaque, string } from "../codec/values.js";
+import { RpcError } from "../errors.js";
+import { decode, encode, Method, type Schema } from "../method.js";
+import { Attempt, Call, Calls, type Waiters } from "./call.js";
+import type { Caller } from "./caller.js";
+
+type Incompatible = { name: string; differences: string; refused: boolean };
+
+/** The time limit for a comparison. Calls wait at most this long, or half of their time. */
+const TIMEOUT = 1000;
+const REASON_LENGTH_MAX = 500;
+const INCOMPATIBLE = struct<Incompatible>([
+  { name: "name", codec: string },
+  { name: "differences", codec: string },
+  { name: "refused", codec: bool },
+]);
+const COMPARE = new Method({
+  name: "rpcnet.Schema.compare",
+  id: 0x458bd2f9d710f315n,
+  args: opaque,
+  response: struct<{ methods: Incompatible[] }>([{ name: "methods", codec: list(INCOMPATIBLE) }]),
+  error: opaque,
+});
+
+/** The comparison of one schema on one connection. If it fails or is slow, calls proceed. */
+export class Comparison {
+  #state: "new" | "first" | "failed" | "repeated" | "done" = "new";
+  #calls = 0;
+  readonly #refused = new Map<string, string>();
+  readonly #waiters: Waiters = new Set();
+
+  constructor(
+    readonly caller: Caller,
+    readonly schema: Schema,
+  ) {}
+
+  /** Throws if the call would lose data. */
+  async check(attempt: Attempt): Promise<void> {
+    const { call } = attempt;
+    this.#calls++;
+    // After a failure, the second, fourth, eighth call and so on try again, and do not wait.
+    const isDue = this.#state === "failed" && Number.isInteger(Math.log2(this.#calls));
+    if (isDue || this.#state === "new") void this.#compare();
+    if (this.#state === "first") {
+      await attempt.wait(this.#waiters, Math.min(TIMEOUT, (call.expiry - performance.now()) / 2));
+    }
+    const reason = this.#refused.get(call.method.definition.name);
+    if (reason === undefined) return;
+    throw new RpcError("unknownMethod", "no", `the server has an incompatible version: ${reason}`);
+  }
+
+  async #compare(): Promise<void> {
+    this.#state = this.#state === "new" ? "first" : "repeated";
+    // The comparison is sent without the client's metadata, and has a timer of its own.
+    const calls = new Calls({ timeout: TIMEOUT });
+    const call = new Call(calls, COMPARE as Method, {});
+    try {
+      const { description } = this.schema;
+      const response = await this.caller.unary(new Attempt(call, this.caller), encode(opaque, description, "no"));
+      for (const method of decode(COMPARE.definition.response, call.check(response)).methods) {
+        const reason = method.differences.slice(0, REASON_LENGTH_MAX);
+        if (method.refused) this.#refused.set(`${description.name}.${method.name}`, reason);
+      }
+      this.#state = "done";
+    } catch {
+      this.#state = "failed";
+    } finally {
+      call.end();
+      calls.alarm.stop();
+      this.#waiters.forEach((wake) => wake());
+    }
+  }
+}
