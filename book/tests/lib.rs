@@ -49,6 +49,7 @@ chapters! {
     streaming: "streaming.md",
     errors: "errors.md",
     evolution: "evolution.md",
+    descriptions: "descriptions.md",
     command_line: "command-line.md",
     typescript: "typescript.md",
     python: "python.md",

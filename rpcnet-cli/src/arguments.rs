@@ -1,170 +1,69 @@
 //! Checks and converts JSON arguments according to the description of their method.
 
-use std::collections::BTreeMap;
+use rpcnet_schema::{
+    Field, Primitive, ServiceDescription, Type, Value,
+    walk::{self, Path, UnknownEntry, Visitor},
+};
 
-use rpcnet::reflection::{EnumRepresentation, Field, Fields, Primitive, Type, TypeDefinition, Variant};
-
-use crate::value::Value;
-
-/// The structs and enums of a service, indexed by name.
-type Types = BTreeMap<String, TypeDefinition>;
-
-/// The types of a service, as seen from a part of a value.
-#[derive(Clone, Copy)]
-struct Scope<'a> {
-    types: &'a Types,
-    /// The number of types that the part is nested in.
-    depth: usize,
-}
-
-/// Deeper parts stay unchanged. Limited because a server can describe a newtype that contains itself.
-const DEPTH_MAX: usize = 256;
+use crate::output::print_warnings;
 
 /// Converts arguments to the types that the method expects, because JSON has no binary data, and its map keys are
 /// always strings.
 ///
 /// # Errors
 ///
-/// Returns an error for an unknown argument or field, which the server would ignore. The server reports all other
-/// mistakes.
-pub(crate) fn prepare(arguments: &mut Value, expected: &[Field], types: &Types) -> Result<(), String> {
+/// Returns an error for an unknown argument or field, which the server would ignore. If the name may be an alias that
+/// the description lacks, only prints a warning. The server reports all other mistakes.
+pub(crate) fn prepare(arguments: &mut Value, expected: &[Field], service: &ServiceDescription) -> Result<(), String> {
     if !matches!(arguments, Value::Map(_)) {
         return Err(format!("the arguments must be a JSON object with {}", names(expected, "argument")));
     }
-    fields(arguments, expected, Scope { types, depth: 0 }, "the method")
+    let mut preparation = Preparation::default();
+    walk::arguments(service, expected, arguments, &mut preparation)?;
+    preparation.finish()
 }
 
 /// Converts and checks a request of a stream, like [`prepare`].
-pub(crate) fn prepare_request(request: &mut Value, ty: &Type, types: &Types) -> Result<(), String> {
-    value(request, ty, Scope { types, depth: 0 }, "request")
+pub(crate) fn prepare_request(request: &mut Value, ty: &Type, service: &ServiceDescription) -> Result<(), String> {
+    let mut preparation = Preparation::default();
+    walk::value(service, "request", ty, request, &mut preparation)?;
+    preparation.finish()
 }
 
-fn value(value: &mut Value, ty: &Type, types: Scope<'_>, place: &str) -> Result<(), String> {
-    if types.depth == DEPTH_MAX {
-        return Ok(());
-    }
-    let types = Scope { depth: types.depth + 1, ..types };
-    match (ty, value) {
-        (Type::Optional(ty), given) => self::value(given, ty, types, place),
-        // Sends bytes as binary data, like typed clients, because a list of numbers takes more time.
-        (Type::Binary, given) => {
-            given.convert_to_binary();
-            Ok(())
-        }
-        (Type::List(ty), given) if **ty == Type::Primitive(Primitive::U8) => {
-            given.convert_to_binary();
-            Ok(())
-        }
-        (Type::List(ty) | Type::Array(ty, _), Value::List(items)) => {
-            let mut items = items.iter_mut().enumerate();
-            items.try_for_each(|(index, item)| self::value(item, ty, types, &format!("{place}[{index}]")))
-        }
-        (Type::Tuple(elements), Value::List(items)) => tuple(items, elements, types, place),
-        (Type::Map(key_type, ty), Value::Map(entries)) => entries.iter_mut().try_for_each(|(key, item)| {
-            let place = match key {
-                Value::Text(text) => format!("{place}[{text:?}]"),
-                _ => place.to_owned(),
-            };
-            convert_key(key, key_type);
-            self::value(item, ty, types, &place)
-        }),
-        (Type::Named(name), given) => match types.types.get(name) {
-            Some(TypeDefinition::Struct(expected)) => data(given, expected, types, place),
-            Some(TypeDefinition::Enum { tagging, variants }) => variant(given, tagging, variants, types, place),
-            _ => Ok(()),
-        },
-        _ => Ok(()),
+#[derive(Default)]
+struct Preparation {
+    warnings: Vec<String>,
+}
+
+impl Preparation {
+    fn finish(self) -> Result<(), String> {
+        print_warnings(self.warnings).map_err(|error| error.to_string())
     }
 }
 
-/// Checks and converts an enum. An untagged enum stays unchanged, because only the server knows its variant.
-fn variant(
-    given: &mut Value,
-    tagging: &EnumRepresentation,
-    variants: &[Variant],
-    types: Scope<'_>,
-    place: &str,
-) -> Result<(), String> {
-    let Value::Map(entries) = given else { return Ok(()) };
-    let find = |name: &Value| variants.iter().find(|variant| is_text(name, &variant.name));
-    let tagged = |tag: &str| entries.iter().find(|(name, _)| is_text(name, tag)).and_then(|(_, name)| find(name));
-    let data = |given: &mut Value, variant: &Variant| {
-        data(given, &variant.fields, types, &format!("{place}.{}", variant.name))
-    };
-    match tagging {
-        EnumRepresentation::External => {
-            entries.iter_mut().try_for_each(|(name, given)| find(name).map_or(Ok(()), |variant| data(given, variant)))
+impl Visitor for Preparation {
+    /// Sends bytes as binary data, like typed clients, because a list of numbers takes more time.
+    fn value(&mut self, ty: &Type, value: &mut Value, _: &Path) -> Result<(), String> {
+        if *ty == Type::Binary || matches!(ty, Type::List(item) if **item == Type::Primitive(Primitive::U8)) {
+            value.convert_to_binary();
         }
-        EnumRepresentation::Internal(tag) => {
-            let Some(variant) = tagged(tag) else { return Ok(()) };
-            with_entries(entries, |name| !is_text(name, tag), |given| data(given, variant))
+        Ok(())
+    }
+
+    fn key(&mut self, ty: &Type, key: &mut Value) {
+        convert_key(key, ty);
+    }
+
+    fn unknown(&mut self, entry: &UnknownEntry<'_>, path: &Path) -> Result<(), String> {
+        let (owner, kind) =
+            if path.is_empty() { ("the method".into(), "argument") } else { (format!("`{path}`"), "field") };
+        let problem = format!("{owner} has no {kind} `{}`: expected {}", entry.name, names(entry.expected, kind));
+        if !entry.may_be_alias {
+            return Err(problem);
         }
-        EnumRepresentation::Adjacent(tag, content) => {
-            let Some(variant) = tagged(tag) else { return Ok(()) };
-            let mut contents = entries.iter_mut().filter(|(name, _)| is_text(name, content));
-            contents.try_for_each(|(_, given)| data(given, variant))
-        }
-        _ => Ok(()),
+        self.warnings.push(format!("{problem}; the server ignores it, unless it is an alias of one of them"));
+        Ok(())
     }
-}
-
-/// Passes the entries with matching names to `prepare`, as a map of their own.
-fn with_entries(
-    entries: &mut Vec<(Value, Value)>,
-    matches: impl Fn(&Value) -> bool,
-    prepare: impl FnOnce(&mut Value) -> Result<(), String>,
-) -> Result<(), String> {
-    let mut part = Value::Map(entries.extract_if(.., |(name, _)| matches(name)).collect());
-    prepare(&mut part)?;
-    if let Value::Map(part) = part {
-        entries.extend(part);
-    }
-    Ok(())
-}
-
-fn is_text(value: &Value, expected: &str) -> bool {
-    matches!(value, Value::Text(text) if text == expected)
-}
-
-/// Checks and converts the data of a struct or enum variant.
-fn data(given: &mut Value, expected: &Fields, types: Scope<'_>, place: &str) -> Result<(), String> {
-    match (expected, given) {
-        (Fields::Newtype(ty), given) => value(given, ty, types, place),
-        (Fields::Tuple(elements), Value::List(items)) => tuple(items, elements, types, place),
-        (Fields::Named(expected), given) => fields(given, expected, types, &format!("`{place}`")),
-        _ => Ok(()),
-    }
-}
-
-fn tuple(items: &mut [Value], elements: &[Type], types: Scope<'_>, place: &str) -> Result<(), String> {
-    let mut items = items.iter_mut().zip(elements).enumerate();
-    items.try_for_each(|(index, (item, ty))| value(item, ty, types, &format!("{place}[{index}]")))
-}
-
-/// Checks and converts named fields. `owner` names the struct or method in error messages.
-fn fields(given: &mut Value, expected: &[Field], types: Scope<'_>, owner: &str) -> Result<(), String> {
-    let Value::Map(entries) = given else { return Ok(()) };
-    let parent = owner.strip_prefix('`').and_then(|owner| owner.strip_suffix('`'));
-    let (flattened, own): (Vec<_>, Vec<_>) = expected.iter().partition(|field| field.flattened);
-    let find = |name: &Value| {
-        own.iter().find(|field| is_text(name, &field.name) || field.aliases.iter().any(|alias| is_text(name, alias)))
-    };
-    for (name, item) in entries.iter_mut() {
-        match (find(name), name) {
-            (Some(field), _) => {
-                let place = parent.map_or_else(|| field.name.clone(), |parent| format!("{parent}.{}", field.name));
-                value(item, &field.ty, types, &place)?;
-            }
-            (None, Value::Text(name)) if flattened.is_empty() => {
-                let kind = if parent.is_some() { "field" } else { "argument" };
-                return Err(format!("{owner} has no {kind} `{name}`: expected {}", names(expected, kind)));
-            }
-            (None, _) => {}
-        }
-    }
-    // With several flattened fields, only the server knows which of them an entry belongs to.
-    let [field] = &*flattened else { return Ok(()) };
-    with_entries(entries, |name| find(name).is_none(), |rest| value(rest, &field.ty, types, parent.unwrap_or(owner)))
 }
 
 /// Lists names for an error message. `kind` says whether they are fields or arguments.
@@ -208,7 +107,8 @@ mod tests {
 
     /// Returns the prepared value in the format of `Debug`.
     fn prepared(ty: &str, json: &str) -> Result<String, String> {
-        let types = serde_json::from_str(TYPES).expect("valid definitions");
+        let mut types = ServiceDescription::new("", "");
+        types.types = serde_json::from_str(TYPES).expect("valid definitions");
         let mut value = serde_json::from_str(json).expect("valid JSON");
         prepare_request(&mut value, &Type::Named(ty.to_owned()), &types).map(|()| format!("{value:?}"))
     }
@@ -230,8 +130,13 @@ mod tests {
 
     #[test]
     fn refuses_unknown_fields_beside_a_tag() {
-        let refused = prepared("Logged", r#"{"id": 1, "type": "Stored", "date": []}"#);
+        let refused = prepared("Logged", r#"{"id": 1, "type": "Stored", "data": [], "date": []}"#);
         assert_eq!(refused, Err("`request.Stored` has no field `date`: expected `data`".to_owned()));
+    }
+
+    #[test]
+    fn passes_on_a_name_beside_a_tag_that_may_be_an_alias() {
+        assert!(prepared("Logged", r#"{"id": 1, "type": "Stored", "date": []}"#).is_ok());
     }
 
     #[test]

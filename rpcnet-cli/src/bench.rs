@@ -13,13 +13,14 @@ use bytes::Bytes;
 use hdrhistogram::{CreationError, Histogram};
 use parking_lot::Mutex;
 use rpcnet::{__channel, Channel, Client, Metadata, RpcError};
+use rpcnet_schema::Value;
 use serde::Serialize;
 use tokio::{
     runtime::{Builder, Runtime},
     task::JoinSet,
 };
 
-use crate::{arguments, connection::ConnectionArgs, describe::describe_method, duration, value::Value};
+use crate::{arguments, connection::ConnectionArgs, describe::describe_method, duration};
 
 /// Measure the throughput and latency of a method
 ///
@@ -97,7 +98,7 @@ impl Bench {
         }
         let mut arguments: Value = serde_json::from_str(&self.arguments)
             .map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
-        arguments::prepare(&mut arguments, &method.arguments, &service.types)?;
+        arguments::prepare(&mut arguments, &method.arguments, &service)?;
         let message = Bytes::from(__channel::encode_message(&arguments)?);
 
         let metadata = connection.metadata;

@@ -5,6 +5,7 @@ use std::{error::Error, path::Path, time::Duration};
 use rpcnet::{
     __channel::read_text, CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests, prelude::StreamExt,
 };
+use rpcnet_schema::Value;
 
 use crate::{
     arguments,
@@ -14,7 +15,6 @@ use crate::{
     duration, json_text,
     output::{self, Format},
     requests,
-    value::Value,
 };
 
 /// Call a method, with arguments and result as JSON
@@ -51,7 +51,7 @@ impl Call {
             serde_json::from_str(&text).map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
         let connection = self.connection.connect().await?;
         let (service, method) = describe_method(&connection, &self.method).await?;
-        arguments::prepare(&mut arguments, &method.arguments, &service.types)?;
+        arguments::prepare(&mut arguments, &method.arguments, &service)?;
 
         let mut client = JsonClient::new(connection.client.clone()).with_metadata(connection.metadata.clone());
         client = match &method.resume {

@@ -9,8 +9,7 @@ use rpcnet::{
     prelude::StreamExt,
     reflection::MethodDescription,
 };
-
-use crate::value::Value;
+use rpcnet_schema::Value;
 
 /// Calls a method that takes no stream of requests, and passes each response to `print` as JSON.
 pub(crate) async fn call(
@@ -118,7 +117,7 @@ mod tests {
         let service = reflection::describe::<EchoServer<MyEcho>>();
         let method = service.methods.iter().find(|method| method.name == name).ok_or("unknown")?;
         let mut arguments: Value = serde_json::from_str(arguments)?;
-        arguments::prepare(&mut arguments, &method.arguments, &service.types)?;
+        arguments::prepare(&mut arguments, &method.arguments, &service)?;
         let mut lines = String::new();
         let print = |line: &str| {
             lines += line;

@@ -18,7 +18,6 @@ mod package_name;
 mod probe;
 mod requests;
 mod schema;
-mod value;
 
 use std::{
     error::Error,

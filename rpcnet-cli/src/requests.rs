@@ -10,10 +10,11 @@ use rpcnet::{
     reflection::{ServiceDescription, Type},
     stream,
 };
+use rpcnet_schema::Value;
 use serde_json::{Deserializer, value::RawValue};
 use tokio::sync::mpsc;
 
-use crate::{arguments, value::Value};
+use crate::arguments;
 
 /// Returns a stream of the JSON values from stdin. Yields each value as soon as it is complete. An invalid value ends
 /// the stream.
@@ -44,7 +45,7 @@ pub(crate) fn from_stdin(service: ServiceDescription, ty: Type) -> impl Stream<I
 
 fn check(request: &str, service: &ServiceDescription, ty: &Type) -> Result<(), String> {
     let mut value: Value = serde_json::from_str(request).map_err(|error| error.to_string())?;
-    arguments::prepare_request(&mut value, ty, &service.types)
+    arguments::prepare_request(&mut value, ty, service)
 }
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();

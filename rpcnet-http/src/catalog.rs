@@ -54,8 +54,7 @@ impl Snapshot {
     fn new(services: Vec<ServiceDescription>) -> Arc<Self> {
         let mut with_binary = HashSet::new();
         for service in &services {
-            let methods = service.methods.iter().filter(|method| binary::needs_check(service, method));
-            with_binary.extend(methods.map(|method| format!("{}.{}", service.name, method.name)));
+            with_binary.extend(binary::methods_to_check(service).map(|method| format!("{}.{method}", service.name)));
         }
         Arc::new(Self { services, with_binary, openapi: OnceLock::new() })
     }

@@ -125,7 +125,6 @@ mod routes;
 mod service;
 mod stalled;
 mod state;
-mod types;
 
 pub use gateway::{Gateway, GatewayBuilder, StartError};
 pub use service::{GatewayService, ResponseBody};

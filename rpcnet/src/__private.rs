@@ -13,10 +13,10 @@ pub use core::{
 };
 pub use std::{convert::Into, sync::Arc};
 
+#[cfg(feature = "schemars")]
+pub use crate::reflection::detect::WithoutJsonSchema;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
-#[cfg(feature = "schemars")]
-pub use crate::reflection::schema::derived::detect::WithoutJsonSchema;
 pub use crate::{
     __describe as describe, __lock as lock, __register_errors as register_errors, BlockingCallResult, BlockingRequests,
     BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,

@@ -277,6 +277,21 @@ async def go_away(m, control, target):
         await shutdown
 
 
+async def test_schema_comparison(generate, server):
+    port, target = server
+    revised = generate("revised", CHECKOUT / "testing/conformance/revised.lock")
+    async with rpcnet.Client(target(port), CONFIG) as connection:
+        client = revised.ConformanceClient(connection)
+
+        async def greet():
+            call = client.greet(revised.Person("Ada", salutation="Dr."))
+            assert "salutation" in str(await failure_of(call, ErrorKind.UNKNOWN_METHOD, Executed.NO))
+
+        await asyncio.gather(greet(), greet())
+        await greet()
+        assert await client.add(1, 2) == 3
+
+
 def test_cases_are_the_basic_ones():
     listed = subprocess.run([BINARIES / "conformance", "client", "--list"], capture_output=True, text=True, check=True)
     names = listed.stdout.split()

@@ -6,6 +6,7 @@ import * as faults from "./faults.js";
 import * as lifecycle from "./lifecycle.js";
 import * as links from "./links.js";
 import * as msgpack from "./msgpack.js";
+import * as native from "./native.js";
 import * as patterns from "./patterns.js";
 import * as qmux from "./qmux.js";
 import { closeAll, equal, platform } from "./support.js";
@@ -26,6 +27,7 @@ export async function runSuites(settings) {
     conformance,
     patterns,
     values,
+    native,
     behaviour,
     faults,
     links,

@@ -1,10 +1,12 @@
 //! `rpcnet gen`, which writes code for Rust, TypeScript and Python.
 
 mod file;
+mod input;
 mod names;
+mod peer_schema;
 mod python;
-mod types;
 mod typescript;
+mod unify;
 
 use std::{
     error::Error,
@@ -15,7 +17,10 @@ use std::{
 
 use rpcnet::reflection::{MethodDescription, ServiceDescription};
 
-use self::file::GeneratedFile;
+use self::{
+    file::GeneratedFile,
+    input::{Input, Style},
+};
 use crate::{
     connection::ConnectionOptions,
     output::{print_warnings, printable},
@@ -56,6 +61,13 @@ struct Module {
     #[arg(long = "service", value_name = "NAME")]
     services: Vec<String>,
 
+    /// Give received values the language's own types, such as dates and sets; recommended for new code
+    ///
+    /// Without this option, such values can be sent, but arrive as text, lists and structs. The option also makes the
+    /// names of fields, variants and methods independent of their order.
+    #[arg(long)]
+    native: bool,
+
     /// Write nothing; print a diff and fail if the generated code is outdated
     #[arg(long)]
     check: bool,
@@ -64,8 +76,8 @@ struct Module {
     options: ConnectionOptions,
 }
 
-/// Returns the code for services whose types have passed [`types::unify`].
-type Generator = fn(&[ServiceDescription]) -> Result<String, String>;
+/// Returns the code of a module.
+type Generator = fn(&Input) -> Result<String, String>;
 
 impl Gen {
     pub(crate) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
@@ -80,10 +92,10 @@ impl Gen {
 impl Module {
     /// Writes or checks the module. `comment` starts a comment in its language.
     async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
-        let mut services = select(self.input.read_documented(&self.options).await?, &self.services)?;
+        let services = select(self.input.read_documented(&self.options).await?, &self.services)?;
         print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
-        types::unify(&mut services)?;
-        let file = GeneratedFile::new(self.output, comment, &generate(&services)?)?;
+        let input = Input::new(services, if self.native { Style::Native } else { Style::Plain })?;
+        let file = GeneratedFile::new(self.output, comment, &generate(&input)?)?;
         let (mut stdout, path) = (io::stdout(), printable(&file.path.to_string_lossy()));
         if file.is_current() {
             writeln!(stdout, "{path} is up to date")?;
@@ -92,6 +104,7 @@ impl Module {
             return Ok(ExitCode::FAILURE);
         } else {
             file.write()?;
+            print_warnings(input.warning())?;
             writeln!(stdout, "wrote {path}")?;
         }
         Ok(ExitCode::SUCCESS)

@@ -1,27 +1,145 @@
 //! Turns names on the wire into identifiers that are valid in TypeScript and in Python.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use unicode_normalization::UnicodeNormalization;
 
+use super::input::{Input, Style};
+
 /// The identifiers of a module, a class or a function.
 #[derive(Clone, Debug)]
-pub(super) struct Scope(BTreeSet<String>);
+pub(super) struct Scope {
+    /// Words such as keywords, which no declaration can have.
+    reserved: BTreeSet<String>,
+    declared: BTreeSet<String>,
+}
+
+/// The identifier of a variant.
+pub(super) struct VariantName {
+    pub(super) current: String,
+    /// The identifier that modules of earlier versions have instead. Its meaning depends on the order of the variants.
+    pub(super) deprecated: Option<String>,
+}
 
 impl Scope {
-    /// Creates a scope in which these words, such as keywords, are taken.
     pub(super) fn new<'a>(reserved: impl IntoIterator<Item = &'a str>) -> Self {
-        Self(reserved.into_iter().map(str::to_owned).collect())
+        Self { reserved: reserved.into_iter().map(str::to_owned).collect(), declared: BTreeSet::new() }
     }
 
-    /// Returns an unused identifier for `name`. Appends `_` while it is taken.
-    pub(super) fn add(&mut self, name: &str) -> String {
-        let mut unique = identifier(name);
-        while !self.0.insert(unique.clone()) {
-            unique.push('_');
-        }
+    pub(super) fn reserve(&mut self, word: &str) {
+        self.reserved.insert(word.to_owned());
+    }
+
+    fn is_taken(&self, name: &str) -> bool {
+        self.reserved.contains(name) || self.declared.contains(name)
+    }
+
+    /// Returns an unused identifier that users do not refer to. Appends `_` while it is taken.
+    pub(super) fn add_private(&mut self, name: &str) -> String {
+        let unique = unused(identifier(name), |name| self.is_taken(name));
+        self.declared.insert(unique.clone());
         unique
     }
+
+    /// Returns an unused identifier, and notes if another declaration has taken the wanted one.
+    pub(super) fn add(&mut self, name: &str, input: &Input) -> String {
+        let wanted = unused(identifier(name), |name| self.reserved.contains(name));
+        if self.declared.contains(&wanted) {
+            input.note_clash(&wanted);
+        }
+        self.add_private(name)
+    }
+
+    /// Returns identifiers for the members of a class or function within this scope. `convert` changes their case.
+    pub(super) fn members(&self, names: &[&str], convert: impl Fn(&str) -> String, input: &Input) -> Vec<String> {
+        let free = |name: &str| unused(identifier(&convert(name)), |name| self.is_taken(name));
+        let wanted = match input.style {
+            Style::Plain => names.iter().map(|name| free(name)).collect(),
+            Style::Native => independent_of_order(names, free),
+        };
+        let mut own = BTreeSet::new();
+        let add = |wanted: String| {
+            if own.contains(&wanted) {
+                input.note_clash(&wanted);
+            }
+            let unique = unused(wanted, |name| self.is_taken(name) || own.contains(name));
+            own.insert(unique.clone());
+            unique
+        };
+        wanted.into_iter().map(add).collect()
+    }
+
+    /// Adds identifiers for the variants of an enum. Names that differ only in their symbols get them spelled out.
+    pub(super) fn add_variants(
+        &mut self,
+        names: &[&str],
+        convert: impl Fn(&str) -> String,
+        input: &Input,
+    ) -> Vec<VariantName> {
+        let stable = independent_of_order(names, |name| identifier(&convert(name)));
+        if input.style == Style::Native {
+            return stable
+                .iter()
+                .map(|name| VariantName { current: self.add(name, input), deprecated: None })
+                .collect();
+        }
+        let plain: Vec<_> = names.iter().map(|name| identifier(&convert(name))).collect();
+        let counts = count(&plain);
+        let earlier: Vec<_> = plain.iter().map(|name| self.add(name, input)).collect();
+        let name_variant = |(index, earlier): (usize, String)| {
+            let name = names[index];
+            let is_unclear = counts.get(&*plain[index]) > Some(&1) || !name.contains(char::is_alphanumeric);
+            match is_unclear && spelled(name) != name {
+                true => VariantName { current: self.add(&stable[index], input), deprecated: Some(earlier) },
+                false => VariantName { current: earlier, deprecated: None },
+            }
+        };
+        earlier.into_iter().enumerate().map(name_variant).collect()
+    }
+}
+
+fn unused(mut name: String, is_taken: impl Fn(&str) -> bool) -> String {
+    while is_taken(&name) {
+        name.push('_');
+    }
+    name
+}
+
+fn count(names: &[String]) -> BTreeMap<&str, usize> {
+    let mut counts = BTreeMap::new();
+    names.iter().for_each(|name| *counts.entry(name.as_str()).or_default() += 1);
+    counts
+}
+
+/// Returns identifiers that never pass from one name to another. If several names want one, none of them gets it: each
+/// gets a suffix that depends only on its own name.
+fn independent_of_order(names: &[&str], wanted: impl Fn(&str) -> String) -> Vec<String> {
+    let wanted: Vec<_> = names.iter().map(|name| wanted(&spelled(name))).collect();
+    let counts = count(&wanted);
+    let unique = |(name, wanted): (&&str, &String)| match counts.get(wanted.as_str()) {
+        Some(1) => wanted.clone(),
+        _ => format!("{wanted}_{:04X}", rpcnet::__channel::method_id(name) & 0xffff),
+    };
+    names.iter().zip(&wanted).map(unique).collect()
+}
+
+/// Replaces the symbols in a name with words, so that `<=` becomes `lt eq`. Keeps the separators between words.
+fn spelled(name: &str) -> String {
+    const SYMBOLS: &str = "<>=!+-*/%&|^~@#$?.,:; ";
+    const WORDS: &str = "lt gt eq not plus minus star slash percent and or caret tilde at hash dollar question dot \
+        comma colon semicolon space";
+    let characters: Vec<_> = name.chars().collect();
+    let is_word =
+        |index: Option<usize>| index.and_then(|index| characters.get(index)).is_some_and(|c| c.is_alphanumeric());
+    let spell = |(index, &c): (usize, &char)| {
+        let separates = "-./: ".contains(c) && is_word(index.checked_sub(1)) && is_word(Some(index + 1));
+        match SYMBOLS.find(c).and_then(|index| WORDS.split(' ').nth(index)) {
+            _ if separates || unicode_ident::is_xid_continue(c) => c.to_string(),
+            Some(word) => format!(" {word} "),
+            None => format!(" u{:x} ", u32::from(c)),
+        }
+    };
+    if name.is_empty() { "empty".to_owned() } else { characters.iter().enumerate().map(spell).collect() }
 }
 
 /// Returns `name` with `_` between its words, so that `Page<Item>` becomes `Page_Item`.
@@ -57,7 +175,40 @@ mod tests {
             ("", "_"),
             ("🦀", "__"),
         ] {
-            assert_eq!(scope.add(name), expected);
+            assert_eq!(scope.add_private(name), expected);
         }
+    }
+
+    #[test]
+    fn native_names_of_members_never_pass_to_another_member() -> Result<(), String> {
+        let input = Input::new(Vec::new(), Style::Native)?;
+        let all = ["id", "@id", "$id", "class", "class_", "a-b", "a_b", "a.b", "<", "<=", "", "🦀", "-1", "+1", "1"];
+        let named = |names: &[&'static str]| -> BTreeMap<_, _> {
+            let identifiers = Scope::new(["class"]).members(names, str::to_owned, &input);
+            identifiers.into_iter().zip(names.iter().copied()).collect()
+        };
+        let complete = named(&all);
+        assert_eq!(complete.len(), all.len());
+        for count in 1..=all.len() {
+            let reversed: Vec<_> = all.iter().rev().take(count).copied().collect();
+            for (identifier, name) in named(&all[..count]).into_iter().chain(named(&reversed)) {
+                assert!(complete.get(&identifier).is_none_or(|owner| *owner == name), "`{identifier}` was `{name}`");
+            }
+        }
+        let names = |names: &[&str]| Scope::new([]).members(names, str::to_owned, &input);
+        assert_eq!(names(&["@id", "id", "a-b", "<="]), ["at_id", "id", "a_b", "lt_eq"]);
+        assert!(!names(&["a_b", "a-b"]).contains(&"a_b".to_owned()));
+        assert_eq!(input.warning(), None);
+        Ok(())
+    }
+
+    #[test]
+    fn plain_names_that_depend_on_their_order_cause_a_warning() -> Result<(), String> {
+        let input = Input::new(Vec::new(), Style::Plain)?;
+        assert_eq!(Scope::new(["class"]).members(&["class", "size"], str::to_owned, &input), ["class_", "size"]);
+        assert_eq!(input.warning(), None);
+        assert_eq!(Scope::new([]).members(&["@id", "id"], str::to_owned, &input), ["id", "id_"]);
+        assert!(input.warning().is_some_and(|warning| warning.contains("`id`") && warning.contains("`--native`")));
+        Ok(())
     }
 }

@@ -160,10 +160,10 @@ impl fmt::Display for BreakingChanges {
         let (breaking, uncertain): (String, String) = (list(&self.breaking_changes), list(&self.uncertain_changes));
         match (breaking.is_empty(), uncertain.is_empty()) {
             (true, true) => f.write_str("compatible"),
-            (true, false) => write!(f, "compatible if these fields have a default:{uncertain}"),
+            (true, false) => write!(f, "no change is known to break clients, but these are uncertain:{uncertain}"),
             (false, true) => write!(f, "breaking changes:{breaking}"),
             (false, false) => {
-                write!(f, "breaking changes:{breaking}\nalso breaking, unless these fields have a default:{uncertain}")
+                write!(f, "breaking changes:{breaking}\nuncertain changes:{uncertain}")
             }
         }
     }

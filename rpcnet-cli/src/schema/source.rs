@@ -40,7 +40,7 @@ impl FromStr for Source {
 impl Source {
     /// Returns the services, sorted by name and with only the parts that affect compatibility.
     pub(super) async fn read(&self, options: &ConnectionOptions) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
-        Ok(normalized(&self.read_documented(options).await?, ServiceDescription::without_documentation))
+        Ok(normalized(&self.read_documented(options).await?, for_comparison))
     }
 
     /// Returns the services as the source describes them.
@@ -77,6 +77,17 @@ async fn application_services(connection: &Connection) -> Result<Vec<ServiceDesc
     let mut services = describe_all(connection).await?;
     services.retain(|service| !service.name.starts_with("rpcnet."));
     Ok(services)
+}
+
+/// Removes the parts of a description that do not affect compatibility.
+fn for_comparison(service: &ServiceDescription) -> ServiceDescription {
+    let mut service = service.for_lock_file();
+    for method in &mut service.methods {
+        method.timeout = None;
+        method.resume = None;
+        method.cursor = None;
+    }
+    service
 }
 
 /// Reduces each description, and sorts them by name.

@@ -207,3 +207,35 @@ async fn resumable_streams_continue() -> TestResult {
     assert_eq!(output, (Some(0), "1\n2\n3\n".to_owned()));
     Ok(())
 }
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename = "job")]
+struct Job {
+    timeout: Duration,
+    started: std::time::SystemTime,
+    #[serde(skip_deserializing)]
+    computed: u8,
+}
+
+#[rpcnet::service]
+trait Jobs {
+    async fn echo(&self, job: Job) -> Result<Job, String>;
+}
+
+impl Jobs for () {
+    async fn echo(&self, job: Job) -> Result<Job, String> {
+        Ok(job)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn accepts_what_a_type_writes_and_refuses_other_fields() -> TestResult {
+    let server = Server::builder(ServerConfig::development().build()?).service(JobsServer::new(())).reflection();
+    let server = server.start().await?;
+    let addr = server.local_addr().to_string();
+    let job = Job { timeout: Duration::from_secs(5), started: std::time::SystemTime::now(), computed: 0 };
+    let job = serde_json::to_string(&job)?;
+    check(&["call", &addr, "Jobs.echo", &format!(r#"{{"job": {job}}}"#)], 0, &job)?;
+    let misspelled = format!(r#"{{"job": {}}}"#, job.replace("computed", "compute"));
+    check(&["call", &addr, "Jobs.echo", &misspelled], 1, "`job` has no field `compute`")
+}

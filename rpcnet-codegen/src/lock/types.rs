@@ -1,7 +1,7 @@
 //! Compares a locked type, which is a type in the schema lock file, with the type that replaces it in the trait. Only
 //! compares what the tokens of the trait show.
 //!
-//! `rpcnet/src/reflection/schema/compatibility.rs` contains the rules for complete types. A test in `ui-tests`
+//! `rpcnet-schema/src/compatibility.rs` contains the rules for complete types. A test in `ui-tests`
 //! checks that both agree.
 
 use syn::{Path, PathSegment, Type};

@@ -6,7 +6,6 @@ use rpcnet::reflection::{EnumRepresentation, Field, Fields, OTHER_VARIANTS, Type
 use serde_json::{Map, Value, json};
 
 use super::schemas::{Direction, Schemas, documented};
-use crate::types;
 
 /// One form that a JSON object can have.
 #[derive(Clone, Default)]
@@ -109,9 +108,10 @@ impl Schemas<'_> {
 
     /// Returns the forms of the entries that a type adds to the object around it.
     fn entries(&mut self, owner: &str, ty: &Type, way: Direction, depth: usize) -> Vec<Object> {
-        match (ty, types::definition(self.service, ty)) {
+        match (ty, self.service.definition(ty)) {
             _ if depth > DEPTH_MAX => vec![unknown()],
             (Type::Map(_, value), _) => vec![Object::with_others(self.schema(value, way))],
+            (Type::Optional(ty), _) if matches!(**ty, Type::Map(..)) => self.entries(owner, ty, way, depth),
             (Type::Optional(ty), _) => [self.entries(owner, ty, way, depth), vec![Object::default()]].concat(),
             (_, Some(TypeDefinition::Struct(fields))) => self.field_entries(owner, fields, way, depth),
             (_, Some(TypeDefinition::Enum { tagging, variants })) => {

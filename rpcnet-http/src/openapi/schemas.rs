@@ -12,7 +12,6 @@ use super::{
     objects::{Object, label, one_string, published},
     primitives,
 };
-use crate::types;
 
 /// Whether the server reads or writes a value.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -66,14 +65,11 @@ pub(super) struct Schemas<'a> {
 impl<'a> Schemas<'a> {
     pub(super) fn new(service: &'a ServiceDescription, components: &'a mut Components) -> Self {
         let mut names = HashMap::new();
-        let has_one_way_types = service.types.values().any(is_one_way);
+        let one_way = service.types.iter().filter(|(_, definition)| is_one_way(definition));
+        let differing = service.containing(one_way.map(|(name, _)| name.as_str()), |_| true);
         for name in service.types.keys() {
-            let (written, root) =
-                (components.names.component(&format!("{}.{name}", service.name)), Type::Named(name.clone()));
-            let differs = has_one_way_types
-                && types::reachable(service, [&root])
-                    .iter()
-                    .any(|ty| types::definition(service, ty).is_some_and(is_one_way));
+            let written = components.names.component(&format!("{}.{name}", service.name));
+            let differs = differing.contains(name.as_str());
             let read = if differs { components.names.component(&format!("{written}.Input")) } else { written.clone() };
             names.extend([((name.as_str(), Direction::Request), read), ((name, Direction::Response), written)]);
         }
@@ -107,7 +103,7 @@ impl<'a> Schemas<'a> {
                 self.schema(ty, way)
             }
             Type::Optional(ty) => json!({"anyOf": [self.schema(ty, way), {"type": "null"}]}),
-            Type::List(ty) => json!({"type": "array", "items": self.schema(ty, way)}),
+            Type::List(ty) | Type::Set(ty) => json!({"type": "array", "items": self.schema(ty, way)}),
             Type::Array(ty, length) => {
                 json!({"type": "array", "items": self.schema(ty, way), "minItems": length, "maxItems": length})
             }
@@ -218,7 +214,7 @@ fn is_one_way(definition: &TypeDefinition) -> bool {
         TypeDefinition::Enum { variants, .. } => variants.iter().any(|variant| variant.written_as.is_some()),
         _ => false,
     };
-    renames_variant || types::bodies(definition).into_iter().any(in_fields)
+    renames_variant || definition.data().into_iter().any(in_fields)
 }
 
 /// Returns a schema with the keyword `anyOf` or `oneOf`, which must not be empty.

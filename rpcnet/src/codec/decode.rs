@@ -8,6 +8,7 @@ mod access;
 mod binary;
 mod error;
 mod lists;
+mod path;
 mod skip;
 
 pub(crate) use error::DecodeError;
@@ -46,6 +47,7 @@ pub(super) fn read<T>(
             Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: DEPTH_MAX, wrappers: WRAPPERS_MAX };
         let result = read(&mut decoder);
         if result.is_ok() || decoder.buffered != Buffered::SomeNil {
+            let result = result.map_err(|error| Decoder { cursor, ..decoder }.with_path(error));
             lists.end_message();
             return result;
         }

@@ -1,6 +1,7 @@
 //! Encodes and decodes messages as JSON, for clients that do not have the service's Rust types.
 
 mod byte_list;
+mod path;
 mod representable;
 mod wrappers;
 
@@ -81,7 +82,8 @@ pub(super) fn read<'de, T>(
     read: impl FnOnce(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let mut deserializer = Deserializer::from_slice(text);
-    let value = read(Limited::new(&mut deserializer, WRAPPERS_MAX, memory))?;
+    let value = read(Limited::new(&mut deserializer, WRAPPERS_MAX, memory));
+    let value = value.map_err(|error| path::with_path(error, text))?;
     deserializer.end()?;
     Ok(value)
 }

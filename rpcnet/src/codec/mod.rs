@@ -16,6 +16,7 @@ mod copy;
 mod cursor;
 mod decode;
 mod encode;
+mod error_path;
 #[cfg(test)]
 mod golden;
 #[cfg(feature = "json")]

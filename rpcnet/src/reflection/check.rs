@@ -26,7 +26,7 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 
 use super::{
-    schema::{REFLECTION_SERVICE, ServiceDescription},
+    REFLECTION_SERVICE, ServiceDescription,
     version::{COMPARE, CalledSchema, DESCRIPTION_BYTES_MAX, Differences, Peer, Schema},
 };
 use crate::{

@@ -15,8 +15,8 @@ use bytes::Bytes;
 use tokio::{sync::Mutex, task::JoinSet};
 
 use super::{
+    REFLECTION_SERVICE, ServiceDescription,
     registry::Registry,
-    schema::{REFLECTION_SERVICE, ServiceDescription},
     version::{DESCRIPTION_BYTES_MAX, Differences, Peer, version},
 };
 use crate::{Context, ErrorKind, Executed, RpcError, codec, peer_text::printable};

@@ -1,14 +1,18 @@
 //! Describes a generated service. Without the feature `reflection`, generated code contains no descriptions.
 
-use std::marker::PhantomData;
+use std::{marker::PhantomData, panic};
 
 #[cfg(feature = "schemars")]
-use super::schema::derived::detect::JsonSchemaOf;
-use super::schema::{Field, MethodDescription, Outline, RoundTrip, ServiceDescription, Type, TypeTable, round_trip};
+use rpcnet_schema::trace::JsonSchemaOf;
+use rpcnet_schema::{
+    Field, MethodDescription, Type,
+    trace::{Given, Outline, RoundTrip, TypeTable, Written},
+};
+
 use crate::{
     MethodKind, MethodResult, Streaming,
     call::signature::{ErrorOf, OutputOf, Signature},
-    codec::Payload,
+    codec::{self, Payload},
 };
 
 /// Collects the methods of a service and the types that they use.
@@ -33,7 +37,7 @@ impl Describer {
     /// Starts the description of a service.
     pub fn new(service: &str, documentation: &str) -> Self {
         Self {
-            outline: Outline::new(ServiceDescription::new(service, documentation)),
+            outline: Outline::new(service, documentation),
             types: TypeTable::default(),
             #[cfg(feature = "schemars")]
             types_before: 0,
@@ -63,20 +67,16 @@ impl Describer {
         let (arguments, requests) = S::Types::describe(method.arguments(), types);
         let response = types.describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>();
         let error = types.describe::<ErrorOf<S, METHOD>>();
-        service.methods.push(MethodDescription {
-            name: name.unwrap_or(method.full_name()).to_owned(),
-            documentation: documentation.to_owned(),
-            arguments,
-            requests,
-            response,
-            streams_responses: matches!(method.kind(), MethodKind::ServerStreaming | MethodKind::Bidirectional),
-            error,
-            idempotent: method.is_idempotent(),
-            timeout: method.default_timeout(),
-            allowed_callers: method.allowed_peers().iter().map(|&peer| peer.to_owned()).collect(),
-            resume: method.resume_argument().map(str::to_owned),
-            cursor: method.cursor_field().map(str::to_owned),
-        });
+        let mut described = MethodDescription::new(name.unwrap_or(method.full_name()), arguments, response, error);
+        described.documentation = documentation.to_owned();
+        described.requests = requests;
+        described.streams_responses = matches!(method.kind(), MethodKind::ServerStreaming | MethodKind::Bidirectional);
+        described.idempotent = method.is_idempotent();
+        described.timeout = method.default_timeout();
+        described.allowed_callers = method.allowed_peers().iter().map(|&peer| peer.to_owned()).collect();
+        described.resume = method.resume_argument().map(str::to_owned);
+        described.cursor = method.cursor_field().map(str::to_owned);
+        service.methods.push(described);
         TypeList(PhantomData)
     }
 
@@ -90,9 +90,21 @@ impl Describer {
 
     /// Returns the outline of the service.
     pub fn finish(mut self) -> Outline {
-        self.outline.traced.types = self.types.into_definitions();
+        self.types.finish(&mut self.outline.traced);
         self.outline
     }
+}
+
+/// The [`RoundTrip`] of `T`, through the encoding of calls.
+fn round_trip<T: Payload>(given: &Given) -> Option<Written> {
+    let message = encoded(given)?;
+    // The values are unusual, so the type may panic.
+    panic::catch_unwind(|| Written::of(&codec::decode::<T>(&*message).ok()?).ok()).ok()?
+}
+
+fn encoded(given: &Given) -> Option<Vec<u8>> {
+    let mut message = Vec::new();
+    codec::encode(given, &mut message).ok().map(|()| message)
 }
 
 /// The [`Types`](crate::call::signature::Types) of a method.

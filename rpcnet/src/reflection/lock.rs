@@ -35,33 +35,15 @@ impl fmt::Debug for LockError {
 pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), LockError> {
     let accept = std::env::var_os("RPCNET_LOCK").is_some_and(|value| value == "write");
     let undescribed = || LockError("the types of the service cannot be described, because `Deserialize` panics".into());
-    let (traced, complete) = S::schema().description().zip(S::schema().complete()).ok_or_else(undescribed)?;
+    let complete = S::schema().complete().ok_or_else(undescribed)?;
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false");
     complete.warnings().iter().for_each(|warning| warn(warning));
-    check(traced, complete, conditional, path.as_ref(), accept, in_ci).map_err(LockError)
-}
-
-/// Calls [`update`] with the complete description. In CI, only warns about a file that contains just the traced one, as
-/// earlier versions of rpcnet wrote it, so that an upgrade does not fail the test.
-fn check(
-    traced: &ServiceDescription,
-    complete: &ServiceDescription,
-    conditional: &[&str],
-    path: &Path,
-    accept: bool,
-    in_ci: bool,
-) -> Result<(), String> {
-    match update(&complete.for_lock_file(), conditional, path, accept, in_ci) {
-        Err(outdated) if in_ci && update(&traced.without_documentation(), conditional, path, false, true).is_ok() => {
-            warn(&format!("{outdated}; it lacks details that generated clients need"));
-            Ok(())
-        }
-        result => result,
-    }
+    update(&complete.for_lock_file(), conditional, path.as_ref(), accept, in_ci).map_err(LockError)
 }
 
 /// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
-/// unless `accept` is `true`. Also fails if the file is outdated and `in_ci` is `true`.
+/// unless `accept` is `true`. If `in_ci` is `true`, writes nothing, and fails if the service has changed. A file that
+/// only lacks details, as an earlier version of rpcnet wrote it, causes a warning, so that an upgrade fails no test.
 fn update(
     current: &ServiceDescription,
     conditional: &[&str],
@@ -79,21 +61,26 @@ fn update(
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         text => text.map_err(|error| format!("cannot read `{name}`: {error}"))?,
     };
-    if changed(&text)?.is_none() {
-        return Ok(());
-    }
+    let Some(change) = changed(&text)? else { return Ok(()) };
+    let report = |change: &Change| change.uncertain.iter().for_each(|doubt| warn(&format!("`{name}`: {doubt}")));
     if in_ci {
         let service = &current.name;
-        return Err(format!("`{name}` is outdated: run the tests of `{service}` on your machine, and commit the file"));
+        let outdated =
+            format!("`{name}` is outdated: run the tests of `{service}` on your machine, and commit the file");
+        if !change.adds_only_details {
+            return Err(outdated);
+        }
+        warn(&format!("{outdated}; it lacks details that generated clients need"));
+        report(&change);
+        return Ok(());
     }
-    let mut file = File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(failed)?;
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(failed)?;
     file.lock().map_err(failed)?;
     let before = text_of(&file).map_err(failed)?;
-    let Some(text) = changed(&before)? else { return Ok(()) };
-    for change in uncertain_changes(&before, current) {
-        warn(&format!("`{name}`: {change}: check that it has `#[serde(default)]`"));
-    }
-    file.rewind().and_then(|()| file.set_len(0)).and_then(|()| file.write_all(text.as_bytes())).map_err(failed)
+    let Some(change) = changed(&before)? else { return Ok(()) };
+    report(&change);
+    let write = |()| file.set_len(0).and_then(|()| (&file).write_all(change.text.as_bytes()));
+    (&file).rewind().and_then(write).map_err(failed)
 }
 
 fn warn(text: &str) {
@@ -101,41 +88,65 @@ fn warn(text: &str) {
     let _ = writeln!(io::stderr(), "warning: {text}");
 }
 
-/// Returns the changes since the lock file with this text whose effect is unknown.
-fn uncertain_changes(text: &str, current: &ServiceDescription) -> Vec<String> {
-    let services: Vec<ServiceDescription> = serde_json::from_str(text).unwrap_or_default();
-    let locked = services.iter().find(|service| service.name == current.name);
-    locked.map(|locked| locked.uncertain_changes(current)).unwrap_or_default()
+/// A new version of a lock file.
+#[derive(Debug, PartialEq)]
+struct Change {
+    text: String,
+    /// The changes of the service whose effect is unknown.
+    uncertain: Vec<String>,
+    /// Whether the service itself may be unchanged.
+    adds_only_details: bool,
 }
 
-/// Returns the new text of a lock file, or `None` if it already contains `current`.
+/// Returns the new version of a lock file, or `None` if it already contains `current`.
 fn changed(
     text: &str,
     current: &ServiceDescription,
     conditional: &[&str],
     accept: bool,
-) -> Result<Option<String>, String> {
+) -> Result<Option<Change>, String> {
     let mut services: Vec<ServiceDescription> = match text.trim() {
         "" => Vec::new(),
         text => serde_json::from_str(text)
             .map_err(|error| format!("not a valid lock file: {error}; remove the file and run the test again"))?,
     };
-    match services.iter_mut().find(|service| service.name == current.name) {
+    let (uncertain, adds_only_details) = match services.iter_mut().find(|service| service.name == current.name) {
         Some(locked) => {
             let current = with_missing(current, locked, conditional);
             if *locked == current {
                 return Ok(None);
             }
-            let changes = locked.breaking_changes(&current);
-            if !accept && !changes.is_empty() {
-                return Err(explain(&current.name, &changes));
-            }
+            let judged = judge(locked, &current, accept)?;
             *locked = current;
+            judged
         }
-        None => services.push(current.clone()),
-    }
+        None => {
+            services.push(current.clone());
+            (Vec::new(), false)
+        }
+    };
     services.sort_by(|left, right| left.name.cmp(&right.name));
-    format(&services).map(Some).map_err(|error| error.to_string())
+    let text = format(&services).map_err(|error| error.to_string())?;
+    Ok(Some(Change { text, uncertain, adds_only_details }))
+}
+
+/// Returns the uncertain changes, and whether `current` only has more details. Fails if a change breaks clients.
+fn judge(
+    locked: &ServiceDescription,
+    current: &ServiceDescription,
+    accept: bool,
+) -> Result<(Vec<String>, bool), String> {
+    let breaking = locked.breaking_changes(current);
+    let mut uncertain = locked.uncertain_changes(current);
+    if breaking.is_empty() {
+        return Ok((uncertain, locked.is_refined_by(current)));
+    }
+    // The first lock files say nothing about how types are written, so these may always have been written this way.
+    if *locked == locked.without_documentation() && locked.is_refined_by(&current.without_documentation()) {
+        uncertain.extend(breaking.iter().map(|change| format!("if the way it is written has changed, {change}")));
+        return Ok((uncertain, true));
+    }
+    if accept { Ok((uncertain, false)) } else { Err(explain(&current.name, &breaking)) }
 }
 
 /// Adds the methods that a `cfg` disables in this build, and their types, as they are in the lock file.
@@ -149,6 +160,9 @@ fn with_missing(current: &ServiceDescription, locked: &ServiceDescription, condi
             all.methods.extend(missing.methods);
             for (name, definition) in missing.types {
                 all.types.entry(name).or_insert(definition);
+            }
+            for (name, details) in missing.type_details {
+                all.type_details.entry(name).or_insert(details);
             }
         }
     }
@@ -169,7 +183,9 @@ fn compact(pretty: &str) -> String {
     while let Some(line) = lines.get(at) {
         let indentation_of_line = indentation(line);
         let is_end = |other: &&str| indentation(other) == indentation_of_line;
-        let part = match lines[at + 1..].iter().position(is_end) {
+        // A part with more lines than a line has characters does not fit.
+        let end = lines[at + 1..].iter().take(LINE_LENGTH_MAX).position(is_end);
+        let part = match end {
             Some(end) if line.ends_with(['{', '[']) => &lines[at..at + end + 2],
             _ => &lines[at..=at],
         };
@@ -258,16 +274,34 @@ mod tests {
         let earlier = format(&[traced.without_documentation()])?;
         std::fs::write(&path, &earlier)?;
 
-        check(&traced, &complete, &[], &path, false, true)?;
+        update(&complete, &[], &path, false, true)?;
         assert_eq!(std::fs::read_to_string(&path)?, earlier);
-        check(&traced, &complete, &[], &path, false, false)?;
+        update(&complete, &[], &path, false, false)?;
         assert_eq!(std::fs::read_to_string(&path)?, format(&[complete.clone()])?);
-        check(&traced, &complete, &[], &path, false, true)?;
+        update(&complete, &[], &path, false, true)?;
 
         complete.methods[0].timeout = None;
-        let error = check(&traced, &complete, &[], &path, false, true).expect_err("another timeout");
+        let error = update(&complete, &[], &path, false, true).expect_err("another timeout");
         assert!(error.contains("is outdated"), "{error}");
-        check(&traced, &complete, &[], &path, false, false)?;
+        update(&complete, &[], &path, false, false)?;
+        Ok(())
+    }
+
+    #[test]
+    fn file_that_says_nothing_about_writing_stays_valid_for_a_type_that_omits_a_field() -> Result<(), String> {
+        let account = |flags: &str| {
+            let text = format!(
+                r#"{{"name": "Accounts", "methods": [{{"name": "get", "arguments": [], "error": "binary",
+                    "response": {{"named": "Account"}}}}], "types": {{"Account": {{"struct": {{"named": [
+                    {{"name": "password", "type": "binary" {flags}}}]}}}}}}}}"#
+            );
+            serde_json::from_str::<ServiceDescription>(&text).expect("a valid description")
+        };
+        let lock = format(&[account("")]).expect("a lock file");
+        let change = changed(&lock, &account(r#", "omitted": true"#), &[], false)?.expect("more details");
+        assert!(change.adds_only_details && change.uncertain[0].contains("the sender may omit it"), "{change:?}");
+        let with_default = changed(&lock, &account(r#", "omitted": true, "optional": true"#), &[], false);
+        assert!(with_default.is_err_and(|error| error.contains("the sender may omit it")));
         Ok(())
     }
 
@@ -278,7 +312,7 @@ mod tests {
         both.methods.push(one.methods[0].clone());
         both.methods[1].name = "debug".into();
         both = both.without_documentation();
-        let lock = changed("", &both, &[], false)?.expect("a new file");
+        let lock = changed("", &both, &[], false)?.expect("a new file").text;
         assert_eq!(changed(&lock, &one, &["debug", "debug"], false), Ok(None));
         let error = changed(&lock, &one, &[], false).expect_err("a removed method");
         assert!(error.contains("`debug` was removed"), "{error}");

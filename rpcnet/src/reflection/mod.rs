@@ -14,10 +14,13 @@
 
 mod check;
 mod comparisons;
+#[cfg(feature = "schemars")]
+mod described_as;
 mod describer;
+#[cfg(feature = "schemars")]
+pub(crate) mod detect;
 mod lock;
 mod registry;
-pub(crate) mod schema;
 mod usage;
 mod version;
 
@@ -40,14 +43,19 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use schema::{
-    EnumRepresentation, Field, Fields, MethodDescription, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
-    TypeDefinition, Variant,
+#[cfg(feature = "schemars")]
+pub use described_as::DescribedAs;
+pub use rpcnet_schema::{
+    EnumRepresentation, Field, Fields, MethodDescription, Native, OTHER_VARIANTS, Primitive, ServiceDescription, Type,
+    TypeDefinition, TypeDetails, Variant,
 };
 
 use crate::Service;
 use registry::Registry;
 use version::Schema;
+
+/// The name of the reflection service.
+const REFLECTION_SERVICE: &str = "rpcnet.Reflection";
 
 /// Describes a service without a server, for example to [compare](ServiceDescription::breaking_changes) it with an
 /// earlier version in a test.

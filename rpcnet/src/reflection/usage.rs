@@ -14,11 +14,7 @@ use std::sync::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{
-    CallerSchema, MethodUsage,
-    registry::Registry,
-    schema::{REFLECTION_SERVICE, ServiceDescription},
-};
+use super::{CallerSchema, MethodUsage, REFLECTION_SERVICE, ServiceDescription, registry::Registry};
 use crate::{
     call::method_id,
     proto::{Encoding, Fields},

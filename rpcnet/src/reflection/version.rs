@@ -4,9 +4,9 @@
 use std::{fmt, panic, ptr, sync::OnceLock};
 
 use parking_lot::Mutex;
+use rpcnet_schema::{Difference, Effect, ServiceDescription, trace::Outline};
 use serde::{Deserialize, Serialize};
 
-use super::schema::{Difference, Effect, Outline, ServiceDescription};
 use crate::{
     call::{MethodMap, method_id},
     peer_text::printable,
@@ -38,10 +38,18 @@ impl CalledSchema {
 pub struct Schema {
     describe: fn() -> Outline,
     /// `None` if describing the service has failed.
-    described: OnceLock<Option<(SchemaVersion, Outline)>>,
+    described: OnceLock<Option<Traced>>,
     complete: OnceLock<ServiceDescription>,
     /// The peers' versions that were already logged as different from this schema.
     logged: Mutex<Vec<(Peer, u64)>>,
+}
+
+/// The result of tracing the types of a service.
+struct Traced {
+    outline: Outline,
+    /// The description that peers compare, and its version.
+    compared: ServiceDescription,
+    version: SchemaVersion,
 }
 
 /// The role of a peer that has another version of a service than this process.
@@ -57,23 +65,24 @@ impl Schema {
         Self { describe, described: OnceLock::new(), complete: OnceLock::new(), logged: Mutex::new(Vec::new()) }
     }
 
-    fn outline(&self) -> Option<&(SchemaVersion, Outline)> {
+    fn traced(&self) -> Option<&Traced> {
         let described = self.described.get_or_init(|| {
             // Describing a type calls its `Deserialize` implementation with unusual values, for which it may panic.
             let outline = panic::catch_unwind(self.describe).ok()?;
-            Some((version(&outline.traced), outline))
+            let compared = outline.traced.for_peers();
+            Some(Traced { version: version(&compared), compared, outline })
         });
         described.as_ref()
     }
 
     /// Returns the version and the description that peers compare, or `None` if the service cannot be described.
     pub(crate) fn described(&self) -> Option<(SchemaVersion, &ServiceDescription)> {
-        self.outline().map(|(version, outline)| (*version, &outline.traced))
+        self.traced().map(|traced| (traced.version, &traced.compared))
     }
 
     /// Returns the complete description, or `None` if the service cannot be described.
     pub(crate) fn complete(&self) -> Option<&ServiceDescription> {
-        let (_, outline) = self.outline()?;
+        let outline = &self.traced()?.outline;
         Some(self.complete.get_or_init(|| outline.complete()))
     }
 
@@ -177,3 +186,24 @@ pub(crate) const DESCRIPTION_BYTES_MAX: usize = 64 * 1024;
 
 /// The maximum number of versions whose differences are logged.
 const LOGGED_MAX: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fingerprint_does_not_depend_on_why_a_type_is_opaque() {
+        let fingerprint = |ty: &str| {
+            let text = format!(
+                r#"{{"name": "Notes", "methods": [{{"name": "add", "arguments": [{{"name": "note", "type": {ty}}}],
+                "requests": {ty}, "response": {{"map": [{ty}, {{"tuple": [{ty}]}}]}}, "error": {{"list": {ty}}}}}],
+                "types": {{"A": {{"struct": {{"named": [{{"name": "a", "type": {ty}}}]}}}}, "B": {{"enum": {{
+                    "tagging": "external", "variants": [{{"name": "C", "fields": {{"newtype": {ty}}}}}]}}}}}}}}"#
+            );
+            version(&serde_json::from_str(&text).expect("a valid description")).fingerprint
+        };
+        let opaque = |reason: &str| fingerprint(&format!(r#"{{"opaque": {{"name": "Value", "reason": "{reason}"}}}}"#));
+        assert_eq!(opaque("it may be an untagged enum"), opaque("it accepts any value"));
+        assert_ne!(opaque("it accepts any value"), fingerprint(r#"{"text": "Value"}"#));
+    }
+}

@@ -4,6 +4,7 @@
 #![cfg(feature = "reflection")]
 
 mod run_time;
+mod types;
 mod versions;
 
 use std::{env, error::Error, fmt::Write as _, fs, future::Future, path::Path};

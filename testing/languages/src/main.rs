@@ -2,8 +2,10 @@
 
 mod behaviour;
 mod gateway;
+mod libraries;
 mod patterns;
 mod relay;
+mod values;
 
 use std::{
     env,
@@ -19,6 +21,7 @@ use crate::{
     behaviour::{BehaviourServer, CallbackServer, Faults, Shouter},
     patterns::{Mirror, PatternsServer},
     relay::Relay,
+    values::{Random, ValuesServer},
 };
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
@@ -42,13 +45,15 @@ async fn main() -> Outcome {
     let (relay, workers) = (Relay::default(), DialInWorkers::new(|worker| Ok(worker.tags.clone())));
     let server = Server::builder(config.build()?).service(workers.service());
     let cluster = ClusterClient::new(workers, ClientConfig::development().build()?);
-    let server = server
-        .service(PatternsServer::new(Mirror))
-        .service(BehaviourServer::new(Faults::new(relay.clone(), cluster)))
-        .service(CallbackServer::new(Shouter))
-        .reflection()
-        .start()
-        .await?;
+    let server = match env::args().nth(1).as_deref() {
+        None => server
+            .service(PatternsServer::new(Mirror))
+            .service(BehaviourServer::new(Faults::new(relay.clone(), cluster)))
+            .service(CallbackServer::new(Shouter)),
+        Some("values") => server.service(ValuesServer::new(Random)),
+        Some(_) => return Err("usage: languages [values]".into()),
+    };
+    let server = server.reflection().start().await?;
 
     let (secure, plain) = (server.local_addr(), server.plaintext_websocket_addr().ok_or("no WebSocket listener")?);
     let gateway = gateway::start(secure).await?;

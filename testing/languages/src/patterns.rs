@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use arbitrary::{Arbitrary, Unstructured};
 use bytes::Bytes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,17 +16,18 @@ use serde_json::{Value, json};
 /// Gives each type the same derives.
 macro_rules! payloads {
     ($($item:item)*) => {$(
-        #[derive(Debug, Serialize, Deserialize, JsonSchema)]
+        #[derive(Debug, Serialize, Deserialize, JsonSchema, Arbitrary)]
         $item
     )*};
 }
+pub(crate) use payloads;
 
 payloads! {
     pub(crate) struct Unsigned { u8: u8, u16: u16, u32: u32, u64: u64, u128: u128 }
     pub(crate) struct Signed { i8: i8, i16: i16, i32: i32, i64: i64, i128: i128 }
     pub(crate) struct Floats { single: f32, double: f64 }
     pub(crate) struct Texts { text: String, letter: char, address: IpAddr }
-    pub(crate) struct Blobs { shared: Bytes, vector: Vec<u8>, array: [u8; 2] }
+    pub(crate) struct Blobs { #[arbitrary(with = binary)] shared: Bytes, vector: Vec<u8>, array: [u8; 2] }
     pub(crate) struct NestedOptions { number: Option<Option<u32>>, unit: Option<()> }
     pub(crate) struct IntegerKeys { small: BTreeMap<i32, String>, large: BTreeMap<u64, bool> }
     pub(crate) struct OtherKeys { texts: BTreeMap<String, u8>, colors: BTreeMap<Color, u8>, flags: BTreeMap<bool, u8> }
@@ -40,7 +42,11 @@ payloads! {
 
     pub(crate) enum External { Empty, Id(u64), Pair(u8, String), Moved { to: Point } }
     #[serde(tag = "type")]
-    pub(crate) enum Internal { Empty, At(Point), Stored { id: u64, data: Bytes, note: Option<String> } }
+    pub(crate) enum Internal {
+        Empty,
+        At(Point),
+        Stored { id: u64, #[arbitrary(with = binary)] data: Bytes, note: Option<String> },
+    }
     #[serde(tag = "kind", content = "data")]
     pub(crate) enum Adjacent { Empty, Id(u64), Pair(u8, String), Moved { to: Point } }
     #[serde(untagged)]
@@ -71,6 +77,7 @@ payloads! {
         #[serde(rename(serialize = "userName", deserialize = "user_name"))]
         name: String,
         #[serde(default, skip_serializing)]
+        #[arbitrary(default)]
         #[expect(dead_code, reason = "only compared through `Debug`")]
         password: String,
     }
@@ -97,6 +104,10 @@ payloads! {
     }
     pub(crate) struct Größe { maß: u8, 名前: Grüße }
     pub(crate) enum Grüße { Früh, Spät }
+}
+
+fn binary(bytes: &mut Unstructured<'_>) -> arbitrary::Result<Bytes> {
+    bytes.arbitrary::<Vec<u8>>().map(Bytes::from)
 }
 
 fn three() -> u32 {
@@ -142,7 +153,7 @@ macro_rules! patterns {
 pub(crate) struct Mirror;
 
 /// Compares the `Debug` text, which also distinguishes 0.0 from -0.0.
-fn compare<T: Debug>(actual: &[T], expected: &[T]) -> Result<(), String> {
+pub(crate) fn compare<T: Debug>(actual: &[T], expected: &[T]) -> Result<(), String> {
     let (actual, expected) = (format!("{actual:?}"), format!("{expected:?}"));
     if actual == expected { Ok(()) } else { Err(format!("expected {expected}, got {actual}")) }
 }

@@ -1,14 +1,14 @@
 //! Writes the classes, aliases and codecs of named types.
 
-use rpcnet::reflection::{
-    EnumRepresentation, Field, Fields, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
-};
+use rpcnet_schema::{EnumRepresentation, Field, Fields, Primitive, Type, TypeDefinition, Variant};
 
 use super::{
-    Module, Scope, Spelling, has_default, identifier,
-    shapes::{is_opaque, listed},
+    Module, Scope, has_default, identifier, other_than,
+    shapes::listed,
+    spelling::{Member, Spelling},
     text,
 };
+use crate::generate::{input::Style, names::VariantName};
 
 /// The parts of the module, in the order in which Python must evaluate them.
 #[derive(Default)]
@@ -18,19 +18,23 @@ struct Sections {
     codecs: String,
 }
 
-impl Module<'_> {
-    pub(super) fn definitions(&mut self, services: &[ServiceDescription]) -> Result<String, String> {
+impl<'a> Module<'a> {
+    pub(super) fn definitions(&mut self) -> Result<String, String> {
         let mut out = Sections::default();
-        for (name, definition) in self.shapes.0.clone() {
-            let documentation = services.iter().find_map(|service| service.type_documentation.get(name));
-            let documentation = documentation.map_or("", String::as_str);
-            let (class, constant) = self.names[name].clone();
+        let types = &self.input.types;
+        for (name, definition) in &types.types {
+            let documentation = types.type_documentation.get(name).map_or("", String::as_str);
+            let (class, constant) = self.names[name.as_str()].clone();
+            let values = types.type_details.get(name).map_or(&[][..], |details| &details.values);
             let codec = match definition {
                 TypeDefinition::Struct(Fields::Named(fields)) => {
-                    self.record(&class, documentation, fields, &mut out)?
+                    self.record(&class, documentation, fields, None, &mut out)?
+                }
+                _ if self.input.style == Style::Native && !values.is_empty() => {
+                    literal(&class, documentation, values, &mut out)
                 }
                 TypeDefinition::Struct(fields) => self.alias(&class, documentation, fields, &mut out)?,
-                TypeDefinition::Enum { tagging, variants } if !is_opaque(definition) => {
+                TypeDefinition::Enum { tagging, variants } if !definition.is_opaque() => {
                     self.enumeration(name, documentation, tagging, variants, &mut out)?
                 }
                 _ => self.alias(&class, documentation, &Fields::Opaque, &mut out)?,
@@ -41,18 +45,33 @@ impl Module<'_> {
         Ok(out.classes + &rest.map(|section| format!("\n\n{section}")).collect::<String>())
     }
 
-    /// Writes a dataclass with named fields, and returns its codec.
-    fn record(&self, class: &str, documentation: &str, fields: &[Field], out: &mut Sections) -> Result<String, String> {
-        let (mut body, mut arguments) = (String::new(), vec![class.to_owned()]);
-        for (attribute, field) in self.attributes(fields).iter().zip(fields) {
-            let Spelling { annotation, codec } = self.spell_field(attribute, field)?;
-            let default = if has_default(field) { " = None" } else { "" };
-            body += &format!("{attribute}: {annotation}{default}\n{}", text::docstring(&field.documentation));
-            arguments.push(codec);
+    /// Writes a dataclass with named fields, and returns its codec. `variant` is the name of the variant that it is.
+    fn record(
+        &self,
+        class: &str,
+        documentation: &str,
+        fields: &'a [Field],
+        variant: Option<&str>,
+        out: &mut Sections,
+    ) -> Result<String, String> {
+        let attributes = self.attributes(fields);
+        let mut body = Body::new(!fields.iter().map(has_default).is_sorted());
+        let mut arguments = vec![class.to_owned()];
+        let mut tracked = Vec::new();
+        for (attribute, field) in attributes.iter().zip(fields) {
+            let member = self.spell_field(attribute, field)?;
+            body.add(attribute, &member, has_default(field), &field.documentation);
+            arguments.push(member.spelling.codec);
+            tracked.extend(field.distinguishes_null.then(|| text::literal(attribute)));
         }
         arguments.extend(text::flags([("denies_unknown", fields.iter().any(|field| field.denies_unknown))]));
-        let options = if fields.iter().map(has_default).is_sorted() { "" } else { "(kw_only=True)" };
-        out.classes += &text::class(&format!("@dataclasses.dataclass{options}\nclass {class}"), documentation, &body);
+        if !tracked.is_empty() {
+            body.decorators.insert_str(0, &format!("@codec.tracks_unset({})\n", tracked.join(", ")));
+        }
+        if let Some(variant) = variant {
+            body.add_tag(&other_than(&attributes, TAG), variant);
+        }
+        out.classes += &body.finish(class, documentation);
         Ok(text::call("codec.record", arguments))
     }
 
@@ -60,8 +79,7 @@ impl Module<'_> {
     fn alias(&self, name: &str, documentation: &str, fields: &Fields, out: &mut Sections) -> Result<String, String> {
         let Spelling { annotation, codec } = self.spell(&unnamed(fields))?;
         // The quotes defer names that may be defined later.
-        let is_named = |word| self.names.values().any(|(class, _)| class == word);
-        let is_deferred = annotation.split([' ', ',', '[', ']']).any(is_named);
+        let is_deferred = annotation.split([' ', ',', '[', ']']).any(|word| self.classes.contains(word));
         let annotation = if is_deferred { format!("\"{annotation}\"") } else { annotation };
         out.aliases += &format!("{name}: typing.TypeAlias = {annotation}\n{}", text::docstring(documentation));
         Ok(codec)
@@ -73,10 +91,12 @@ impl Module<'_> {
         name: &str,
         documentation: &str,
         tagging: &EnumRepresentation,
-        variants: &[Variant],
+        variants: &'a [Variant],
         out: &mut Sections,
     ) -> Result<String, String> {
-        let (class, is_open) = (self.names[name].0.clone(), self.shapes.is_open(name));
+        let class = self.names[name].0.clone();
+        let is_open = self.shapes.is_open(name);
+        let names: Vec<_> = listed(variants).map(|variant| variant.name.as_str()).collect();
         let mut arguments = Vec::new();
         let mut add = |variant: &Variant, python: &str, codec: Option<String>| {
             let mut parts = vec![text::literal(&variant.name), python.to_owned()];
@@ -84,20 +104,22 @@ impl Module<'_> {
             arguments.push(format!("codec.Variant({})", parts.join(", ")));
         };
         if self.shapes.is_plain_enum(name) {
-            let (mut members, mut body) = (Scope::new([]), String::new());
-            for variant in listed(variants) {
-                let member = members.add(&member_name(&variant.name));
-                body += &format!("{member} = {}\n", text::literal(&variant.name));
+            let mut body = String::new();
+            let members = Scope::new([]).add_variants(&names, member_name, self.input);
+            for (variant, VariantName { current, deprecated }) in listed(variants).zip(members) {
+                body += &format!("{current} = {}\n", text::literal(&variant.name));
                 body += &text::docstring(&variant.documentation);
-                add(variant, &format!("{class}.{member}"), None);
+                body.extend(deprecated.map(|old| format!("{old} = codec.Renamed({})\n", text::literal(&current))));
+                add(variant, &format!("{class}.{current}"), None);
             }
             out.classes += &text::class(&format!("class {class}(enum.Enum)"), documentation, &body);
         } else {
             let mut classes = Vec::new();
-            for variant in listed(variants) {
-                let python = self.scope.add(&format!("{class}{}", pascal_case(&variant.name)));
-                add(variant, &python, self.variant(&python, tagging, variant, out)?);
-                classes.push(python);
+            let pythons = self.scope.add_variants(&names, |name| format!("{class}{}", pascal_case(name)), self.input);
+            for (variant, VariantName { current, deprecated }) in listed(variants).zip(pythons) {
+                add(variant, &current, self.variant(&current, tagging, variant, out)?);
+                out.aliases.extend(deprecated.map(|old| format!("{old} = {current}  # Deprecated.\n")));
+                classes.push(current);
             }
             classes.extend(is_open.then(|| "rpcnet.UnknownVariant".into()));
             let union = if classes.is_empty() { "typing.Never".into() } else { classes.join(" | ") };
@@ -108,7 +130,9 @@ impl Module<'_> {
             EnumRepresentation::Internal(tag) => (Some(tag), None),
             EnumRepresentation::Adjacent(tag, content) => (Some(tag), Some(content)),
             EnumRepresentation::Untagged => {
-                return self.check_untagged(name, variants).map(|()| text::call("codec.Untagged", arguments));
+                let checked = self.input.check_untagged(variants);
+                checked.map_err(|problem| format!("cannot generate `{name}`: {problem}"))?;
+                return Ok(text::call("codec.Untagged", arguments));
             }
             _ => return Err(format!("the tagging of `{name}` is not supported: update rpcnet")),
         };
@@ -122,39 +146,81 @@ impl Module<'_> {
         &self,
         class: &str,
         tagging: &EnumRepresentation,
-        variant: &Variant,
+        variant: &'a Variant,
         out: &mut Sections,
     ) -> Result<Option<String>, String> {
-        let (body, codec) = match &variant.fields {
-            Fields::Named(fields) => return self.record(class, &variant.documentation, fields, out).map(Some),
-            Fields::Unit => (String::new(), None),
-            // A unit beside a tag has no entries.
-            Fields::Newtype(ty) if matches!(tagging, EnumRepresentation::Internal(_)) && self.shapes.is_unit(ty) => {
-                (String::new(), None)
+        let is_beside_tag = matches!(tagging, EnumRepresentation::Internal(_));
+        let mut body = Body::new(false);
+        let codec = match &variant.fields {
+            Fields::Named(fields) => {
+                return self.record(class, &variant.documentation, fields, Some(&variant.name), out).map(Some);
             }
+            Fields::Unit => None,
+            // A unit beside a tag has no entries.
+            Fields::Newtype(ty) if is_beside_tag && self.input.types.is_unit(ty) => None,
             fields => {
-                let Spelling { annotation, codec } = self.spell(&unnamed(fields))?;
-                (format!("value: {annotation}"), Some(format!("codec.wrapped({class}, {codec})")))
+                let ty = unnamed(fields);
+                let member = Member { spelling: self.spell(&ty)?, native: self.native_annotation(&ty)? };
+                body.add("value", &member, false, "");
+                Some(format!("codec.wrapped({class}, {})", member.spelling.codec))
             }
         };
-        out.classes += &text::class(&format!("@dataclasses.dataclass\nclass {class}"), &variant.documentation, &body);
+        body.add_tag(TAG, &variant.name);
+        out.classes += &body.finish(class, &variant.documentation);
         Ok(codec)
     }
+}
 
-    fn check_untagged(&self, name: &str, variants: &[Variant]) -> Result<(), String> {
-        for (index, later) in variants.iter().enumerate() {
-            if let Some(earlier) =
-                variants[..index].iter().find(|it| self.shapes.may_confuse(&it.fields, &later.fields))
-            {
-                let (earlier, later) = (&earlier.name, &later.name);
-                return Err(format!(
-                    "Python cannot tell `{later}` from `{earlier}` in the untagged enum `{name}`, because only Rust \
-                     can check the contents of `{earlier}`: give the enum a tag"
-                ));
-            }
+/// The field with the name of a variant. Without it, libraries such as pydantic would confuse variants with equal fields.
+const TAG: &str = "variant";
+
+/// The text of a dataclass.
+struct Body {
+    decorators: String,
+    fields: String,
+    /// The parameters of the constructor, with all the types that can be sent.
+    parameters: Vec<String>,
+    accepts_natives: bool,
+}
+
+impl Body {
+    fn new(is_keyword_only: bool) -> Self {
+        Self {
+            decorators: format!("@dataclasses.dataclass{}\n", if is_keyword_only { "(kw_only=True)" } else { "" }),
+            fields: String::new(),
+            parameters: Vec::from_iter(is_keyword_only.then(|| "*".to_owned())),
+            accepts_natives: false,
         }
-        Ok(())
     }
+
+    fn add(&mut self, attribute: &str, member: &Member, has_default: bool, documentation: &str) {
+        let default = if has_default { " = None" } else { "" };
+        let comment = member.native.as_ref().map(|native| format!("  # Can be sent as {native}.")).unwrap_or_default();
+        self.fields += &format!("{attribute}: {}{default}{comment}\n", member.spelling.annotation);
+        self.fields += &text::docstring(documentation);
+        self.parameters.push(format!("{attribute}: {}{default}", member.accepted()));
+        self.accepts_natives |= member.native.is_some();
+    }
+
+    fn add_tag(&mut self, attribute: &str, variant: &str) {
+        let name = text::literal(variant);
+        let field = format!("_dataclasses.field(default={name}, repr=False, kw_only=True)");
+        self.fields += &format!("{attribute}: _typing.Literal[{name}] = {field}\n");
+    }
+
+    fn finish(mut self, class: &str, documentation: &str) -> String {
+        if self.accepts_natives {
+            let constructor = format!("def __init__(self, {}) -> None: ...", self.parameters.join(", "));
+            self.fields += &format!("\nif _typing.TYPE_CHECKING:\n{}", text::indented(&constructor));
+        }
+        text::class(&format!("{}class {class}", self.decorators), documentation, &self.fields)
+    }
+}
+
+/// Writes the type of an enum that is encoded as an integer, and returns its codec.
+fn literal(name: &str, documentation: &str, values: &[i64], out: &mut Sections) -> String {
+    out.aliases += &format!("{name}: typing.TypeAlias = typing.Literal{values:?}\n{}", text::docstring(documentation));
+    format!("codec.one_of({values:?})")
 }
 
 /// Returns the type of the value that fields without names have on the wire.

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use rpcnet::reflection::{Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition};
+use rpcnet_schema::{MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition};
 
-use super::{Module, Spelling, definitions::pascal_case, has_default, text};
-use crate::generate::method_id;
-use crate::generate::types::cursor_index;
+use super::{Module, definitions::pascal_case, has_default, other_than, text};
+use crate::generate::{input::Style, method_id, peer_schema::PeerSchema};
 
 /// The bodies of a service's classes.
 #[derive(Default)]
 struct Classes {
+    /// The constant with the description that servers compare.
+    schema: Option<String>,
     methods: String,
     client: String,
     blocking: String,
@@ -18,24 +19,34 @@ struct Classes {
     bindings: Vec<String>,
 }
 
-impl Module<'_> {
-    pub(super) fn services(&mut self, services: &[ServiceDescription]) -> Result<String, String> {
-        let (mut code, mut exceptions) = (String::new(), BTreeMap::new());
-        for service in services {
-            let (mut classes, mut names) = (Classes::default(), self.members.clone());
-            for method in &service.methods {
+impl<'a> Module<'a> {
+    pub(super) fn services(&mut self) -> Result<String, String> {
+        let mut code = String::new();
+        let mut exceptions = BTreeMap::new();
+        let input = self.input;
+        for (service, schema) in &input.services {
+            let mut classes = Classes::default();
+            if let Some(schema) = schema {
+                let constant = self.scope.add_private(&format!("_SCHEMA_{}", service.name));
+                classes.methods += &format!("{constant} = {}\n", schema_of(schema));
+                classes.schema = Some(constant);
+            }
+            let names: Vec<_> = service.methods.iter().map(|method| method.name.as_str()).collect();
+            let names = self.members.members(&names, str::to_owned, input);
+            for (method, name) in service.methods.iter().zip(&names) {
                 let annotation = self.spell(&method.error)?.annotation;
                 let exception = exceptions.entry(annotation).or_insert_with_key(|annotation| {
-                    let name = self.scope.add(&format!("{}Exception", exception_name(method)));
+                    let name = self.scope.add(&format!("{}Exception", exception_name(method, input.style)), input);
                     let head = format!("class {name}(rpcnet.ApplicationError[\"{annotation}\"])");
                     code += &text::class(&head, "The error of a handler, whose value is `error`.", "");
                     name
                 });
-                let added = self.method(service, method, &names.add(&method.name), exception, &mut classes);
+                let added = self.method(service, method, name, exception, &mut classes);
                 added.map_err(|error| format!("cannot generate `{}.{}`: {error}", service.name, method.name))?;
             }
-            let [client, blocking, handler, server] = ["Client", "BlockingClient", "Handler", "Server"]
-                .map(|suffix| self.scope.add(&format!("{}{suffix}", service.name.rsplit('.').next().unwrap_or(""))));
+            let [client, blocking, handler, server] = ["Client", "BlockingClient", "Handler", "Server"].map(|suffix| {
+                self.scope.add(&format!("{}{suffix}", service.name.rsplit('.').next().unwrap_or("")), input)
+            });
             code += &format!("\n\n{}", classes.methods);
             for (head, body) in [
                 (format!("class {client}(rpcnet.Stub)"), classes.client),
@@ -56,23 +67,28 @@ impl Module<'_> {
     fn method(
         &mut self,
         service: &ServiceDescription,
-        method: &MethodDescription,
+        method: &'a MethodDescription,
         name: &str,
         exception: &str,
         classes: &mut Classes,
     ) -> Result<(), String> {
-        let constant = self.declare(&format!("_{}_{name}", service.name));
-        let mut scope = self.members.clone();
-        let (mut values, mut parameters, mut fields) = (Vec::new(), Vec::new(), Vec::new());
-        for argument in &method.arguments {
-            let value = scope.add(&argument.name);
-            let Spelling { annotation, codec } = self.spell_field(&value, argument)?;
-            parameters.push(format!(", {value}: {annotation}"));
-            values.push(value);
-            fields.push(codec);
+        let constant = self.scope.add_private(&format!("_{}_{name}", service.name));
+        self.members.reserve(&constant);
+        let values = self.attributes(&method.arguments);
+        // The parameters of a handler, and those of a client, which also takes native values.
+        let mut received = String::new();
+        let mut parameters = Vec::new();
+        let mut fields = Vec::new();
+        for (value, argument) in values.iter().zip(&method.arguments) {
+            let member = self.spell_field(value, argument)?;
+            received += &format!(", {value}: {}", member.spelling.annotation);
+            parameters.push(format!(", {value}: {}", member.accepted()));
+            fields.push(member.spelling.codec);
         }
-        let (response, requests) = (self.spell(&method.response)?, method.requests.as_ref());
-        let (requests, requests_name) = (requests.map(|ty| self.spell(ty)).transpose()?, scope.add("requests"));
+        let response = self.spell(&method.response)?;
+        let requests = method.requests.as_ref().map(|ty| self.spell(ty)).transpose()?;
+        let native_requests = method.requests.as_ref().map(|ty| self.native_annotation(ty)).transpose()?.flatten();
+        let requests_name = other_than(&values, "requests");
         let mut settings = vec![
             text::literal(&format!("{}.{}", service.name, method.name)),
             format!("{:#018x}", method_id(service, method)),
@@ -86,6 +102,7 @@ impl Module<'_> {
         settings.extend(text::flags(flags));
         settings.extend(method.timeout.map(|timeout| format!("timeout={}", timeout.as_secs_f64())));
         settings.extend(self.resumption(method)?);
+        settings.extend(classes.schema.iter().map(|schema| format!("schema={schema}")));
         let item = response.annotation;
         classes.methods += &format!("{constant}: rpcnet.Method[{item}] = {}\n", text::call("rpcnet.Method", settings));
 
@@ -93,8 +110,9 @@ impl Module<'_> {
         let optional = method.arguments.iter().rev().take_while(|it| has_default(it) && requests.is_none()).count();
         let (required, optional) = parameters.split_at(parameters.len() - optional);
         let with_defaults = required.concat() + &optional.iter().map(|it| format!("{it} = None")).collect::<String>();
-        let stream = |kinds: &[&str]| {
-            let Some(Spelling { annotation, .. }) = &requests else { return String::new() };
+        let stream = |kinds: &[&str], native: Option<&String>| {
+            let Some(requests) = &requests else { return String::new() };
+            let annotation = native.into_iter().chain([&requests.annotation]).cloned().collect::<Vec<_>>().join(" | ");
             let kinds: Vec<_> = kinds.iter().map(|kind| format!("{kind}[{annotation}]")).collect();
             format!(", {requests_name}: {}", kinds.join(" | "))
         };
@@ -104,23 +122,26 @@ impl Module<'_> {
             let body = text::indented(&(text::docstring(&method.documentation) + body));
             format!("\n{}def {name}(self{parameters}) -> {result}:\n{body}", if is_async { "async " } else { "" })
         };
-        let client = with_defaults.clone() + &stream(&["AsyncIterable", "Iterable"]);
-        let (blocking, handler) =
-            (with_defaults + &stream(&["Iterable"]), parameters.concat() + &stream(&["AsyncIterator"]));
+        let client = with_defaults.clone() + &stream(&["AsyncIterable", "Iterable"], native_requests.as_ref());
+        let blocking = with_defaults + &stream(&["Iterable"], native_requests.as_ref());
+        let handler = received + &stream(&["AsyncIterator"], None);
+        // A handler that inherits from the protocol must not report success for a method that it lacks.
+        let missing =
+            format!("raise NotImplementedError({})", text::literal(&format!("{}.{}", service.name, method.name)));
         if method.streams_responses {
             let body = format!("return self._client._stream{arguments}");
             classes.client += &function(false, client, &format!("rpcnet.ResponseStream[{item}]"), &body);
             classes.blocking += &function(false, blocking, &format!("rpcnet.BlockingStream[{item}]"), &body);
             let result = format!("AsyncIterator[{item}] | Awaitable[AsyncIterator[{item}]]");
-            classes.handler += &function(false, handler, &result, "...");
+            classes.handler += &function(false, handler, &result, &missing);
         } else {
             // mypy refuses `return` in a function whose type has no values.
-            let definition = self.shapes.resolve(&method.response).1;
+            let definition = self.input.types.resolved_definition(&method.response);
             let is_never = matches!(definition, Some(TypeDefinition::Enum { variants, .. }) if variants.is_empty());
             let (start, call) = (if is_never { "" } else { "return " }, format!("self._client._call{arguments}"));
             classes.client += &function(true, client, &item, &format!("{start}await {call}"));
             classes.blocking += &function(false, blocking, &item, &format!("{start}{call}"));
-            classes.handler += &function(true, handler, &item, "...");
+            classes.handler += &function(true, handler, &item, &missing);
         }
         classes.bindings.push(format!("({constant}, handler.{name}),"));
         Ok(())
@@ -134,11 +155,7 @@ impl Module<'_> {
         }
         let mut settings = Vec::from_iter(text::keyword("resume", Some(resume)));
         if let Some(cursor) = &method.cursor {
-            let fields = match self.shapes.resolve(&method.response).1 {
-                Some(TypeDefinition::Struct(Fields::Named(fields))) => &fields[..],
-                _ => &[],
-            };
-            let index = cursor_index(fields, cursor).ok_or_else(|| {
+            let (fields, index) = self.input.types.cursor(method).ok_or_else(|| {
                 format!("its items have no field `{cursor}` on the wire: the cursor must keep its name")
             })?;
             settings.extend(text::keyword("cursor", self.attributes(fields).get(index)));
@@ -148,10 +165,18 @@ impl Module<'_> {
 }
 
 /// Returns the start of the name of a method's exception, which all methods with the same error type share.
-fn exception_name(method: &MethodDescription) -> String {
+fn exception_name(method: &MethodDescription, style: Style) -> String {
     match &method.error {
         Type::Named(name) => pascal_case(name),
         Type::Primitive(Primitive::Str) => "String".into(),
+        Type::Primitive(Primitive::Unit) if style == Style::Native => "Unit".into(),
+        ty if style == Style::Native => pascal_case(&ty.to_string()),
         _ => pascal_case(&method.name),
     }
+}
+
+fn schema_of(schema: &PeerSchema) -> String {
+    let lines: Vec<_> = schema.lines.iter().map(|line| text::single_quoted(line)).collect();
+    let arguments = [format!("{:#018x}", schema.service_id), format!("{:#018x}", schema.fingerprint), lines.join("\n")];
+    text::call("rpcnet.Schema", arguments)
 }

@@ -3,13 +3,14 @@
 use serde_json::{Value, json};
 
 use super::{generate, text};
+use crate::generate::input::{Input, Style};
 
 /// Generates a service whose method `get` has the extra `settings`, and returns the type `Item`.
 fn module(item: Value, settings: Value) -> Result<String, String> {
     let mut method = json!({"name": "get", "arguments": [], "response": {"named": "Item"}, "error": "binary"});
     settings.as_object().into_iter().flatten().for_each(|(name, value)| method[name] = value.clone());
     let service = json!({"name": "Shop", "methods": [method], "types": {"Item": item}});
-    generate(&[serde_json::from_value(service).expect("a description")])
+    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain)?)
 }
 
 fn with_field(name: &str, ty: Value) -> Value {
@@ -58,7 +59,7 @@ fn untagged_variants_that_only_rust_can_tell_apart_are_refused() {
     };
     assert!(untagged(primitive("u16")).is_ok());
     let error = untagged(primitive("string")).expect_err("an ambiguous enum");
-    assert!(error.contains("cannot tell `Other` from `Address`"), "{error}");
+    assert!(error.contains("the untagged variants `Address` and `Other`"), "{error}");
 }
 
 #[test]
@@ -69,4 +70,13 @@ fn cursor_must_be_a_field_of_the_items() {
     assert!(code.contains("cursor=\"eventId\""), "{code}");
     let error = module(with_field("position", primitive("u64")), settings).expect_err("a renamed cursor");
     assert!(error.contains("`Shop.get`: its items have no field `event_id`"), "{error}");
+}
+
+#[test]
+fn member_for_a_symbol_keeps_its_name_when_the_enum_grows() {
+    for names in [&["<", ">"][..], &["<", "<=", ">"], &[">", "<"]] {
+        let variants: Vec<_> = names.iter().map(|name| json!({"name": name, "fields": "unit"})).collect();
+        let code = module(json!({"enum": {"tagging": "external", "variants": variants}}), Value::Null).expect("code");
+        assert!(code.contains("    LT = \"<\"\n") && code.contains("    GT = \">\"\n"), "{code}");
+    }
 }

@@ -5,6 +5,16 @@ pub(super) fn literal(text: &str) -> String {
     format!("\"{}\"", escaped(text))
 }
 
+/// Returns a string literal for a text with many double quotes.
+pub(super) fn single_quoted(text: &str) -> String {
+    let escape = |c: char| match c {
+        '"' => c.to_string(),
+        '\'' => "\\'".to_owned(),
+        _ => escaped(&c.to_string()),
+    };
+    format!("'{}'", text.chars().map(escape).collect::<String>())
+}
+
 pub(super) fn list(texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     format!("[{}]", texts.into_iter().map(|text| literal(text.as_ref())).collect::<Vec<_>>().join(", "))
 }

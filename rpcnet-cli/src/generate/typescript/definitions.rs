@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rpcnet::reflection::{
-    EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
+use rpcnet_schema::{
+    EnumRepresentation, Field, Fields, Native, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant,
 };
 
-use super::{
-    syntax::{block, comment, indent, literal, property},
-    untagged,
+use super::syntax::{block, comment, indent, literal, property};
+use crate::generate::{
+    input::{Input, Style},
+    names::Scope,
 };
-use crate::generate::{names::Scope, types};
 
 /// A type in TypeScript, and its codec.
 pub(super) struct Typed {
@@ -30,30 +30,29 @@ impl Typed {
 
 /// The structs and enums of a module.
 pub(super) struct Types<'a> {
-    definitions: BTreeMap<&'a str, &'a TypeDefinition>,
-    documentation: BTreeMap<&'a String, &'a String>,
+    pub(super) input: &'a Input,
     /// The identifiers of each type and of its codec.
     names: BTreeMap<&'a str, (String, String)>,
 }
+
+const BYTE: Type = Type::Primitive(Primitive::U8);
 
 /// The value of `codec.UNKNOWN`.
 const UNKNOWN_TAG: &str = "(unknown)";
 
 impl<'a> Types<'a> {
-    pub(super) fn new(services: &'a [ServiceDescription], scope: &mut Scope) -> Self {
-        let definitions = types::all(services);
-        let names: Vec<_> = definitions.keys().map(|name| (*name, scope.add(name))).collect();
-        let names = names.into_iter().map(|(name, ty)| (name, (ty.clone(), scope.add(&format!("{ty}Codec")))));
-        let documentation = services.iter().flat_map(|service| &service.type_documentation).collect();
-        Self { names: names.collect(), definitions, documentation }
+    pub(super) fn new(input: &'a Input, scope: &mut Scope) -> Self {
+        let names: Vec<_> = input.types.types.keys().map(|name| (name.as_str(), scope.add(name, input))).collect();
+        let with_codec = |(name, ty): (&'a str, String)| (name, (ty.clone(), scope.add(&format!("{ty}Codec"), input)));
+        Self { input, names: names.into_iter().map(with_codec).collect() }
     }
 
     /// Returns the declarations of all types and their codecs.
     pub(super) fn declarations(&self) -> Result<String, String> {
         let declare = |(name, (ty, codec)): (&&str, &(String, String))| {
             let typed = self.definition(name).map_err(|problem| format!("cannot generate `{name}`: {problem}"))?;
-            let documentation = comment(self.documentation.get(&(*name).to_owned()).map_or("", |text| text));
-            let declaration = match self.definitions.get(name) {
+            let documentation = comment(self.input.types.type_documentation.get(*name).map_or("", |text| text));
+            let declaration = match self.input.types.types.get(*name) {
                 Some(TypeDefinition::Struct(Fields::Named(fields))) if !fields.is_empty() => {
                     format!("interface {ty} {}", typed.ty)
                 }
@@ -65,19 +64,12 @@ impl<'a> Types<'a> {
         self.names.iter().map(declare).collect()
     }
 
-    /// Returns the definition of a type, through all newtypes. [`types::unify`] has refused endless ones.
-    pub(super) fn definition_of(&self, ty: &'a Type) -> Option<&'a TypeDefinition> {
-        let Type::Named(name) = self.resolve(ty) else { return None };
-        self.definitions.get(&**name).copied()
+    fn definition_of(&self, ty: &'a Type) -> Option<&'a TypeDefinition> {
+        self.input.types.resolved_definition(ty)
     }
 
-    /// Returns the type within all newtypes.
-    pub(super) fn resolve(&self, ty: &'a Type) -> &'a Type {
-        let Type::Named(name) = ty else { return ty };
-        match self.definitions.get(&**name) {
-            Some(TypeDefinition::Struct(Fields::Newtype(inner))) => self.resolve(inner),
-            _ => ty,
-        }
+    fn resolve(&self, ty: &'a Type) -> &'a Type {
+        self.input.types.resolve(ty)
     }
 
     /// Returns whether a type becomes `unknown`.
@@ -87,40 +79,48 @@ impl<'a> Types<'a> {
 
     /// Returns whether a value of the type can be nil on the wire.
     pub(super) fn can_be_nil(&self, ty: &'a Type) -> bool {
-        let (mut unvisited, mut seen) = (vec![ty], BTreeSet::new());
-        while let Some(ty) = unvisited.pop() {
-            match (self.resolve(ty), self.definition_of(ty)) {
-                (Type::Optional(_) | Type::Primitive(Primitive::Unit), _) => return true,
-                (_, Some(TypeDefinition::Struct(Fields::Unit))) => return true,
-                _ if self.is_opaque(ty) => return true,
-                (Type::Named(name), Some(TypeDefinition::Enum { tagging: EnumRepresentation::Untagged, variants }))
-                    if seen.insert(name) =>
-                {
-                    for variant in variants {
-                        match &variant.fields {
-                            Fields::Unit => return true,
-                            Fields::Newtype(ty) => unvisited.push(ty),
-                            _ => {}
-                        }
-                    }
-                }
-                _ => {}
-            }
-        }
-        false
+        self.is_opaque(ty) || self.input.types.can_be_nil(ty)
     }
 
     pub(super) fn of(&self, ty: &'a Type) -> Result<Typed, String> {
+        let plain = self.of_structure(ty)?;
+        let (class, function) = match self.input.types.native(ty) {
+            Some(Native::DateTime) => ("globalThis.Date", "dateTime"),
+            Some(Native::SystemTime) => ("globalThis.Date", "systemTime"),
+            Some(Native::Url) => ("globalThis.URL", "url"),
+            _ => return Ok(plain),
+        };
+        Ok(self.native(class, function, plain))
+    }
+
+    /// Wraps a plain codec in one that also accepts the values of `class`. `conversion` is a name in the runtime.
+    fn native(&self, class: &str, conversion: &str, plain: Typed) -> Typed {
+        match self.input.style {
+            Style::Plain => Typed::new(plain.ty, format!("codec.accepting(codec.{conversion}, {})", plain.codec)),
+            Style::Native => Typed::new(class, format!("codec.receiving(codec.{conversion}, {})", plain.codec)),
+        }
+    }
+
+    fn of_structure(&self, ty: &'a Type) -> Result<Typed, String> {
         let list = |element: &'a Type, length: String| -> Result<Typed, String> {
             let Typed { ty, codec } = self.of(element)?;
-            let ty = if matches!(element, Type::Optional(_)) { format!("({ty})") } else { ty };
+            let is_union = matches!(element, Type::Optional(_)) || element.is_text_or_number();
+            let ty = if is_union { format!("({ty})") } else { ty };
             Ok(Typed::new(format!("{ty}[]"), format!("codec.list({codec}{length})")))
         };
         Ok(match ty {
             Type::Primitive(primitive) => of_primitive(*primitive)?,
+            _ if ty.is_text_or_number() && self.input.style == Style::Plain => {
+                Typed::new("string | number", "codec.stringOrNumber")
+            }
             Type::Text(_) => of_primitive(Primitive::Str)?,
             Type::Binary => Typed::new("Uint8Array", "codec.bytes"),
-            Type::List(element) if **element == Type::Primitive(Primitive::U8) => self.of(&Type::Binary)?,
+            Type::List(element) if **element == BYTE => self.of(&Type::Binary)?,
+            Type::Set(element) => {
+                let plain = if **element == BYTE { self.of(&Type::Binary)? } else { list(element, String::new())? };
+                let Typed { ty, codec } = self.of(element)?;
+                self.native(&format!("globalThis.Set<{ty}>"), &format!("set({codec})"), plain)
+            }
             Type::List(element) => list(element, String::new())?,
             Type::Array(element, length) => list(element, format!(", {length}"))?,
             Type::Optional(content) if self.is_opaque(content) => Typed::opaque(),
@@ -159,7 +159,11 @@ impl<'a> Types<'a> {
                 return Err(format!("two fields have the name `{}`: rename one", field.name));
             }
             let Typed { ty, codec } = self.of(&field.ty)?;
-            let (optional, name) = (field.optional || field.uncertain, property(&field.name));
+            let is_single_option = matches!(&field.ty, Type::Optional(value) if !self.can_be_nil(value));
+            let is_clearable = field.distinguishes_null && is_single_option;
+            let codec = if is_clearable { format!("codec.clearable({codec})") } else { codec };
+            let optional = field.optional || field.uncertain;
+            let name = property(&field.name);
             let mark = if optional || field.omitted { "?" } else { "" };
             properties.push(format!("{}{name}{mark}: {ty};", comment(&field.documentation)));
             let flags = [("optional", optional), ("omitted", field.omitted), ("flattened", field.flattened)];
@@ -168,7 +172,8 @@ impl<'a> Types<'a> {
             let aliases: Vec<_> = field.aliases.iter().map(|alias| literal(alias)).collect();
             flags.extend((!aliases.is_empty()).then(|| format!(", aliases: [{}]", aliases.join(", "))));
             // A flattened map takes all entries that are left.
-            let takes_all = matches!(self.resolve(&field.ty), Type::Map(..)) || self.is_opaque(&field.ty);
+            let takes_all =
+                matches!(self.resolve(field.ty.without_options()), Type::Map(..)) || self.is_opaque(&field.ty);
             let order = if field.flattened { 1 + u8::from(takes_all) } else { 0 };
             members.push((order, member(&field.name, field.written_as.as_deref(), Some(&codec), &flags.concat())));
         }
@@ -195,8 +200,15 @@ impl<'a> Types<'a> {
     }
 
     fn definition(&self, name: &str) -> Result<Typed, String> {
-        match self.definitions.get(name) {
+        let values = self.input.types.type_details.get(name).map_or(&[][..], |details| &details.values);
+        // Larger integers are a `bigint`.
+        let is_small = |value: &i64| i32::try_from(*value).is_ok();
+        match self.input.types.types.get(name) {
             Some(definition) if is_hidden(definition) => Ok(Typed::opaque()),
+            Some(_) if self.input.style == Style::Native && !values.is_empty() && values.iter().all(is_small) => {
+                let alternatives: Vec<_> = values.iter().map(i64::to_string).collect();
+                Ok(Typed::new(alternatives.join(" | "), format!("codec.oneOf({values:?})")))
+            }
             Some(TypeDefinition::Struct(fields)) => {
                 self.fields(fields)?.map_or_else(|| of_primitive(Primitive::Unit), Ok)
             }
@@ -214,7 +226,7 @@ impl<'a> Types<'a> {
                 (Some(&**tag), Some(&**content), format!("withTag([{}, {}], ", literal(tag), literal(content)))
             }
             EnumRepresentation::Untagged => {
-                untagged::check(self, variants)?;
+                self.input.check_untagged(variants)?;
                 (Some("tag"), Some("value"), "untagged(".to_owned())
             }
             _ => return Err(UNSUPPORTED.into()),

@@ -5,12 +5,9 @@ mod service;
 mod syntax;
 #[cfg(test)]
 mod tests;
-mod untagged;
-
-use rpcnet::reflection::ServiceDescription;
 
 use self::definitions::Types;
-use super::names::Scope;
+use super::{input::Input, names::Scope};
 
 const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n\nconst { codec } = rpcnet;\n";
 
@@ -22,12 +19,12 @@ const RESERVED: &str = "any arguments as async await bigint boolean break case c
     var void while with yield AsyncIterable Map Object Promise Record Uint8Array args client codec context exports \
     handler item options requests require rpcnet";
 
-pub(super) fn generate(services: &[ServiceDescription]) -> Result<String, String> {
+pub(super) fn generate(input: &Input) -> Result<String, String> {
     let mut scope = Scope::new(RESERVED.split_whitespace());
-    let types = Types::new(services, &mut scope);
+    let types = Types::new(input, &mut scope);
     let mut parts = vec![IMPORTS.to_owned(), types.declarations()?];
-    for service in services {
-        parts.push(service::generate(service, &types, &mut scope)?);
+    for (service, schema) in &input.services {
+        parts.push(service::generate(service, schema.as_ref(), &types, &mut scope)?);
     }
     Ok(parts.concat())
 }

@@ -1,13 +1,12 @@
 //! Generates the methods, the client and the handler interface of a service.
 
-use rpcnet::reflection::{Fields, MethodDescription, Primitive, ServiceDescription, Type, TypeDefinition};
+use rpcnet_schema::{MethodDescription, Primitive, ServiceDescription, Type};
 
 use super::{
     definitions::{Typed, Types},
     syntax::{block, camel_case, comment, literal},
 };
-use crate::generate::types::cursor_index;
-use crate::generate::{method_id, names::Scope};
+use crate::generate::{method_id, names::Scope, peer_schema::PeerSchema};
 
 /// The code of one method, for each of the declarations of its service.
 struct Parts {
@@ -19,17 +18,23 @@ struct Parts {
 
 pub(super) fn generate<'a>(
     service: &'a ServiceDescription,
+    schema: Option<&PeerSchema>,
     types: &Types<'a>,
     scope: &mut Scope,
 ) -> Result<String, String> {
-    let name = scope.add(&service.name);
-    let [client, handler, serve] =
-        [format!("{name}Client"), format!("{name}Handler"), format!("serve{name}")].map(|name| scope.add(&name));
+    let name = scope.add(&service.name, types.input);
+    let [client, handler, serve] = [format!("{name}Client"), format!("{name}Handler"), format!("serve{name}")]
+        .map(|name| scope.add(&name, types.input));
     // An object with a method `then` could not be the result of a promise.
-    let mut members = Scope::new(["constructor", "then"]);
+    let wire_names: Vec<_> = service.methods.iter().map(|method| method.name.as_str()).collect();
+    let members = Scope::new(["constructor", "then"]).members(&wire_names, camel_case, types.input);
+    let schema = schema.filter(|_| !service.methods.is_empty());
+    let constant = schema.map(|_| scope.add_private(&format!("_{name}Schema")));
+    let declaration =
+        schema.zip(constant.as_ref()).map(|(schema, constant)| declare(schema, constant)).unwrap_or_default();
     let mut methods = Vec::new();
-    for method in &service.methods {
-        let parts = parts(service, method, &name, &members.add(&camel_case(&method.name)), types);
+    for (method, member) in service.methods.iter().zip(&members) {
+        let parts = parts(service, method, &name, member, constant.as_deref(), types);
         methods
             .push(parts.map_err(|problem| format!("cannot generate `{}.{}`: {problem}", service.name, method.name))?);
     }
@@ -43,7 +48,7 @@ pub(super) fn generate<'a>(
     let routes = block("{", [format!("return {};", block("[", each(|parts| &parts.route), "]"))], "}");
     let documentation = comment(&service.documentation);
     Ok(format!(
-        "\n/** The methods of the service. They recognize and create its application errors. */\n\
+        "{declaration}\n/** The methods of the service. They recognize and create its application errors. */\n\
          export const {name} = {descriptions};\n\n\
          {documentation}export class {client} {calls}\n\n\
          {documentation}export interface {handler} {signatures}\n\n\
@@ -52,12 +57,23 @@ pub(super) fn generate<'a>(
     ))
 }
 
+/// Returns the constant with the description that servers compare.
+fn declare(schema: &PeerSchema, constant: &str) -> String {
+    let properties = [
+        format!("service: {:#018x}n,", schema.service_id),
+        format!("fingerprint: {:#018x}n,", schema.fingerprint),
+        format!("description: {},", schema.lines.join("\n  ")),
+    ];
+    format!("\nconst {constant}: rpcnet.Schema = {};\n", block("{", properties, "}"))
+}
+
 /// Generates a method that has the identifier `name` in the constant `methods`.
 fn parts<'a>(
     service: &ServiceDescription,
     method: &'a MethodDescription,
     methods: &str,
     name: &str,
+    schema: Option<&str>,
     types: &Types<'a>,
 ) -> Result<Parts, String> {
     let mut args = types.object(&method.arguments, Some("arguments"))?;
@@ -82,6 +98,7 @@ fn parts<'a>(
         (method.idempotent || method.resume.is_some()).then(|| "idempotent: true,".into()),
         method.timeout.map(|timeout| format!("timeout: {},", timeout.as_micros().div_ceil(1000))),
         method.resume.as_ref().map(|argument| resume(method, argument, types)).transpose()?,
+        schema.map(|schema| format!("schema: {schema},")),
     ];
     let (arguments, value, request) = (&args.ty, &response.ty, requests.as_ref().map_or("never", |typed| &typed.ty));
     let properties = block("{", properties.into_iter().flatten(), "}");
@@ -121,12 +138,8 @@ fn resume<'a>(method: &'a MethodDescription, name: &str, types: &Types<'a>) -> R
         let one = if types.of(&argument.ty)?.ty == "bigint" { "1n" } else { "1" };
         return Ok(format!("resume: (args) => ({{ ...args, [{key}]: args[{key}] + {one} }}),"));
     };
-    let fields = match types.definition_of(&method.response) {
-        Some(TypeDefinition::Struct(Fields::Named(fields))) => &**fields,
-        _ => &[],
-    };
-    let field = cursor_index(fields, cursor)
-        .map(|index| &fields[index])
+    let field = (types.input.types.cursor(method))
+        .map(|(fields, index)| &fields[index])
         .filter(|field| !field.omitted || matches!(field.ty, Type::Optional(_)))
         .ok_or_else(|| format!("its items are not described with a field `{cursor}` that is always sent"))?;
     let mut value = format!("item[{}]", literal(&field.name));

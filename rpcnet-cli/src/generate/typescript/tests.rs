@@ -3,13 +3,14 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::generate::input::Style;
 
 /// Generates a service whose method returns the type `Item`.
 fn module(method: &Value, item: &Value) -> Result<String, String> {
     let mut full = json!({"name": "get", "arguments": [], "response": {"named": "Item"}, "error": "binary"});
     full.as_object_mut().expect("an object").extend(method.as_object().expect("an object").clone());
     let service = json!({"name": "Shop", "methods": [full], "types": {"Item": item}});
-    generate(&[serde_json::from_value(service).expect("a description")])
+    generate(&Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain)?)
 }
 
 fn record(fields: &Value) -> Value {

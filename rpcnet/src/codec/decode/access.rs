@@ -62,7 +62,7 @@ impl<'de> SeqAccess<'de> for Elements<'_, 'de> {
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         self.next(|elements| {
             elements.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - elements.decoder.depth)?;
-            seed.deserialize(&mut *elements.decoder)
+            seed.deserialize(&mut *elements.decoder).map_err(|error| error.in_element(*elements.left))
         })
     }
 
@@ -70,7 +70,7 @@ impl<'de> SeqAccess<'de> for Elements<'_, 'de> {
     fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, DecodeError> {
         self.next(|elements| {
             elements.decoder.memory.add_value::<T>()?;
-            elements.decoder.typed()
+            elements.decoder.typed().map_err(|error| error.in_element(*elements.left))
         })
     }
 
@@ -101,13 +101,13 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
         self.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - self.decoder.depth)?;
-        seed.deserialize(&mut *self.decoder)
+        seed.deserialize(&mut *self.decoder).map_err(|error| error.in_element(*self.left))
     }
 
     #[inline(always)]
     fn next_value<T: Deserialize<'de>>(&mut self) -> Result<T, DecodeError> {
         self.decoder.memory.add_value::<T>()?;
-        self.decoder.typed()
+        self.decoder.typed().map_err(|error| error.in_element(*self.left))
     }
 
     #[inline]
@@ -137,14 +137,14 @@ impl<'de> SeqAccess<'de> for RowValues<'_, 'de> {
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         *self.left = left;
-        seed.deserialize(&mut *self.decoder).map(Some)
+        seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.in_element(*self.left))
     }
 
     #[inline(always)]
     fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, DecodeError> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         *self.left = left;
-        self.decoder.typed().map(Some)
+        self.decoder.typed().map(Some).map_err(|error| error.in_element(*self.left))
     }
 }
 
@@ -230,15 +230,15 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, DecodeError> {
-        seed.deserialize(self.data("newtype variant")?)
+        seed.deserialize(self.data("newtype variant")?).map_err(in_data)
     }
 
     fn newtype_variant<T: Deserialize<'de>>(self) -> Result<T, DecodeError> {
-        self.data("newtype variant")?.typed()
+        self.data("newtype variant")?.typed().map_err(in_data)
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        self.data("tuple variant")?.deserialize_tuple(length, visitor)
+        self.data("tuple variant")?.deserialize_tuple(length, visitor).map_err(in_data)
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -246,6 +246,11 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        self.data("struct variant")?.deserialize_struct("", fields, visitor)
+        self.data("struct variant")?.deserialize_struct("", fields, visitor).map_err(in_data)
     }
+}
+
+/// Records that an error has occurred in the data of a variant, which is the only entry of a map.
+fn in_data(error: DecodeError) -> DecodeError {
+    error.in_element(0)
 }

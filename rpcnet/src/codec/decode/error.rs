@@ -33,6 +33,36 @@ pub(crate) enum DecodeError {
     /// The second box makes all results smaller.
     #[error("{0}")]
     Custom(Box<Box<str>>),
+    /// An error inside containers, until [`read`](super::read) has found their names.
+    #[error("{}", .0.cause)]
+    Nested(Box<Nested>),
+}
+
+/// An error, and where it occurred.
+#[derive(Debug)]
+pub(crate) struct Nested {
+    pub(super) cause: DecodeError,
+    /// For each container from the innermost one, the number of its elements after the one with the error.
+    pub(super) elements_after: Vec<u32>,
+}
+
+impl DecodeError {
+    /// Records that the error has occurred in an element of a container, after which `left` others follow.
+    #[cold]
+    #[inline(never)]
+    pub(super) fn in_element(self, left: u32) -> Self {
+        match self {
+            Self::Nested(mut nested) => {
+                nested.elements_after.push(left);
+                Self::Nested(nested)
+            }
+            Self::Marker(_) | Self::TooLong | Self::NotUtf8 | Self::Custom(_) => {
+                Self::Nested(Box::new(Nested { cause: self, elements_after: vec![left] }))
+            }
+            // These concern the whole message.
+            Self::Truncated | Self::TooDeep | Self::TooManyLists | Self::OutOfMemory(_) => self,
+        }
+    }
 }
 
 impl de::Error for DecodeError {

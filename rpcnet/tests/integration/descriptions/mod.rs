@@ -2,6 +2,8 @@
 #![expect(dead_code, reason = "the types are only described")]
 
 #[cfg(feature = "schemars")]
+mod checked;
+#[cfg(feature = "schemars")]
 mod derived;
 #[cfg(feature = "schemars")]
 mod versions;

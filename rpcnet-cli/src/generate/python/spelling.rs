@@ -1,0 +1,206 @@
+//! Writes the annotations and the codecs of types.
+
+use rpcnet_schema::{Field, Native, Primitive, Type};
+
+use super::{Module, has_default, shapes, text};
+use crate::generate::input::Style;
+
+/// A type in Python: its annotation, and the expression for its codec.
+pub(super) struct Spelling {
+    pub(super) annotation: String,
+    pub(super) codec: String,
+}
+
+impl Spelling {
+    fn new(annotation: impl Into<String>, codec: impl Into<String>) -> Self {
+        Self { annotation: annotation.into(), codec: codec.into() }
+    }
+}
+
+/// A field or an argument in Python.
+pub(super) struct Member {
+    /// The annotation of received values, and a `codec.Field`.
+    pub(super) spelling: Spelling,
+    /// The annotation of the native values that can be sent as well, if it is another one.
+    pub(super) native: Option<String>,
+}
+
+impl Member {
+    /// Returns the annotation of all values that can be sent.
+    pub(super) fn accepted(&self) -> String {
+        let own = &self.spelling.annotation;
+        self.native.as_ref().map_or_else(|| own.clone(), |native| format!("{native} | {own}"))
+    }
+}
+
+impl<'a> Module<'a> {
+    fn builtin(&self, name: &str) -> String {
+        if self.hidden.contains(name) { format!("builtins.{name}") } else { name.to_owned() }
+    }
+
+    pub(super) fn spell(&self, ty: &Type) -> Result<Spelling, String> {
+        self.spell_as(ty, self.input.style)
+    }
+
+    /// Returns the annotation of the native values that can be sent as `ty`, if they are not those that are received.
+    pub(super) fn native_annotation(&self, ty: &Type) -> Result<Option<String>, String> {
+        let native = self.spell_as(ty, Style::Native)?.annotation;
+        Ok((native != self.spell(ty)?.annotation).then_some(native))
+    }
+
+    fn spell_as(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
+        let types = &self.input.types;
+        // In a plain module, the alias of a newtype stands for plain values.
+        let is_inlined = style != self.input.style && types.native(types.resolve(ty)).is_some();
+        let ty = if is_inlined { types.resolve(ty) } else { ty };
+        let plain = self.spell_structure(ty, style)?;
+        // The standard library has no class that keeps a URL unchanged, so it arrives as text in both styles.
+        if types.native(ty) == Some(Native::Url) {
+            return Ok(Spelling::new(plain.annotation, "codec.native(codec.URL, codec.STR)"));
+        }
+        let Some((annotation, kind)) = types.native(ty).and_then(native_names) else { return Ok(plain) };
+        let codec = format!("codec.native(codec.{kind}, {}{})", plain.codec, self.is_received());
+        Ok(match style {
+            Style::Plain => Spelling::new(plain.annotation, codec),
+            Style::Native if ty.is_text_or_number() && self.input.style == Style::Plain => {
+                Spelling::new(format!("{annotation} | {}", self.builtin("float")), codec)
+            }
+            Style::Native => Spelling::new(annotation, codec),
+        })
+    }
+
+    fn is_received(&self) -> &'static str {
+        if self.input.style == Style::Native { ", is_received=True" } else { "" }
+    }
+
+    fn spell_structure(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
+        let plain = |builtin, codec: &str| Spelling::new(self.builtin(builtin), format!("codec.{codec}"));
+        Ok(match ty {
+            // An opaque value has `None` and `Some(None)` already.
+            Type::Optional(inner) if self.input.types.is_opaque(inner) => plain("object", "OPAQUE"),
+            Type::Optional(inner) => {
+                let Spelling { annotation, codec } = self.present(inner, style)?;
+                Spelling::new(format!("{annotation} | None"), format!("codec.option({codec})"))
+            }
+            Type::Opaque { .. } => plain("object", "OPAQUE"),
+            Type::Primitive(Primitive::Unit) => Spelling::new("None", "codec.UNIT"),
+            Type::Primitive(Primitive::Bool) => plain("bool", "BOOL"),
+            Type::Primitive(Primitive::Char) => plain("str", "CHAR"),
+            _ if ty.is_text_or_number() => plain("str", "STR_OR_NUMBER"),
+            Type::Primitive(Primitive::Str) | Type::Text(_) => plain("str", "STR"),
+            Type::Primitive(number @ (Primitive::F32 | Primitive::F64)) => plain("float", &format!("{number:?}")),
+            Type::Primitive(integer) => plain("int", &format!("{integer:?}")),
+            _ if shapes::is_binary(ty) => plain("bytes", "BINARY"),
+            Type::List(item) | Type::Array(item, _) => {
+                let Spelling { annotation, codec } = self.spell_as(item, style)?;
+                let length = if let Type::Array(_, length) = ty { format!(", {length}") } else { String::new() };
+                let list = self.builtin("list");
+                Spelling::new(format!("{list}[{annotation}]"), format!("codec.list_of({codec}{length})"))
+            }
+            Type::Set(item) => self.spell_set(item, style)?,
+            Type::Tuple(parts) => {
+                let Spelling { annotation, codec } = self.spell_all(parts, style)?;
+                let annotation = if parts.is_empty() { "()".into() } else { annotation };
+                Spelling::new(format!("{}[{annotation}]", self.builtin("tuple")), format!("codec.tuple_of({codec})"))
+            }
+            Type::Map(key, value) => {
+                let Spelling { annotation, codec } = self.spell_all([&**key, value], style)?;
+                let [dict, list, tuple] = ["dict", "list", "tuple"].map(|name| self.builtin(name));
+                match self.shapes.is_hashable(key) {
+                    true => Spelling::new(format!("{dict}[{annotation}]"), format!("codec.map_of({codec})")),
+                    false => Spelling::new(
+                        format!("{list}[{tuple}[{annotation}]]"),
+                        format!("codec.map_of({codec}, as_pairs=True)"),
+                    ),
+                }
+            }
+            Type::Named(name) => {
+                let (class, codec) = self.names.get(&**name).ok_or_else(|| format!("`{name}` is not defined"))?;
+                let is_open_enum = self.shapes.is_plain_enum(name) && self.shapes.is_open(name);
+                Spelling::new(
+                    if is_open_enum { format!("{class} | rpcnet.UnknownVariant") } else { class.clone() },
+                    codec,
+                )
+            }
+            _ => return Err(format!("the type `{ty}` is not supported: update rpcnet")),
+        })
+    }
+
+    fn spell_set(&self, item: &Type, style: Style) -> Result<Spelling, String> {
+        let list = self.spell_as(&Type::List(Box::new(item.clone())), style)?;
+        if !self.shapes.is_hashable(item) {
+            return Ok(list);
+        }
+        let item = self.spell_as(item, style)?;
+        let codec = format!("codec.set_of({}, {}{})", item.codec, list.codec, self.is_received());
+        Ok(match style {
+            Style::Plain => Spelling::new(list.annotation, codec),
+            Style::Native => Spelling::new(format!("{}[{}]", self.builtin("set"), item.annotation), codec),
+        })
+    }
+
+    /// Returns the annotations and the codecs of several types, each separated by commas.
+    fn spell_all<'t>(&self, types: impl IntoIterator<Item = &'t Type>, style: Style) -> Result<Spelling, String> {
+        let parts = types.into_iter().map(|ty| self.spell_as(ty, style).map(|part| (part.annotation, part.codec)));
+        let (annotations, codecs): (Vec<_>, Vec<_>) = parts.collect::<Result<_, _>>()?;
+        Ok(Spelling::new(annotations.join(", "), codecs.join(", ")))
+    }
+
+    /// Spells a type so that none of its values is `None`.
+    fn present(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
+        let Spelling { annotation, codec } = self.spell_as(ty, style)?;
+        Ok(match self.shapes.is_nullable(ty) {
+            true => Spelling::new(format!("rpcnet.Some[{annotation}]"), format!("codec.wrapped(rpcnet.Some, {codec})")),
+            false => Spelling { annotation, codec },
+        })
+    }
+
+    /// Spells the value of a field, and returns whether `None` stands for a missing entry.
+    fn spell_value(&self, field: &Field, style: Style) -> Result<(Spelling, bool), String> {
+        let or_none = |ty| self.present(ty, style).map(|it| Spelling { annotation: it.annotation + " | None", ..it });
+        Ok(match &field.ty {
+            Type::Optional(inner) if field.flattened => (or_none(inner)?, true),
+            ty @ Type::Optional(_) => (self.spell_as(ty, style)?, false),
+            // Only Rust knows the default of a field, so `None` leaves it out.
+            ty if (field.optional || field.omitted) && !field.flattened => (or_none(ty)?, true),
+            ty => (self.spell_as(ty, style)?, false),
+        })
+    }
+
+    pub(super) fn spell_field(&self, attribute: &str, field: &'a Field) -> Result<Member, String> {
+        let (Spelling { annotation, codec }, absent_as_none) = self.spell_value(field, self.input.style)?;
+        let native = Some(self.spell_value(field, Style::Native)?.0.annotation).filter(|native| *native != annotation);
+        let is_single_option = matches!(&field.ty, Type::Optional(inner) if !self.shapes.is_nullable(inner));
+        let mut arguments = vec![text::literal(attribute), text::literal(&field.name), codec];
+        arguments.extend(text::flags([
+            ("optional", has_default(field)),
+            ("absent_as_none", absent_as_none),
+            ("omitted", field.omitted && !field.optional),
+            ("flattened", field.flattened),
+            ("clearable", field.distinguishes_null && is_single_option),
+        ]));
+        let claims = field.flattened.then(|| self.shapes.claims(&field.ty)).flatten();
+        arguments.extend(claims.map(|claims| format!("claims={}", text::list(claims))));
+        arguments.extend(text::keyword("written_as", field.written_as.as_ref()));
+        arguments.extend((!field.aliases.is_empty()).then(|| format!("aliases={}", text::list(&field.aliases))));
+        Ok(Member { spelling: Spelling::new(annotation, format!("codec.Field({})", arguments.join(", "))), native })
+    }
+}
+
+/// Returns the annotation of a native type, and the name of its conversion in the runtime.
+fn native_names(native: Native) -> Option<(&'static str, &'static str)> {
+    Some(match native {
+        Native::Uuid => ("_uuid.UUID", "UUID"),
+        Native::Ip => ("_ipaddress.IPv4Address | _ipaddress.IPv6Address", "IP"),
+        Native::DateTime => ("_datetime.datetime", "DATETIME"),
+        Native::NaiveDateTime => ("_datetime.datetime", "NAIVE_DATETIME"),
+        Native::Date => ("_datetime.date", "DATE"),
+        Native::Time => ("_datetime.time", "TIME"),
+        Native::IsoDuration => ("_datetime.timedelta", "ISO_DURATION"),
+        Native::Decimal => ("_decimal.Decimal", "DECIMAL"),
+        Native::BigDecimal => ("_decimal.Decimal", "BIG_DECIMAL"),
+        Native::Duration => ("_datetime.timedelta", "DURATION"),
+        Native::SystemTime => ("_datetime.datetime", "SYSTEM_TIME"),
+        _ => return None,
+    })
+}

@@ -1,0 +1,169 @@
+//! Compares the fields of a struct or variant, or the arguments of a method.
+//!
+//! A type may write what it cannot read itself, if only clients in other languages receive it. These clients read and
+//! write the names that Rust does. Such a field is no problem as long as it does not change.
+
+use super::Comparison;
+use crate::{Field, ServiceDescription, Type, TypeDefinition, warnings::Flaw};
+
+impl<'a> Comparison<'a, '_> {
+    /// Compares fields by their names on the wire. Most readers ignore unknown fields.
+    pub(super) fn fields(&mut self, writer: &'a [Field], reader: &'a [Field], place: &str, are_arguments: bool) {
+        let names: usize = reader.iter().map(|field| 1 + field.aliases.len()).sum();
+        if !self.found.spend(writer.len() * names) {
+            return;
+        }
+        let is_response = self.is_response;
+        let is_ignored = |written: &&Field| !reader.iter().any(|field| reads(field, written, is_response));
+        let mut ignored: Vec<&Field> = writer.iter().filter(|field| !field.flattened).filter(is_ignored).collect();
+        self.found.has_changed |= ignored.iter().any(|field| !Flaw::MissingInSchema.marks(&field.ty));
+        self.flattened(writer, reader, &mut ignored, place);
+        if reader.iter().any(|field| field.denies_unknown) {
+            ignored.drain(..).for_each(|unknown| self.unknown_field(unknown, place));
+        }
+        let mut is_replaced = false;
+        for field in reader.iter().filter(|field| !field.flattened) {
+            let mut matching = writer.iter().filter(|written| reads(field, written, is_response));
+            match matching.next() {
+                Some(written) => {
+                    self.field(written, field, place);
+                    if let Some(second) = matching.next() {
+                        self.duplicate_field(written, second, field, place);
+                    }
+                }
+                None => {
+                    self.unsent_field(field, &mut ignored, place, are_arguments);
+                    is_replaced = true;
+                }
+            }
+        }
+        // An old client ignores the new fields of a response on purpose.
+        for lost in ignored.into_iter().filter(|_| !is_response || is_replaced) {
+            self.doubts(|| format!("`{place}.{}` is sent, but the receiver ignores it", sent_name(lost, is_response)));
+        }
+    }
+
+    /// Compares a field that both sides have.
+    fn field(&mut self, written: &'a Field, read: &'a Field, place: &str) {
+        let place = format!("{place}.{}", self.known(&written.name, &read.name));
+        let old = self.known(written, read);
+        let is_certain = !written.uncertain && !read.uncertain;
+        self.found.has_changed |= is_certain && written.optional != read.optional || written.aliases != read.aliases;
+        if written.omitted && !read.optional && (old.optional || !old.omitted) {
+            match is_certain {
+                true => self.may_break(format!("`{place}` is required, but the sender may omit it"), None),
+                false => {
+                    self.doubts(|| format!("`{place}` may be omitted, and it is unknown whether it has a default"))
+                }
+            }
+        }
+        if self.is_response && written.never_written && !read.never_written {
+            self.doubts(|| format!("`{place}` is never sent"));
+        }
+        if !self.is_response && written.distinguishes_null != read.distinguishes_null {
+            self.doubts(|| format!("`{place}`: only one version tells a missing value from `None`"));
+        }
+        match (&written.ty, &read.ty) {
+            (Type::Optional(value), ty) if written.omitted && read.optional && !self.reader.can_be_nil(ty) => {
+                self.doubts(|| format!("`{place}`: `None` fails, unless the sender omits it"));
+                self.within_some_values(|values| values.types(value, ty, &place));
+            }
+            (written, read) => self.types(written, read, &place),
+        }
+    }
+
+    /// Handles a field of the reader that the writer lacks. Removes the field from `ignored` that may be its old name.
+    fn unsent_field(&mut self, field: &Field, ignored: &mut Vec<&Field>, place: &str, are_arguments: bool) {
+        let name = &field.name;
+        self.found.has_changed |= !Flaw::MissingInSchema.marks(&field.ty);
+        if field.uncertain {
+            return self.doubts(|| format!("`{place}.{name}` is not sent, and it is unknown whether it has a default"));
+        }
+        if !field.optional {
+            let summary = (!self.is_response).then(|| format!("`{place}`: the client omits a required value"));
+            return self.breaks(format!("`{place}.{name}` is required, but not sent"), summary);
+        }
+        let is_renamed = |lost: &&Field| are_arguments || self.is_alike(&lost.ty, &field.ty, ALIKE_DEPTH_MAX);
+        let Some(index) = ignored.iter().position(is_renamed) else { return };
+        let lost = sent_name(ignored.remove(index), self.is_response);
+        let problem = format!("`{place}.{lost}` would be lost, because the receiver has `{name}` instead");
+        let known = self.known(lost, name);
+        let summary = Some(format!("`{place}.{known}` would be lost, because the server seems to have renamed it"));
+        match are_arguments {
+            // The server refuses calls in which the lost argument is not `None`.
+            true => self.may_break(problem, summary),
+            false => self.falsifies(problem, summary),
+        }
+    }
+
+    /// Returns whether two types differ at most in their names and in `Option`, up to a depth.
+    fn is_alike(&mut self, writer: &Type, reader: &Type, depth: u8) -> bool {
+        let (writers, readers) = (self.writer, self.reader);
+        let (writer, reader) = (value(writers, writer), value(readers, reader));
+        if writer == reader || depth == 0 {
+            return true;
+        }
+        let parts: Vec<_> = match (writers.definition(writer), readers.definition(reader)) {
+            (Some(writer), Some(reader)) => {
+                let (written, read) = (members(writer), members(reader));
+                self.found.spend(written.len() + read.len());
+                // A type that has gained or lost some members is still the same one.
+                let shared = written.iter().filter(|name| read.binary_search(name).is_ok()).count();
+                return match written.is_empty() && read.is_empty() {
+                    true => writer.parts().count() == reader.parts().count(),
+                    false => 2 * shared > written.len().max(read.len()),
+                };
+            }
+            _ if std::mem::discriminant(writer) != std::mem::discriminant(reader) => return false,
+            _ if writer.parts().len() != reader.parts().len() => return false,
+            _ => writer.parts().into_iter().zip(reader.parts()).collect(),
+        };
+        let is_within_budget = self.found.spend(parts.len() + 1);
+        is_within_budget && !parts.is_empty() && parts.into_iter().all(|(a, b)| self.is_alike(a, b, depth - 1))
+    }
+
+    /// Reports a field that the reader refuses because it does not know it.
+    fn unknown_field(&mut self, unknown: &Field, place: &str) {
+        let name = sent_name(unknown, self.is_response);
+        let problem = format!("`{place}`: the receiver refuses the unknown field `{name}`");
+        let summary = || format!("`{place}`: the client refuses unknown fields");
+        self.breaks_with(&[unknown], problem, self.is_response.then(summary));
+    }
+
+    /// Reports two written fields that are the same one for the reader: one has its name, and the other an alias.
+    fn duplicate_field(&mut self, first: &Field, second: &Field, read: &Field, place: &str) {
+        let (name, other) = (&first.name, &second.name);
+        let problem = format!("`{place}`: `{name}` and `{other}` are the same field for the receiver");
+        let summary = || format!("`{place}.{}`: the server sends this field twice, with different names", read.name);
+        self.breaks_with(&[first, second], problem, self.is_response.then(summary));
+    }
+}
+
+/// Returns the name with which a field is sent.
+fn sent_name(field: &Field, is_response: bool) -> &str {
+    field.written_as.as_ref().filter(|name| is_response || field.is_named(name)).unwrap_or(&field.name)
+}
+
+/// Returns whether `field` gets the value of `written`.
+fn reads(field: &Field, written: &Field, is_response: bool) -> bool {
+    let name = sent_name(written, is_response);
+    !written.flattened && (field.is_named(name) || is_response && field.written_as.as_deref() == Some(name))
+}
+
+/// Returns the type inside newtypes and an `Option`.
+fn value<'t>(service: &'t ServiceDescription, ty: &'t Type) -> &'t Type {
+    service.resolve(service.resolve(ty).without_options())
+}
+
+/// Returns the sorted names of the fields or variants.
+fn members(definition: &TypeDefinition) -> Vec<&str> {
+    let mut names: Vec<_> = match definition {
+        TypeDefinition::Struct(fields) => fields.named().iter().map(|field| field.name.as_str()).collect(),
+        TypeDefinition::Enum { variants, .. } => variants.iter().map(|variant| variant.name.as_str()).collect(),
+    };
+    names.sort_unstable();
+    names
+}
+
+/// The number of nested containers after which two types count as alike.
+const ALIKE_DEPTH_MAX: u8 = 8;

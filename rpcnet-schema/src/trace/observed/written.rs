@@ -1,0 +1,227 @@
+//! Records what a `Serialize` implementation writes.
+
+use std::{any::type_name, fmt::Error};
+
+use serde::{Serialize, Serializer, ser};
+
+use crate::{
+    description::{Primitive, Type},
+    names::{is_set, short_name},
+    texts,
+};
+
+/// A serialized value. Structs are maps, newtypes are their field, and a variant with data is a map with one entry.
+#[derive(Clone, Debug, PartialEq)]
+#[allow(missing_docs, reason = "most variants are named after their kind of value")]
+pub enum Written {
+    /// A value without parts: its type, and its value as text. Each text has the type [`Type::Text`].
+    Scalar(Type, String),
+    /// The name of a variant without data.
+    Variant(&'static str),
+    Nothing,
+    Present(Box<Written>),
+    List(Vec<Written>),
+    Set(Vec<Written>),
+    Tuple(Vec<Written>),
+    Map(Vec<(Written, Written)>),
+}
+
+impl Written {
+    /// Serializes a value.
+    pub fn of<T: Serialize + ?Sized>(value: &T) -> Result<Self, Error> {
+        value.serialize(Recorder { type_name: type_name::<T>() })
+    }
+
+    /// Returns the value inside all `Some`s.
+    pub(super) fn without_options(&self) -> &Self {
+        if let Self::Present(value) = self { value.without_options() } else { self }
+    }
+
+    /// Returns the text or the name of the variant.
+    pub(super) fn name(&self) -> Option<&str> {
+        match self {
+            Self::Scalar(Type::Text(_), text) => Some(text),
+            Self::Variant(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    pub(super) fn entries(&self) -> &[(Self, Self)] {
+        if let Self::Map(entries) = self { entries } else { &[] }
+    }
+
+    /// Returns the names of the entries.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.entries().iter().filter_map(|(key, _)| key.name())
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<&Self> {
+        self.entries().iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
+    }
+
+    /// Returns a map without the entries whose names match.
+    pub(super) fn without(&self, matches: impl Fn(&str) -> bool) -> Self {
+        Self::Map(self.entries().iter().filter(|(key, _)| !key.name().is_some_and(&matches)).cloned().collect())
+    }
+}
+
+struct Recorder {
+    /// The full name of the type that is being serialized.
+    type_name: &'static str,
+}
+
+/// The parts of a sequence, a tuple, a map or a struct.
+struct Parts {
+    /// The values, or keys and values in turn.
+    parts: Vec<Written>,
+    finish: fn(Vec<Written>) -> Written,
+    /// The variant whose data these are.
+    variant: Option<&'static str>,
+}
+
+impl Parts {
+    fn new(finish: fn(Vec<Written>) -> Written, variant: Option<&'static str>) -> Result<Self, Error> {
+        Ok(Self { parts: Vec::new(), finish, variant })
+    }
+}
+
+fn map(parts: Vec<Written>) -> Written {
+    let mut parts = parts.into_iter();
+    Written::Map(std::iter::from_fn(|| parts.next().zip(parts.next())).collect())
+}
+
+fn in_variant(variant: &'static str, data: Written) -> Written {
+    Written::Map(vec![(Written::Variant(variant), data)])
+}
+
+macro_rules! primitives {
+    ($($method:ident($Type:ty): $primitive:ident,)*) => {$(
+        fn $method(self, value: $Type) -> Result<Written, Error> {
+            Ok(Written::Scalar(Type::Primitive(Primitive::$primitive), value.to_string()))
+        }
+    )*};
+}
+
+type Name = &'static str;
+
+impl Serializer for Recorder {
+    type Ok = Written;
+    type Error = Error;
+    type SerializeSeq = Parts;
+    type SerializeTuple = Parts;
+    type SerializeTupleStruct = Parts;
+    type SerializeTupleVariant = Parts;
+    type SerializeMap = Parts;
+    type SerializeStruct = Parts;
+    type SerializeStructVariant = Parts;
+
+    primitives! {
+        serialize_bool(bool): Bool, serialize_char(char): Char, serialize_f32(f32): F32, serialize_f64(f64): F64,
+        serialize_i8(i8): I8, serialize_i16(i16): I16, serialize_i32(i32): I32, serialize_i64(i64): I64,
+        serialize_u8(u8): U8, serialize_u16(u16): U16, serialize_u32(u32): U32, serialize_u64(u64): U64,
+        serialize_i128(i128): I128, serialize_u128(u128): U128,
+    }
+
+    fn serialize_str(self, text: &str) -> Result<Written, Error> {
+        let path = self.type_name.trim_start_matches('&');
+        let name = short_name(path);
+        let ty = texts::formats(path, &name).next().map_or_else(|| texts::unknown(&name), |known| known.ty(&name));
+        Ok(Written::Scalar(ty, text.to_owned()))
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<Written, Error> {
+        Ok(Written::Scalar(Type::Binary, format!("{bytes:?}")))
+    }
+
+    fn serialize_none(self) -> Result<Written, Error> {
+        Ok(Written::Nothing)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Written, Error> {
+        Ok(Written::Present(Box::new(Written::of(value)?)))
+    }
+
+    fn serialize_unit(self) -> Result<Written, Error> {
+        Ok(Written::Scalar(Type::Primitive(Primitive::Unit), String::new()))
+    }
+
+    fn serialize_unit_struct(self, _: Name) -> Result<Written, Error> {
+        self.serialize_unit()
+    }
+
+    fn serialize_unit_variant(self, _: Name, _: u32, variant: Name) -> Result<Written, Error> {
+        Ok(Written::Variant(variant))
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Result<Written, Error> {
+        Written::of(value)
+    }
+
+    fn serialize_newtype_variant<T>(self, _: Name, _: u32, variant: Name, value: &T) -> Result<Written, Error>
+    where
+        T: Serialize + ?Sized,
+    {
+        Ok(in_variant(variant, Written::of(value)?))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts, Error> {
+        Parts::new(if is_set(self.type_name.trim_start_matches('&')) { Written::Set } else { Written::List }, None)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Parts, Error> {
+        Parts::new(Written::Tuple, None)
+    }
+
+    fn serialize_tuple_struct(self, _: Name, _: usize) -> Result<Parts, Error> {
+        Parts::new(Written::Tuple, None)
+    }
+
+    fn serialize_tuple_variant(self, _: Name, _: u32, variant: Name, _: usize) -> Result<Parts, Error> {
+        Parts::new(Written::Tuple, Some(variant))
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Parts, Error> {
+        Parts::new(map, None)
+    }
+
+    fn serialize_struct(self, _: Name, _: usize) -> Result<Parts, Error> {
+        Parts::new(map, None)
+    }
+
+    fn serialize_struct_variant(self, _: Name, _: u32, variant: Name, _: usize) -> Result<Parts, Error> {
+        Parts::new(map, Some(variant))
+    }
+}
+
+/// Implements serde's traits for [`Parts`]. Each method appends its arguments.
+macro_rules! parts {
+    ($($Trait:ident: $($method:ident($($name:ident)?)),+;)*) => {$(
+        impl ser::$Trait for Parts {
+            type Ok = Written;
+            type Error = Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: Name,)? value: &T) -> Result<(), Error> {
+                self.parts.extend([$(Written::of($name)?,)? Written::of(value)?]);
+                Ok(())
+            })+
+
+            fn end(self) -> Result<Written, Error> {
+                let data = (self.finish)(self.parts);
+                Ok(match self.variant {
+                    Some(variant) => in_variant(variant, data),
+                    None => data,
+                })
+            }
+        }
+    )*};
+}
+
+parts! {
+    SerializeSeq: serialize_element();
+    SerializeTuple: serialize_element();
+    SerializeTupleStruct: serialize_field();
+    SerializeTupleVariant: serialize_field();
+    SerializeMap: serialize_key(), serialize_value();
+    SerializeStruct: serialize_field(name);
+    SerializeStructVariant: serialize_field(name);
+}

@@ -1,0 +1,44 @@
+//! The traced description of a service, and the means to complete it.
+
+use std::panic;
+
+#[cfg(feature = "schemars")]
+use super::derived::{self, JsonSchemaOf};
+use super::observed::{self, RoundTrip};
+use crate::ServiceDescription;
+
+/// The traced description of a service, and the means to complete it.
+pub struct Outline {
+    /// The result of tracing `Deserialize`. It is the same with and without `JsonSchema`, and takes less time to create
+    /// than the complete description.
+    pub traced: ServiceDescription,
+    /// An entry for each [root](ServiceDescription::roots).
+    pub round_trips: Vec<RoundTrip>,
+    /// An entry for each [root](ServiceDescription::roots), or none at all.
+    #[cfg(feature = "schemars")]
+    pub json_schemas: Vec<Option<JsonSchemaOf>>,
+}
+
+impl Outline {
+    /// Starts the outline of a service.
+    pub fn new(name: &str, documentation: &str) -> Self {
+        Self {
+            traced: ServiceDescription::new(name, documentation),
+            round_trips: Vec::new(),
+            #[cfg(feature = "schemars")]
+            json_schemas: Vec::new(),
+        }
+    }
+
+    /// Returns the complete description, or the traced one if a type's `JsonSchema` implementation panics.
+    pub fn complete(&self) -> ServiceDescription {
+        let complete = || {
+            let mut service = self.traced.clone();
+            #[cfg(feature = "schemars")]
+            derived::complete(&mut service, &self.json_schemas);
+            observed::complete(&mut service, &self.traced, &self.round_trips);
+            service
+        };
+        panic::catch_unwind(complete).unwrap_or_else(|_| self.traced.clone())
+    }
+}

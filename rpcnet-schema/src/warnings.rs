@@ -1,0 +1,112 @@
+//! Lists the parts of a description whose structure is unknown.
+
+use std::collections::BTreeSet;
+
+use crate::{Fields, ServiceDescription, Type, TypeDefinition, names::printable};
+
+impl ServiceDescription {
+    /// Returns a sentence for each part whose structure is unknown, which says how to describe it.
+    ///
+    /// `serde_json::Value` causes no warning, because it has no structure.
+    pub fn warnings(&self) -> Vec<String> {
+        let mut unknown = BTreeSet::new();
+        let mut unvisited: Vec<_> = self.roots().collect();
+        for (name, definition) in &self.types {
+            if definition.data().contains(&&Fields::Opaque) {
+                let parts = if matches!(definition, TypeDefinition::Enum { .. }) { "variants" } else { "fields" };
+                unknown.insert(format!("the {parts} of `{}` are not described: {DERIVE}", printable(name)));
+            }
+            unvisited.extend(definition.parts());
+        }
+        while let Some(ty) = unvisited.pop() {
+            match ty {
+                Type::Opaque { name, .. } if name == ANY_VALUE => {}
+                Type::Opaque { name, .. } => _ = unknown.insert(about_opaque(name)),
+                _ => unvisited.extend(ty.parts()),
+            }
+        }
+        let service = printable(&self.name);
+        unknown.into_iter().map(|problem| format!("in `{service}`, {problem}")).collect()
+    }
+}
+
+fn about_opaque(name: &str) -> String {
+    if name == UNREACHED {
+        return format!("a nested type is not described: {DERIVE}");
+    }
+    let explained = Flaw::ALL.iter().find_map(|flaw| Some((name.strip_suffix(flaw.qualifier())?, flaw.remedy())));
+    let (name, remedy) = explained.unwrap_or((name, DERIVE));
+    format!("`{}` is not described: {remedy}", printable(name))
+}
+
+const DERIVE: &str = "add `#[derive(schemars::JsonSchema)]` to the type and to the types that contain it, and enable \
+    the feature `schemars` of rpcnet. If another crate defines the type, derive it for a copy of the definition, and \
+    name the copy in `#[schemars(with = \"…\")]` or `rpcnet::reflection::DescribedAs`";
+
+/// Why a part is opaque although no derive is missing. Lock files keep it as a qualifier after the part's name.
+#[derive(Clone, Copy)]
+pub(crate) enum Flaw {
+    WrittenDifferently,
+    MissingInSchema,
+    SeveralKinds,
+}
+
+impl Flaw {
+    const ALL: [Self; 3] = [Self::WrittenDifferently, Self::MissingInSchema, Self::SeveralKinds];
+
+    fn qualifier(self) -> &'static str {
+        match self {
+            Self::WrittenDifferently => " (written differently)",
+            Self::MissingInSchema => " (missing in its schema)",
+            Self::SeveralKinds => " (of several kinds)",
+        }
+    }
+
+    fn reason(self) -> &'static str {
+        match self {
+            Self::WrittenDifferently => "it is written in another form than it is read",
+            Self::MissingInSchema => "its JSON Schema lacks it",
+            Self::SeveralKinds => "its JSON Schema allows several kinds of values",
+        }
+    }
+
+    fn remedy(self) -> &'static str {
+        match self {
+            Self::WrittenDifferently => {
+                "it is written in another form than it is read or declared; use a type or a `#[serde(with = \"…\")]` \
+                 that has one form, and give `#[schemars(with = \"…\")]` the same one"
+            }
+            Self::MissingInSchema => "the type reads this field, but its JSON Schema lacks it; add it to that schema",
+            Self::SeveralKinds => {
+                "its JSON Schema allows several kinds of values; name the type that is written in \
+                 `#[schemars(with = \"…\")]`"
+            }
+        }
+    }
+
+    /// Returns the opaque type for the part with this name.
+    pub(crate) fn at(self, part: &str) -> Type {
+        Type::Opaque { name: format!("{part}{}", self.qualifier()), reason: self.reason().to_owned() }
+    }
+
+    pub(crate) fn marks(self, ty: &Type) -> bool {
+        matches!(ty, Type::Opaque { name, .. } if name.ends_with(self.qualifier()))
+    }
+}
+
+impl Type {
+    /// Returns the type that accepts all values.
+    pub(crate) fn any_value() -> Self {
+        Self::Opaque { name: ANY_VALUE.to_owned(), reason: "it accepts any value".to_owned() }
+    }
+
+    pub(crate) fn is_any_value(&self) -> bool {
+        matches!(self, Self::Opaque { name, .. } if name == ANY_VALUE)
+    }
+}
+
+/// The name of the opaque type that accepts all values.
+const ANY_VALUE: &str = "Value";
+
+/// The name of an opaque type that tracing cannot reach.
+pub(crate) const UNREACHED: &str = "?";
