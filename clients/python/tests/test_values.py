@@ -199,6 +199,7 @@ def test_field_that_was_not_set_is_left_alone(m, values):
     assert email(update) == email(dataclasses.replace(update, name="Eve")) == email(copy.copy(update)) == "None"
     assert email(pydantic.TypeAdapter(m.Update).validate_json('{"name": "Ada"}')) == "None"
     assert email(m.Update(email=None)) == email(dataclasses.replace(m.Update(None, None))) == "Some(None)"
+    assert email(dataclasses.replace(update, email=None)) == "Some(None)"
     assert not rpcnet.is_set(update, "email")
     update.email = None
     assert rpcnet.is_set(update, "email") and email(update) == "Some(None)"

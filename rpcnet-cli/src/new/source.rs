@@ -153,7 +153,7 @@ fn quoted(text: &str) -> String {
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The package `rpcnet`, and the packages of this repository that it depends on.
+/// The package `rpcnet`, and the packages of this repository that it needs without optional features.
 const PACKAGES: [&str; 3] = ["rpcnet", "rpcnet-codegen", "rpcnet-macros"];
 
 #[cfg(test)]

@@ -9,6 +9,8 @@ impl Comparison<'_, '_> {
         let known = self.known(writer, reader);
         let summary = || Some(format!("`{place}`: the server uses another type than `{known}`"));
         let is_text = *reader == Type::Primitive(Primitive::Str);
+        self.found.has_changed |=
+            matches!((writer, reader), (Type::Primitive(from), Type::Primitive(to)) if from != to);
         match decoding(writer, reader) {
             Decoding::Exact => {}
             _ if is_text && has_only_names(self.writer, writer) => {}
@@ -70,6 +72,9 @@ enum Decoding {
     Error,
 }
 
+/// The points in time that are always written with the offset 0.
+const UTC_TYPES: [&str; 2] = ["DateTime<Utc>", "Timestamp"];
+
 /// Returns how values of the type `writer` are decoded as the type `reader`. Does not compare nested types.
 fn decoding(writer: &Type, reader: &Type) -> Decoding {
     let is_byte = |ty: &Type| matches!(ty, Type::Primitive(Primitive::U8));
@@ -80,11 +85,15 @@ fn decoding(writer: &Type, reader: &Type) -> Decoding {
         (Type::Text(from), Type::Text(to)) => match texts::native(writer).zip(texts::native(reader)) {
             // The versions of an address have the same format.
             Some((Native::Ip, Native::Ip)) if to != "IpAddr" => Decoding::ExactOrError,
+            // The reader may drop the offset.
+            Some((Native::DateTime, Native::DateTime)) if !UTC_TYPES.contains(&from.as_str()) => Decoding::Unknown,
             Some((from, to)) if from == to => Decoding::Exact,
             Some(_) if texts::without_qualifier(from) != texts::without_qualifier(to) => Decoding::ExactOrError,
             _ => Decoding::Unknown,
         },
         (Type::Primitive(number), _) if number.is_number() && reader.is_text_or_number() => Decoding::Unknown,
+        // Earlier versions of rpcnet describe a decimal as a string if its JSON Schema does.
+        (Type::Primitive(Primitive::Str), _) if reader.is_text_or_number() => Decoding::Unknown,
         (writer, reader) if is_text(writer) && is_text(reader) => Decoding::ExactOrError,
         (Type::Primitive(writer), Type::Primitive(reader)) => numbers(*writer, *reader),
         (Type::Binary, Type::List(item))

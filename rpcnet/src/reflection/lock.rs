@@ -7,6 +7,8 @@ use std::{
     path::Path,
 };
 
+use serde::{Deserialize, Serialize};
+
 use super::{ServiceDescription, version::Described};
 use crate::input_file::text_of;
 
@@ -88,6 +90,19 @@ fn warn(text: &str) {
     let _ = writeln!(io::stderr(), "warning: {text}");
 }
 
+/// A service in a lock file.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    /// 0 if a version of rpcnet that describes types in less detail may have written the entry.
+    #[serde(default)]
+    revision: u32,
+    #[serde(flatten)]
+    service: ServiceDescription,
+}
+
+/// The revision of this version's descriptions. Within a revision, an unchanged service has the same description.
+const REVISION: u32 = 1;
+
 /// A new version of a lock file.
 #[derive(Debug, PartialEq)]
 struct Change {
@@ -105,44 +120,42 @@ fn changed(
     conditional: &[&str],
     accept: bool,
 ) -> Result<Option<Change>, String> {
-    let mut services: Vec<ServiceDescription> = match text.trim() {
+    let mut entries: Vec<Entry> = match text.trim() {
         "" => Vec::new(),
         text => serde_json::from_str(text)
             .map_err(|error| format!("not a valid lock file: {error}; remove the file and run the test again"))?,
     };
-    let (uncertain, adds_only_details) = match services.iter_mut().find(|service| service.name == current.name) {
+    let (uncertain, adds_only_details) = match entries.iter_mut().find(|entry| entry.service.name == current.name) {
         Some(locked) => {
-            let current = with_missing(current, locked, conditional);
-            if *locked == current {
+            let current = with_missing(current, &locked.service, conditional);
+            if locked.service == current {
                 return Ok(None);
             }
             let judged = judge(locked, &current, accept)?;
-            *locked = current;
+            *locked = Entry { revision: REVISION, service: current };
             judged
         }
         None => {
-            services.push(current.clone());
+            entries.push(Entry { revision: REVISION, service: current.clone() });
             (Vec::new(), false)
         }
     };
-    services.sort_by(|left, right| left.name.cmp(&right.name));
-    let text = format(&services).map_err(|error| error.to_string())?;
+    entries.sort_by(|left, right| left.service.name.cmp(&right.service.name));
+    let text = format(&entries).map_err(|error| error.to_string())?;
     Ok(Some(Change { text, uncertain, adds_only_details }))
 }
 
 /// Returns the uncertain changes, and whether `current` only has more details. Fails if a change breaks clients.
-fn judge(
-    locked: &ServiceDescription,
-    current: &ServiceDescription,
-    accept: bool,
-) -> Result<(Vec<String>, bool), String> {
+fn judge(entry: &Entry, current: &ServiceDescription, accept: bool) -> Result<(Vec<String>, bool), String> {
+    let locked = &entry.service;
+    let is_refined_by = |current: &ServiceDescription| entry.revision < REVISION && locked.is_refined_by(current);
     let breaking = locked.breaking_changes(current);
     let mut uncertain = locked.uncertain_changes(current);
     if breaking.is_empty() {
-        return Ok((uncertain, locked.is_refined_by(current)));
+        return Ok((uncertain, is_refined_by(current)));
     }
     // The first lock files say nothing about how types are written, so these may always have been written this way.
-    if *locked == locked.without_documentation() && locked.is_refined_by(&current.without_documentation()) {
+    if *locked == locked.without_documentation() && is_refined_by(&current.without_documentation()) {
         uncertain.extend(breaking.iter().map(|change| format!("if the way it is written has changed, {change}")));
         return Ok((uncertain, true));
     }
@@ -171,7 +184,7 @@ fn with_missing(current: &ServiceDescription, locked: &ServiceDescription, condi
 }
 
 /// Returns the text of a lock file with these services.
-pub fn format(services: &[ServiceDescription]) -> Result<String, serde_json::Error> {
+pub fn format(services: &[impl Serialize]) -> Result<String, serde_json::Error> {
     serde_json::to_string_pretty(services).map(|text| compact(&text))
 }
 
@@ -302,6 +315,20 @@ mod tests {
         assert!(change.adds_only_details && change.uncertain[0].contains("the sender may omit it"), "{change:?}");
         let with_default = changed(&lock, &account(r#", "omitted": true, "optional": true"#), &[], false);
         assert!(with_default.is_err_and(|error| error.contains("the sender may omit it")));
+
+        let current_lock = changed("", &account(""), &[], false)?.expect("a new file").text;
+        let omitted = changed(&current_lock, &account(r#", "omitted": true"#), &[], false);
+        assert!(omitted.is_err_and(|error| error.contains("the sender may omit it")));
+        Ok(())
+    }
+
+    #[test]
+    fn wider_or_hidden_type_outdates_a_current_file() -> Result<(), String> {
+        let with_id = |ty: &str| service(&format!(r#"{{"name": "id", "type": {ty}}}"#));
+        let lock = changed("", &with_id(r#"{"primitive": "u32"}"#), &[], false)?.expect("a new file").text;
+        for ty in [r#"{"primitive": "u64"}"#, r#"{"opaque": {"name": "Id"}}"#] {
+            assert!(!changed(&lock, &with_id(ty), &[], false)?.expect("a change").adds_only_details, "{ty}");
+        }
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use chrono::{DateTime, NaiveDate, NaiveDateTime, Utc};
+use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Utc};
 use rpcnet::{
     __channel::{decode_message, encode_message},
     reflection::ServiceDescription,
@@ -197,6 +197,8 @@ changes! {
     float_to_decimal: Breaking, { pub(super) struct T(f64); } ["1.5"] => { pub(super) struct T(Decimal); } ["1.5"];
     text_to_uuid: Breaking, { pub(super) struct T(String); } [r#""a""#]
         => { pub(super) struct T(Uuid); } [r#""00000000-0000-0000-0000-000000000001""#];
+    drop_offset: Uncertain, { pub(super) struct T(DateTime<FixedOffset>); } [r#""2001-02-03T04:05:06+02:00""#]
+        => { pub(super) struct T(DateTime<Utc>); } [r#""2001-02-03T04:05:06Z""#];
     drop_time_zone: Breaking, { pub(super) struct T(DateTime<Utc>); } [r#""2001-02-03T04:05:06Z""#]
         => { pub(super) struct T(NaiveDateTime); } [r#""2001-02-03T04:05:06""#];
     date_to_date_and_time: Breaking, { pub(super) struct T(NaiveDate); } [r#""2001-02-03""#]

@@ -8,6 +8,8 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 T = TypeVar("T")
+# The value of an unset field on its way through `dataclasses.replace`.
+_UNSET = object()
 
 
 def is_set(value: object, attribute: str) -> bool:
@@ -27,13 +29,19 @@ def tracks_unset(*attributes: str) -> Callable[[type[T]], type[T]]:
 
         @functools.wraps(initialize)
         def __init__(self: Any, /, *arguments: Any, **keywords: Any) -> None:
+            keywords = {name: value for name, value in keywords.items() if value is not _UNSET}
             initialize(self, *arguments, **keywords)
             given = {*positional[: len(arguments)], *keywords}
-            caller = sys._getframe(1)
-            if caller.f_globals is vars(dataclasses):
-                # `dataclasses.replace` passes all fields of the original, which is its first parameter.
-                given -= set(caller.f_locals[caller.f_code.co_varnames[0]].__absent__)
             self.__absent__ = [attribute for attribute in attributes if attribute not in given]
+
+        def __getattribute__(self: Any, name: str) -> Any:
+            value = object.__getattribute__(self, name)
+            if value is None and name in attributes and name in self.__absent__:
+                # `dataclasses.replace` passes the fields that it reads to the constructor, which would set them.
+                caller = sys._getframe(1)
+                if caller.f_globals is vars(dataclasses) and caller.f_code.co_name in ("replace", "_replace"):
+                    return _UNSET
+            return value
 
         def __setattr__(self: Any, name: str, value: Any) -> None:
             object.__setattr__(self, name, value)
@@ -41,6 +49,7 @@ def tracks_unset(*attributes: str) -> Callable[[type[T]], type[T]]:
                 self.__absent__ = [attribute for attribute in self.__absent__ if attribute != name]
 
         cls.__init__ = __init__
+        cls.__getattribute__ = __getattribute__
         cls.__setattr__ = __setattr__
         # For instances that a library creates without the constructor, `None` means unset.
         cls.__absent__ = attributes

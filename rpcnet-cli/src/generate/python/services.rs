@@ -34,9 +34,16 @@ impl<'a> Module<'a> {
             let names: Vec<_> = service.methods.iter().map(|method| method.name.as_str()).collect();
             let names = self.members.members(&names, str::to_owned, input);
             for (method, name) in service.methods.iter().zip(&names) {
-                let annotation = self.spell(&method.error)?.annotation;
+                // In a plain module, an enum that is encoded as an integer shares the exception of integers.
+                let is_integer = input.types.details(&method.error).is_some_and(|details| !details.values.is_empty());
+                let error = match input.style {
+                    Style::Plain if is_integer => input.types.resolve(&method.error),
+                    _ => &method.error,
+                };
+                let annotation = self.spell(error)?.annotation;
                 let exception = exceptions.entry(annotation).or_insert_with_key(|annotation| {
-                    let name = self.scope.add(&format!("{}Exception", exception_name(method, input.style)), input);
+                    let name =
+                        self.scope.add(&format!("{}Exception", exception_name(method, error, input.style)), input);
                     let head = format!("class {name}(rpcnet.ApplicationError[\"{annotation}\"])");
                     code += &text::class(&head, "The error of a handler, whose value is `error`.", "");
                     name
@@ -165,8 +172,8 @@ impl<'a> Module<'a> {
 }
 
 /// Returns the start of the name of a method's exception, which all methods with the same error type share.
-fn exception_name(method: &MethodDescription, style: Style) -> String {
-    match &method.error {
+fn exception_name(method: &MethodDescription, error: &Type, style: Style) -> String {
+    match error {
         Type::Named(name) => pascal_case(name),
         Type::Primitive(Primitive::Str) => "String".into(),
         Type::Primitive(Primitive::Unit) if style == Style::Native => "Unit".into(),

@@ -80,3 +80,14 @@ fn member_for_a_symbol_keeps_its_name_when_the_enum_grows() {
         assert!(code.contains("    LT = \"<\"\n") && code.contains("    GT = \">\"\n"), "{code}");
     }
 }
+
+#[test]
+fn exception_for_an_integer_enum_keeps_the_name_of_its_method() {
+    let method = json!({"name": "get", "arguments": [], "response": "binary", "error": {"named": "Code"}});
+    let types = json!({"Code": {"struct": {"newtype": primitive("u8")}}});
+    let details = json!({"Code": {"values": [1, 2]}});
+    let service = json!({"name": "Shop", "methods": [method], "types": types, "type_details": details});
+    let input = Input::new(vec![serde_json::from_value(service).expect("a description")], Style::Plain);
+    let code = generate(&input.expect("valid")).expect("code");
+    assert!(code.contains("class GetException("), "{code}");
+}

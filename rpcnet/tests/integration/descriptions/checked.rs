@@ -175,3 +175,13 @@ fn released_descriptions_stay_valid_for_unchanged_types() {
     old.type_details.clear();
     assert_eq!([old.differences(&new), new.differences(&old)], [[], []]);
 }
+
+#[test]
+fn released_description_of_a_decimal_as_a_string_stays_valid() {
+    #[derive(Serialize, Deserialize)]
+    struct Job {
+        price: Decimal,
+    }
+    let old = released(&json!([{"name": "price", "type": {"primitive": "string"}}]), json!({}));
+    assert!(old.is_refined_by(&described!(Job).for_lock_file()));
+}
