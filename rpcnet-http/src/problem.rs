@@ -7,7 +7,7 @@ use hyper::{
     body::Bytes,
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
-use rpcnet::{CallError, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{__channel::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, RpcError};
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
 
@@ -154,6 +154,9 @@ fn describe(error: &RpcError) -> (StatusCode, Option<&'static str>) {
         }
         ErrorKind::Connection => (StatusCode::BAD_GATEWAY, Some("the connection to the server was lost")),
         ErrorKind::DeadlineExceeded => (StatusCode::GATEWAY_TIMEOUT, Some("the call has taken too long")),
+        ErrorKind::Internal if error.to_string().contains(NOT_REPRESENTABLE) => {
+            (StatusCode::INTERNAL_SERVER_ERROR, Some(NOT_REPRESENTABLE))
+        }
         _ => (StatusCode::INTERNAL_SERVER_ERROR, Some("the server could not complete the call")),
     }
 }

@@ -113,7 +113,9 @@ impl ServiceDescription {
     pub fn native(&self, ty: &Type) -> Option<Native> {
         let Some(TypeDefinition::Struct(Fields::Named(fields))) = self.definition(ty) else { return texts::native(ty) };
         let [seconds, nanoseconds] = &**fields else { return None };
-        let is = |field: &Field, name: &str, primitive| *field == Field::new(name, Type::Primitive(primitive));
+        let is = |field: &Field, name: &str, primitive| {
+            *field == Field { denies_unknown: field.denies_unknown, ..Field::new(name, Type::Primitive(primitive)) }
+        };
         let has = |first, second| is(seconds, first, Primitive::U64) && is(nanoseconds, second, Primitive::U32);
         if has("secs", "nanos") {
             return Some(Native::Duration);

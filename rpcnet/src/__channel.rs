@@ -7,6 +7,8 @@ use crate::{ConfigError, Pem, RpcError, codec, proto::Encoding};
 
 #[cfg(feature = "json")]
 pub use crate::channel::{JsonPosition, NextRequest, call_encoded_stream};
+#[cfg(feature = "json")]
+pub use crate::codec::json::NOT_REPRESENTABLE;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::schema_lock;
 pub use crate::{

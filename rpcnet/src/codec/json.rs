@@ -13,6 +13,9 @@ use self::{representable::IsRepresentable, wrappers::Limited};
 use super::{Cursor, Payload, ReceivedLists, SentLists, ValueMemory, decode::WRAPPERS_MAX, undecodable};
 use crate::{ErrorKind, Executed, RpcError, proto::Encoding};
 
+/// The reason why a value has no form in JSON.
+pub const NOT_REPRESENTABLE: &str = "JSON cannot represent `Some(None)`, infinity or NaN";
+
 /// Appends the JSON text of `value` to `out`.
 ///
 /// # Errors
@@ -23,7 +26,7 @@ pub(crate) fn encode<T: Payload>(value: &T, out: &mut Vec<u8>) -> Result<(), Rpc
     let written = serde_json::to_writer(&mut *out, value);
     let reason = match written {
         Ok(()) if !changes(value, &out[start..]) => return Ok(()),
-        Ok(()) => "JSON cannot represent `Some(None)`, infinity or NaN".to_owned(),
+        Ok(()) => NOT_REPRESENTABLE.to_owned(),
         Err(error) => error.to_string(),
     };
     out.truncate(start);
