@@ -327,6 +327,25 @@ def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
     return convert
 
 
+def tensor(dtype: str) -> Codec:
+    """A NumPy array for a `Tensor<T>`, where `dtype` is Rust's name of `T`. Needs NumPy."""
+    from ._tensors import Layout
+
+    layout = Layout(dtype)
+    table = Fields(Field("dtype", "dtype", STR), Field("shape", "shape", list_of(U64)), Field("data", "data", BINARY))
+
+    def convert(value: Any, encodes: bool) -> Any:
+        if encodes:
+            shape, data = layout.to_wire(value)
+            return {"dtype": dtype, "shape": shape, "data": data}
+        parts = table.decode(value)
+        if parts["dtype"] != dtype:
+            raise Mismatch(f"expected a tensor of {dtype}, got another element type")
+        return layout.from_wire(parts["shape"], parts["data"])
+
+    return convert
+
+
 @dataclass
 class Variant:
     """A member of an `Enum`, or a dataclass with the codec of its data, if it has any."""
