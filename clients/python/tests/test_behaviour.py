@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import multiprocessing
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -279,21 +278,3 @@ def test_blocked_source_of_requests_blocks_no_other_call(api, targets):
         release.set()
         with pytest.raises(OSError, match="the disk failed"):
             upload.result()
-
-
-def test_blocking_client_refuses_calls_in_a_forked_process(api, targets):
-    def call():
-        with pytest.raises(RpcError, match="fork") as raised:
-            client.echo(b"")
-        assert raised.value.kind is ErrorKind.CONFIGURATION
-        connection.close()
-
-    with rpcnet.BlockingClient(targets["unix"]) as connection:
-        client, child = (
-            api.BehaviourBlockingClient(connection),
-            multiprocessing.get_context("fork").Process(target=call),
-        )
-        child.start()
-        child.join(20)
-        child.kill()
-        assert (child.exitcode, client.echo(b"parent")) == (0, b"parent")

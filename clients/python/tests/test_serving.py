@@ -73,7 +73,7 @@ async def test_worker_is_found_by_its_tags_and_registers_again(api, targets, con
     async with rpcnet.Worker(carrier, targets[carrier], serving(api, shout), config, tags={"via": carrier}) as worker:
         await worker.ready()
         assert await director("call_worker", f"via={carrier}", "one") == "ONE"
-        connection = worker._directors[0].client._reconnector.connection
+        connection = worker._directors[0].reconnector.connection
         await director("cut")
         await connection.retired.wait()
         await worker.ready()
@@ -160,7 +160,7 @@ async def test_each_registration_has_current_metadata(api, targets, director, ca
         await worker.ready()
         assert "no token yet" in caplog.text
         count = len(tokens)
-        connection = worker._directors[0].client._reconnector.connection
+        connection = worker._directors[0].reconnector.connection
         await director("cut")
         await connection.retired.wait()
         await worker.ready()

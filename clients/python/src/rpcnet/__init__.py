@@ -1,5 +1,6 @@
 """Calls and serves rpcnet services. `rpcnet gen python` writes the typed clients and handlers that use this package."""
 
+from ._batching import batched
 from ._blocking import BlockingClient, BlockingStream, BlockingStub
 from ._call import Context, Method, Schema, Service
 from ._classes import is_set
@@ -7,9 +8,11 @@ from ._client import Client, Stub
 from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
 from ._messages import Pairs, Some, UnknownVariant
+from ._requests import RequestStream
 from ._streaming import ResponseStream
 from ._worker import Worker
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
+__all__ += ["RequestStream", "batched"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "RpcError"]
 __all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

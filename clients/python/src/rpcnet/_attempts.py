@@ -3,18 +3,19 @@
 import asyncio
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Collection, Iterable
 from contextlib import ExitStack
 from math import inf
 from time import monotonic
 from typing import Any
 
 from . import _frames as wire
-from ._call import Call
+from ._call import Call, Method, Options
 from ._connection import Connection, before_deadline
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, expired, from_status
 from ._lane import Request
 from ._permits import Permits
+from ._threads import WorkThread
 from ._watch import Health
 from .codec import Codec
 
@@ -71,6 +72,16 @@ def unary_attempt(connection: Connection, call: Call, requests: Requests = ()) -
     if call.method.requests or len(call.message) > wire.PART_BYTES:
         return StreamAttempt(connection, call, requests)
     return LaneAttempt(connection, call)
+
+
+async def call_once(connection: Connection, method: Method[Any], arguments: object, options: Options) -> Any:
+    """Makes a unary call that belongs to one connection, and returns its value."""
+    attempt = unary_attempt(connection, Call(method, arguments, options, connection.config.timeout))
+    try:
+        await attempt.send()
+        return method.decode(method.response, await attempt.response())
+    finally:
+        attempt.close()
 
 
 class LaneAttempt(Attempt):
@@ -277,6 +288,12 @@ def ignore_error(future: asyncio.Future[Any]) -> None:
         future.exception()
 
 
-async def _asynchronous(requests: Iterable[Any]) -> AsyncIterator[Any]:
-    for request in requests:
-        yield request
+async def _asynchronous(requests: Iterable[Any]) -> AsyncGenerator[Any, None]:
+    """Reads a built-in collection directly. Any other iterable may block, so a thread reads it."""
+    if isinstance(requests, Collection) and type(requests).__module__ == "builtins":
+        for request in requests:
+            yield request
+        return
+    with WorkThread() as thread:
+        async for request in thread.iterate(requests):
+            yield request

@@ -1,24 +1,19 @@
-"""A client for programs without an event loop. Its own loop runs on a thread."""
+"""A client for programs without an event loop."""
 
-import asyncio
-import os
+import sys
 import threading
-from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator
-from concurrent.futures import Future
+from collections.abc import Coroutine, Iterable, Iterator
 from contextlib import suppress
-from queue import SimpleQueue
 from typing import Any, Self, TypeVar
 
-from ._attempts import Requests
-from ._call import Method, Options
+from ._background import Background
+from ._call import Call, Method, Options
 from ._client import BaseStub, Client, timeout_at_exit
 from ._config import Config
 from ._errors import ErrorKind, Executed, RpcError, closed
-from ._signal import wait
 from ._streaming import ResponseStream
 
 T = TypeVar("T")
-_END: Any = object()
 
 
 class BlockingClient:
@@ -26,71 +21,36 @@ class BlockingClient:
 
     def __init__(self, target: str, config: Config | None = None) -> None:
         self._client = Client(target, config)
-        self._loop = asyncio.new_event_loop()
-        self._lock = threading.Lock()
         self._is_closed = False
-        self._process = os.getpid()
-        self._thread = threading.Thread(target=self._loop.run_forever, name="rpcnet", daemon=True)
-        self._thread.start()
 
     def __enter__(self) -> Self:
-        try:
-            self._run(self._client.__aenter__())
-        except BaseException:
-            self.close(0)
-            raise
+        Background.current().run(self._client.__aenter__())
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close(timeout_at_exit(exception))
 
     def close(self, timeout: float | None = None) -> None:
-        """Closes the client like `Client.close`, and ends the thread. Does nothing in a forked process."""
-        if os.getpid() != self._process:
+        """Closes the client like `Client.close`. It stays open in the other processes of a fork."""
+        # At the end of the program, the loop's thread no longer runs.
+        if self._is_closed or sys.is_finalizing():
             return
         try:
             # Other threads can read their streams meanwhile.
-            with suppress(RpcError):
-                self._run(self._client._close(timeout, threading.current_thread()))
+            Background.current().run(self._client._close(timeout, threading.current_thread()))
         finally:
-            self._stop_thread()
-
-    def _stop_thread(self) -> None:
-        with self._lock:
-            if self._is_closed:
-                return
             self._is_closed = True
-        asyncio.run_coroutine_threadsafe(self._end_tasks(), self._loop).result()
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
-        self._loop.close()
-
-    async def _end_tasks(self) -> None:
-        await self._client.close(0)
-        # Calls deliver their errors first. A task that waits for a source of requests is cancelled.
-        await wait(asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True), 1)
-
-    def _run(self, coroutine: Coroutine[Any, Any, T], executed: Executed = Executed.NO) -> T:
-        if os.getpid() != self._process:
-            coroutine.close()
-            raise RpcError(ErrorKind.CONFIGURATION, executed, "the client was created before a fork: create a new one")
-        with self._lock:
-            if self._is_closed:
-                coroutine.close()
-                raise closed(executed)
-            result = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
-        try:
-            return result.result()
-        finally:
-            result.cancel()  # KeyboardInterrupt cancels the call.
 
     def _call(self, method: Method[T], arguments: object, options: Options, requests: Iterable[Any] = ()) -> T:
-        return self._run(self._client._call(method, arguments, options, _unblocked(requests)))
+        call = Call(method, arguments, options, self._client.config.timeout)
+        message = Background.current().run(self._client._perform(call, requests))
+        value: T = method.decode(method.response, message)
+        return value
 
     def _stream(
         self, method: Method[T], values: object, options: Options, items: Iterable[Any] = ()
     ) -> "BlockingStream[T]":
-        return BlockingStream(self, self._client._stream(method, values, options, _unblocked(items)))
+        return BlockingStream(self, self._client._stream(method, values, options, items))
 
 
 class BlockingStream(Iterator[T]):
@@ -98,48 +58,33 @@ class BlockingStream(Iterator[T]):
 
     def __init__(self, client: BlockingClient, stream: ResponseStream[T]) -> None:
         self._client = client
+        self._background = Background.current()
         self.stream = stream
 
     def __enter__(self) -> Self:
-        self._client._run(self.stream._enter(threading.current_thread()))
+        self._run(self.stream._enter(threading.current_thread()), Executed.NO)
         return self
 
     def __exit__(self, *_: object) -> None:
         with suppress(RpcError):
-            self._client._run(self.stream.aclose())
+            self._run(self.stream.aclose(), Executed.MAYBE)
 
     def __next__(self) -> T:
         try:
-            return self._client._run(self.stream._next(threading.current_thread()), Executed.MAYBE)
+            item: T = self._run(self.stream._next(threading.current_thread()), Executed.MAYBE)
         except StopAsyncIteration:
             raise StopIteration from None
+        return item
+
+    def _run(self, step: Coroutine[Any, Any, Any], executed: Executed) -> Any:
+        if self._client._is_closed or sys.is_finalizing():
+            step.close()
+            raise closed(executed)
+        if self._background is not Background.current():
+            step.close()
+            raise RpcError(ErrorKind.CONFIGURATION, executed, "the stream was created before a fork: make a new call")
+        return self._background.run(step)
 
 
 class BlockingStub(BaseStub[BlockingClient]):
     """The base class of generated blocking clients."""
-
-
-def _unblocked(requests: Iterable[Any]) -> Requests:
-    return requests if isinstance(requests, list | tuple | range) else _read_on_thread(iter(requests))
-
-
-async def _read_on_thread(requests: Iterator[Any]) -> AsyncIterator[Any]:
-    """Reads an iterator that may block. An executor's thread would keep the process from ending in that case."""
-    wanted: SimpleQueue[Future[Any] | None] = SimpleQueue()
-
-    def read() -> None:
-        while (result := wanted.get()) and result.set_running_or_notify_cancel():
-            try:
-                result.set_result(next(requests, _END))
-            except Exception as error:  # noqa: BLE001
-                result.set_exception(error)
-
-    threading.Thread(target=read, name="rpcnet-requests", daemon=True).start()
-    try:
-        while True:
-            wanted.put(result := Future[Any]())
-            if (request := await asyncio.wrap_future(result)) is _END:
-                return
-            yield request
-    finally:
-        wanted.put(None)

@@ -1,6 +1,6 @@
 """The parts of a call: the method, the stub's options and the context of the handler."""
 
-from collections.abc import Callable, Iterable, MutableMapping
+from collections.abc import Callable, Iterable, MutableMapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
@@ -48,6 +48,8 @@ class Method(Generic[T]):
     resume: str | None = None  # The argument that says where the stream continues.
     cursor: str | None = None  # The attribute of the items that `resume` is set to. Otherwise, it counts the items.
     schema: Schema | None = None
+    no_cancel: bool = False
+    allow: Sequence[str] = ()  # The patterns for the names of permitted callers. Without any, all are permitted.
 
     def arguments(self, value: Any, encodes: bool) -> Any:
         """The codec of the arguments, as a sequence."""
@@ -88,16 +90,30 @@ class Context:
     propagated: dict[str, bytes]
     deadline: float | None  # The value of `time.monotonic` at which the handler is cancelled.
     response_metadata: dict[str, bytes | str] = field(default_factory=dict)
-    has_ended: bool = False
+    has_ended: bool = False  # A plain handler cannot be cancelled, but can read this to stop early.
+
+    def __post_init__(self) -> None:
+        self._runs_to_end = False
+        self._keep_slot: Callable[[], Callable[[], None]] | None = None
 
     @staticmethod
     def current() -> "Context":
+        """Returns the call of the running handler. Raises `LookupError` elsewhere."""
         if context := CURRENT.get():
             return context
         raise LookupError("there is no current call: `Context.current` works only in a handler")
 
     def time_left(self) -> float | None:
+        """Returns the seconds until the deadline, if there is one."""
         return None if self.deadline is None else max(0.0, self.deadline - monotonic())
+
+
+def keep_slot() -> Callable[[], None]:
+    """Keeps the slot of the current call, if it has one, until the returned function is called on the same loop."""
+    context = CURRENT.get()
+    if context and context._keep_slot and not context.has_ended:
+        return context._keep_slot()
+    return lambda: None
 
 
 @dataclass
@@ -142,7 +158,8 @@ class Call:
         self._inherited: Metadata = {}
         context = CURRENT.get()
         if context and not context.has_ended:
-            self.deadline = min(self.deadline, context.deadline or inf)
+            if not context._runs_to_end:
+                self.deadline = min(self.deadline, context.deadline or inf)
             self._inherited = context.propagated
         self.begin(default_timeout if timeout is None else inf)
 

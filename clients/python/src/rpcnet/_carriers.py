@@ -83,6 +83,7 @@ class Socket(asyncio.BufferedProtocol):
         was_established = tls.is_established
         tls.receive(data)
         if tls.is_established and not was_established:
+            self.mux.peer_names = tls.peer_names()
             self._start()
         while not self.mux.error and (content := tls.read()):
             self._split(content)

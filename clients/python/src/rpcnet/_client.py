@@ -1,6 +1,7 @@
 """The client, and the base class of the generated stubs that use it."""
 
 import asyncio
+import weakref
 from collections.abc import Iterable, MutableMapping
 from copy import copy
 from functools import partial
@@ -10,26 +11,35 @@ from ._attempts import Consumer, Requests, unary_attempt
 from ._call import Call, MetadataSource, Method, Options, Service, current
 from ._calling import perform
 from ._config import Config
-from ._errors import ErrorKind, Executed, RpcError, closed
+from ._errors import ErrorKind, Executed, RpcError
 from ._frames import Metadata
+from ._host import Host
+from ._links import Links
 from ._reconnect import Reconnector
-from ._serving import Handlers
 from ._streaming import ResponseStream
 from ._target import Target
 
 T = TypeVar("T")
+_PRIORITY_ENTRY = "rpcnet-priority"
+_PRIORITIES = range(-128, 128)
 
 
 class Client:
-    """A connection to one server, which is opened again whenever it ends. It belongs to one event loop.
+    """A connection to one server, which is opened again whenever it ends.
 
     `target` is `tcp://HOST:PORT`, `wss://HOST/PATH`, `ws://HOST/PATH` or `unix:PATH`. A server that has
     `with_calls_to_clients` can call the `services`. The first call connects, unless `async with` has done so.
+
+    Each event loop and each forked process that uses the client gets its own connection. A client without services
+    closes when it is dropped.
     """
 
     def __init__(self, target: str, config: Config | None = None, *, services: Iterable[Service] = ()) -> None:
         self.config = config or Config()
-        self._reconnector = Reconnector(Target(target), self.config, _handlers_of(services))
+        services = [Service(list(service.handlers)) for service in services]
+        self._links = Links(partial(_new_reconnector, Target(target), self.config, services))
+        if not services:
+            weakref.finalize(self, self._links.close).atexit = False
 
     async def __aenter__(self) -> Self:
         try:
@@ -45,30 +55,31 @@ class Client:
     @property
     def is_connected(self) -> bool:
         """Whether a new call would be sent at once."""
-        return self._reconnector.usable() is not None
+        return self._links.is_connected()
+
+    @property
+    def _reconnector(self) -> Reconnector:
+        """The reconnector of the loop that was the last to begin using the client."""
+        return self._links.newest
+
+    def _current_reconnector(self) -> Reconnector:
+        return self._links.current()
 
     async def close(self, timeout: float | None = None) -> None:
         """Closes the client. New calls fail, and the calls in flight complete, in both directions.
 
         Calls that outlast `timeout` are cancelled. Without it, a call has until its deadline; handlers and calls
         without a deadline have `Config.timeout`. Resumable streams are not waited for, nor are those that the closing
-        task was reading.
+        task was reading. Calls on other event loops complete without being waited for.
         """
         await self._close(timeout, asyncio.current_task())
 
     async def _close(self, timeout: float | None, closer: Consumer) -> None:
-        connections = self._reconnector.close()
-        try:
-            await asyncio.gather(*(connection.finish(timeout, closer) for connection in connections))
-        finally:
-            for connection in connections:
-                connection.mux.close(closed(Executed.MAYBE))
-        for connection in connections:
-            if connection.socket:
-                await connection.socket.closed.wait()
+        if reconnector := self._links.close(asyncio.get_running_loop()):
+            await reconnector.finish(timeout, closer)
 
     async def _connect(self) -> None:
-        reconnector = self._reconnector
+        reconnector = self._links.current()
         try:
             # Without `wait_for_ready`, the first attempt decides, and it has a timeout of its own.
             async with asyncio.timeout(self.config.connect_timeout if self.config.wait_for_ready else None):
@@ -79,16 +90,20 @@ class Client:
 
     async def _call(self, method: Method[T], arguments: object, options: Options, requests: Requests = ()) -> T:
         call = Call(method, arguments, options, self.config.timeout)
-        new_attempt = partial(unary_attempt, requests=requests) if method.requests else unary_attempt
-        attempt = await perform(self._reconnector, call, new_attempt)
-        attempt.close()
-        value: T = method.decode(method.response, attempt.message)
+        value: T = method.decode(method.response, await self._perform(call, requests))
         return value
+
+    async def _perform(self, call: Call, requests: Requests) -> bytes:
+        """Returns the message of the response."""
+        new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
+        attempt = await perform(self._links.current(), call, new_attempt)
+        attempt.close()
+        return attempt.message
 
     def _stream(
         self, method: Method[T], values: object, options: Options, requests: Requests = ()
     ) -> ResponseStream[T]:
-        return ResponseStream(self._reconnector, Call(method, values, options, self.config.timeout), requests)
+        return ResponseStream(self._current_reconnector, Call(method, values, options, self.config.timeout), requests)
 
 
 def timeout_at_exit(exception: tuple[object, ...]) -> float | None:
@@ -97,14 +112,8 @@ def timeout_at_exit(exception: tuple[object, ...]) -> float | None:
     return 0 if is_interrupted else None
 
 
-def _handlers_of(services: Iterable[Service]) -> Handlers:
-    handlers: Handlers = {}
-    for service in services:
-        for method, handler in service.handlers:
-            if method.id in handlers:
-                raise ValueError("a method has two handlers: add each service once")
-            handlers[method.id] = (method, handler)
-    return handlers
+def _new_reconnector(target: Target, config: Config, services: list[Service]) -> Reconnector:
+    return Reconnector(target, config, Host(services, config))
 
 
 class BaseStub(Generic[T]):
@@ -119,13 +128,19 @@ class BaseStub(Generic[T]):
         metadata: MetadataSource | None = None,
         propagated: Metadata | None = None,
         response_metadata: MutableMapping[str, bytes] | None = None,
+        priority: int | None = None,
     ) -> Self:
         """Returns a copy with further options. `timeout` limits each whole call, in seconds.
 
         `metadata` and `propagated` are added to the requests, and handlers pass the latter on to their own calls.
         `metadata` can be a function, which runs for each call and each resumption, and must not block. The metadata of
-        responses is stored in `response_metadata`.
+        responses is stored in `response_metadata`. Among calls that wait for a slot at a director, a higher
+        `priority` goes first. It is between -128 and 127, and 0 by default.
         """
+        if priority is not None:
+            if not isinstance(priority, int) or priority not in _PRIORITIES:
+                raise ValueError("invalid `priority`: use a whole number from -128 to 127")
+            metadata = _merge(metadata or {}, {_PRIORITY_ENTRY: f"{priority:d}"}, without=set())
         old = self._options
         stub = copy(self)
         stub._options = Options(

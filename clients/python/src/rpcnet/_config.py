@@ -8,6 +8,7 @@ from os import PathLike
 from ._liveness import DEFAULT_SILENCE_TIMEOUT
 from ._proxy import Proxy
 
+DEFAULT_MAX_CALLS = 4096
 _LIMITS = ("timeout", "connect_timeout", "silence_timeout", "idle_timeout", "max_message_size", "max_calls")
 _HEADER_NAME = re.compile(r"[0-9A-Za-z!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE = re.compile(r"[\t -~]*")
@@ -31,7 +32,8 @@ class Config:
     silence_timeout: float | None = None
     idle_timeout: float | None = None  # Ends a silent connection after this time instead, or the server's if shorter.
     max_message_size: int = 4 << 20
-    max_calls: int = 4096  # The concurrent calls that this client's services accept on a connection.
+    # The concurrent calls that the services accept on a connection. A lower value is also a pool of that many slots.
+    max_calls: int = DEFAULT_MAX_CALLS
     # The headers of the request that opens a WebSocket, for a proxy or a gateway. Handlers do not see them.
     websocket_headers: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     # `http://[USER:PASSWORD@]HOST:PORT`, or "" for none. By default, `HTTPS_PROXY` and its relatives apply.

@@ -12,11 +12,12 @@ from ._carriers import Socket
 from ._config import Config, announced_idle_timeout
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, closed, expired, from_status, lost
 from ._frames import Reader
+from ._host import Host
 from ._lane import Lane
 from ._mux import Mux, Stream
 from ._permits import Permits
 from ._qmux import UNIDIRECTIONAL
-from ._serving import Handlers, Session
+from ._serving import Session
 from ._signal import Signal, wait
 from ._watch import Watch
 
@@ -65,10 +66,10 @@ class Connection:
     Calls `on_change` when it gets the refusal, and when its health changes.
     """
 
-    def __init__(self, config: Config, handlers: Handlers, on_change: Callable[["Connection"], None]) -> None:
+    def __init__(self, config: Config, host: Host, on_change: Callable[["Connection"], None]) -> None:
         self.config = config
-        self.mux = Mux(bool(handlers), announced_idle_timeout(config), self._accept)
-        self.session = Session(handlers, self.mux, config, self._close_if_done)
+        self.mux = Mux(bool(host.handlers), announced_idle_timeout(config), self._accept)
+        self.session = Session(host, self.mux, config, self._close_if_done)
         self.watch = Watch(self.mux, config.silence_timeout, self._is_in_use, lambda: on_change(self))
         self.socket: Socket | None = None
         self.lane: Lane | None = None
@@ -91,13 +92,14 @@ class Connection:
     async def greet(self) -> None:
         """Exchanges the hellos, and opens the lane."""
         bytes_max = self.config.max_message_size
-        serves = bool(self.session.handlers)
+        serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
-        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wants_schemas=True))
+        self._control.write(wire.CONTROL + wire.hello(0, bytes_max, serves, wire.WANTS_SCHEMAS))
         sent_at = monotonic()
         _, hello = await Reader(self._control).read(wire.HELLO)
         self.mux.liveness.on_round_trip(monotonic() - sent_at)
-        calls_max, peer_bytes_max, is_duplex = wire.read_hello(hello)
+        calls_max, peer_bytes_max, features = wire.read_hello(hello)
+        is_duplex = bool(features & wire.DUPLEX)
         self.fingerprints = wire.read_fingerprints(hello)
         self._request_bytes_max = min(peer_bytes_max, bytes_max)
         self._control.write(b"", is_last=not (serves and is_duplex))
@@ -170,9 +172,9 @@ class Connection:
         await self.session.idle()
         await self._changed.until(lambda: not self.attempts)
 
-    def abandon(self) -> None:
-        """Closes a connection that has carried no call."""
-        self.mux.close(closed(Executed.NO))
+    def abandon(self, executed: Executed = Executed.NO) -> None:
+        """Closes the connection without waiting for the peer. Its calls fail with `executed`."""
+        self.mux.close(closed(executed))
         if self.socket:
             self.socket.transport.close()
 

@@ -2,24 +2,24 @@
 
 import asyncio
 import socket
-import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import Any, TypeVar
+from typing import Any
 
+from . import _forks
 from ._carriers import Socket, WebSocket
 from ._config import Config
 from ._connection import Connection
 from ._errors import ErrorKind, Rejection, RpcError
+from ._identity import unix_names
 from ._mux import Mux
 from ._proxy import Proxy, proxy_for
 from ._signal import Signal
 from ._target import Target
+from ._threads import on_thread
 from ._tls import Tls, explain
 
-T = TypeVar("T")
 # The head start of each address over the next one (RFC 8305).
 _ADDRESS_DELAY = 0.25
 
@@ -85,7 +85,7 @@ class Dial:
     async def _routes(self) -> list[_Route]:
         if self._target.is_unix:
             return [_Route(socket.AF_UNIX, self._target.name[len("unix:") :])]
-        return await _on_thread(lambda: _resolve(self._target, self._config))
+        return await on_thread(lambda: _resolve(self._target, self._config))
 
     async def _open(self, route: _Route) -> None:
         connection = self._new_connection()
@@ -107,11 +107,14 @@ class Dial:
     async def _connect(self, route: _Route, connection: Connection) -> None:
         loop = asyncio.get_running_loop()
         plain = socket.socket(route.family, socket.SOCK_STREAM)
+        _forks.sockets.add(plain)
         try:
             plain.setblocking(False)
             if not self._target.is_unix:
                 plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await loop.sock_connect(plain, route.address)
+            if self._target.is_unix:
+                connection.mux.peer_names = unix_names(plain)
             if route.proxy:
                 await route.proxy.tunnel(plain, self._target)
             carrier = await self._carrier(connection.mux)
@@ -122,7 +125,7 @@ class Dial:
         connection.socket = carrier
 
     async def _carrier(self, mux: Mux) -> Socket:
-        tls = await _on_thread(lambda: Tls(self._target, self._config)) if self._target.has_tls else None
+        tls = await on_thread(lambda: Tls(self._target, self._config)) if self._target.has_tls else None
         if self._target.is_websocket:
             return WebSocket(mux, tls, self._target, self._config)
         return Socket(mux, tls)
@@ -136,18 +139,3 @@ def _resolve(target: Target, config: Config) -> list[_Route]:
     for family, _, _, _, address in socket.getaddrinfo(first_hop.host, first_hop.port, type=socket.SOCK_STREAM):
         by_family.setdefault(family, []).append(_Route(family, address, proxy))
     return [route for routes in zip_longest(*by_family.values()) for route in routes if route]
-
-
-async def _on_thread(work: Callable[[], T]) -> T:
-    """Runs blocking work. The loop's executor does not suit, because handlers may occupy all its threads."""
-    result: Future[T] = Future()
-
-    def run() -> None:
-        if result.set_running_or_notify_cancel():
-            try:
-                result.set_result(work())
-            except Exception as error:  # noqa: BLE001
-                result.set_exception(error)
-
-    threading.Thread(target=run, name="rpcnet-connect", daemon=True).start()
-    return await asyncio.wrap_future(result)

@@ -18,7 +18,11 @@ STREAMING = b"\x05"
 # The types of frames.
 PING = 0x02
 PONG = 0x03
+POOLS = 0x05
+OFFER = 0x06
+DEMAND = 0x07
 CANCEL = 0x12
+LOAD = 0x14
 HELLO = 0x81
 GO_AWAY = 0x84
 REQUEST = 0x90
@@ -34,12 +38,16 @@ TOO_LARGE = 0x101
 # Unknown frames and fields from this number on must not be ignored.
 CRITICAL = 0x80
 
+# The features in a hello.
+WANTS_LOAD = 1 << 0
+WANTS_SCHEMAS = 1 << 1
+DUPLEX = 1 << 4
+SLOTS = 1 << 5
+
 METADATA_FIELD = 0x01
 CLASS_FIELD = 0x07
 PART_BYTES = 64 << 10
 _HEAD_BYTES = 16 << 10
-_SCHEMAS = 1 << 1
-_DUPLEX = 1 << 4
 U32_MAX = 0xFFFF_FFFF
 U32 = Struct("<I")
 _PREFIX_BYTES = U32.size  # The type and the length of a frame.
@@ -49,7 +57,7 @@ _HELLO = Struct("<4sHHIQI")
 _NODE_AND_SCHEMAS = Struct("<QH")
 _SCHEMA = Struct("<QQ")
 _FIELD = Struct("<BH")
-_NO_FIELDS = b"\x00"
+NO_FIELDS = b"\x00"
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
 
 Metadata = Mapping[str, bytes | str]
@@ -70,19 +78,20 @@ def unpack(layout: Struct, payload: bytes, at: int = 0) -> tuple[Any, ...]:
     return layout.unpack_from(payload, at)
 
 
-def hello(calls_max: int, message_bytes_max: int, is_duplex: bool, wants_schemas: bool = False) -> bytes:
-    features = _DUPLEX * is_duplex | _SCHEMAS * wants_schemas
+def hello(calls_max: int, message_bytes_max: int, is_duplex: bool, features: int = 0) -> bytes:
+    features |= DUPLEX * is_duplex
     return frame(HELLO, _HELLO.pack(b"rpcn", 1, 1, calls_max, message_bytes_max, features))
 
 
-def read_hello(payload: bytes) -> tuple[int, int, bool]:
+def read_hello(payload: bytes) -> tuple[int, int, int]:
+    """Returns the peer's limits of calls and of message bytes, and its features."""
     magic, lowest, highest, calls_max, message_bytes_max, features = unpack(_HELLO, payload + bytes(4))
     if magic != b"rpcn":
         raise Violation("its hello is not rpcnet's")
     if not lowest <= 1 <= highest:
         what = f"its hello is not for rpcnet/1, but for the versions {lowest} to {highest}"
         raise Violation(what, CloseCode.NO_COMMON_VERSION)
-    return calls_max, message_bytes_max, bool(features & _DUPLEX)
+    return calls_max, message_bytes_max, features
 
 
 def read_fingerprints(hello: bytes) -> dict[int, int]:
@@ -97,7 +106,7 @@ def read_fingerprints(hello: bytes) -> dict[int, int]:
 def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_class: int | None = None) -> bytes:
     """Returns the flags and the fields of a head. Raises `ValueError` for invalid metadata."""
     if not (metadata or propagated or error_class):
-        return _NO_FIELDS
+        return NO_FIELDS
     entries = {**(propagated or {}), **metadata}
     data = b""
     for name, value in sorted(entries.items()):

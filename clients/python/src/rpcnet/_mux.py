@@ -135,6 +135,7 @@ class Mux:
         self.error: RpcError | None = None
         self.liveness = Liveness(monotonic())
         self.peer = Parameters()
+        self.peer_names: list[str] = []  # The names that the carrier has verified.
         self._has_peer_parameters = False
         self._idle_timeout = idle_timeout
         self._on_stream = on_stream

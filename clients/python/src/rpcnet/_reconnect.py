@@ -8,8 +8,9 @@ from ._config import Config
 from ._connection import Connection
 from ._dial import Dial, is_refusal
 from ._errors import ErrorKind, Executed, RpcError, closed, lost
+from ._host import Host
 from ._lifecycle import Action, Event, Lifecycle, State, action_for
-from ._serving import Handlers, log
+from ._serving import log
 from ._signal import Signal, jitter, wait
 from ._target import Target
 from ._watch import Health
@@ -24,7 +25,7 @@ _TRY_TIME = 1.0
 class Reconnector:
     """Keeps a connection to one target open, from the first call of `ready` until `close`."""
 
-    def __init__(self, target: Target, config: Config, handlers: Handlers) -> None:
+    def __init__(self, target: Target, config: Config, host: Host) -> None:
         self.target = target
         self.config = config
         self.lifecycle = Lifecycle(monotonic(), config.connect_timeout)
@@ -32,7 +33,7 @@ class Reconnector:
         self.failure: RpcError | None = None  # The error of the last attempt.
         self.closed = asyncio.Event()
         self._usable: Connection | None = None
-        self._handlers = handlers
+        self._host = host
         self._connections: list[Connection] = []
         self._changed = Signal()
         self._task: asyncio.Task[None] | None = None
@@ -50,6 +51,7 @@ class Reconnector:
         """Waits for a connection as long as the state demands. Raises errors whose `executed` is `NO`."""
         if not self._task and not self.closed.is_set():
             self._task = asyncio.create_task(self._stay_connected(), context=contextvars.Context())
+            self._task.add_done_callback(self._on_task_done)
         earlier_attempts = self._attempts_started
         self._waiting_calls += 1
         if self._waiting_calls == 1:
@@ -73,6 +75,29 @@ class Reconnector:
         if self._task:
             self._task.cancel()
         return self._connections
+
+    async def finish(self, timeout: float | None, closer: object) -> None:
+        """Stops connecting, and closes the connections as `Client.close` describes."""
+        connections = self.close()
+        try:
+            await asyncio.gather(*(connection.finish(timeout, closer) for connection in connections))
+        finally:
+            for connection in connections:
+                connection.mux.close(closed(Executed.MAYBE))
+        for connection in connections:
+            if connection.socket:
+                await connection.socket.closed.wait()
+
+    def release(self) -> None:
+        """Stops connecting, and lets each connection close after its last call."""
+        for connection in self.close():
+            connection.drain(closed(Executed.NO))
+
+    def _on_task_done(self, _: object) -> None:
+        """Closes the connections when all tasks are cancelled, as at the end of `asyncio.run`."""
+        if not self.closed.is_set():
+            for connection in self.close():
+                connection.abandon(Executed.MAYBE)
 
     def _action(self) -> Action:
         return action_for(self.lifecycle.state, self.config.wait_for_ready)
@@ -148,7 +173,7 @@ class Reconnector:
         self._adopt(connection)
 
     def _new_connection(self) -> Connection:
-        return Connection(self.config, self._handlers, self._on_change)
+        return Connection(self.config, self._host, self._on_change)
 
     def _on_failure(self, number: int, error: RpcError) -> None:
         self.failure = RpcError(error.kind, Executed.NO, f"cannot connect to {self.target.name}: {error}")

@@ -1,7 +1,7 @@
 """Reads the responses of a call, and resumes them."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from functools import partial
 from time import monotonic
@@ -30,10 +30,10 @@ class ResponseStream(AsyncIterator[T_co]):
     Tasks that read the same stream take turns.
     """
 
-    def __init__(self, reconnector: Reconnector, call: Call, requests: Requests) -> None:
+    def __init__(self, find_reconnector: Callable[[], Reconnector], call: Call, requests: Requests) -> None:
         self.resumptions = 0
         self._attempt: StreamAttempt | None = None
-        self._reconnector = reconnector
+        self._find_reconnector = find_reconnector  # It also keeps the client from being dropped.
         self._call = call
         self._new_attempt = partial(StreamAttempt, requests=requests)
         self._resuming: asyncio.Task[None] | None = None
@@ -92,6 +92,7 @@ class ResponseStream(AsyncIterator[T_co]):
     async def _start(self) -> None:
         if not self._attempt and not self._has_ended:
             try:
+                self._reconnector = self._find_reconnector()
                 await self._open()
             except BaseException as error:
                 self._end(error)

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from ._config import Config
 from ._errors import ErrorKind, Executed, RpcError, lost
+from ._identity import certificate_names
 from ._target import Target
 
 PROTOCOL = "qmux-02.rpcnet-1"
@@ -43,6 +44,10 @@ class Tls:
         self.is_closed_by_peer = not content
         return content
 
+    def peer_names(self) -> list[str]:
+        """Returns the names in the server's certificate, or none if it was not verified."""
+        return certificate_names(self._session.getpeercert() or {})
+
     def write(self, data: bytes) -> None:
         self._session.write(data)
 
@@ -73,7 +78,7 @@ def _context(target: Target, config: Config) -> ssl.SSLContext:
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.set_ciphers("ECDHE+AESGCM:ECDHE+CHACHA20")
         context.options |= ssl.OP_NO_RENEGOTIATION
-    context.verify_flags = ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.hostname_checks_common_name = False
     context.set_alpn_protocols(["http/1.1" if target.is_websocket else PROTOCOL])
     if accepts_any:

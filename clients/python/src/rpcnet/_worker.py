@@ -4,23 +4,25 @@ import asyncio
 import contextvars
 import itertools
 import secrets
-import signal
-from collections.abc import Iterable, Mapping
-from contextlib import AsyncExitStack
+from collections.abc import Coroutine, Iterable, Mapping
 from dataclasses import dataclass
 from math import inf
 from time import monotonic
 from typing import Self
 
-from ._attempts import unary_attempt
-from ._call import Call, MetadataSource, Method, Options, Service
-from ._client import Client
+from ._attempts import call_once
+from ._call import MetadataSource, Method, Options, Service
 from ._config import Config
 from ._connection import Connection
+from ._contract import check_options
 from ._errors import ErrorKind, RpcError
+from ._forks import on_stop_signal
+from ._host import Host, Slots
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
+from ._reconnect import Reconnector
 from ._serving import log
 from ._signal import Signal, jitter, wait
+from ._target import Target
 from .codec import STR, U64, Field, Fields, map_of
 
 _ARGUMENTS = {"name": STR, "run": U64, "connection": U64, "tags": map_of(STR, STR)}
@@ -46,8 +48,9 @@ class _Lease:
 class _Director:
     """The state of the registration with one director."""
 
-    def __init__(self, client: Client) -> None:
-        self.client = client
+    def __init__(self, reconnector: Reconnector) -> None:
+        self.reconnector = reconnector
+        self.has_registered = False
         self.lease: _Lease | None = None
         self.backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
         self.reported = ""  # The last error in the log.
@@ -59,6 +62,9 @@ class Worker:
     The worker keeps trying if a director is unreachable or refuses it, and logs the reason. `metadata` is sent with the
     registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
     worker. At its end, the calls in flight get `shutdown_timeout` to finish.
+
+    `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
+    mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
     """
 
     def __init__(
@@ -71,31 +77,45 @@ class Worker:
         tags: Mapping[str, str] | None = None,
         metadata: MetadataSource | None = None,
         shutdown_timeout: float = 30.0,
+        slots: Slots | None = None,
     ) -> None:
-        targets = [directors] if isinstance(directors, str) else directors
+        self._targets = [Target(it) for it in ([directors] if isinstance(directors, str) else directors)]
+        self._config = config or Config()
         services = list(services)
-        self._directors = [_Director(Client(target, config, services=services)) for target in targets]
-        if not self._directors or not services:
+        if not self._targets or not services:
             raise ValueError("a worker needs at least one director and one service")
+        self._host = Host(services, self._config, slots)
+        self._directors: list[_Director] = []
         self._name = name
         self._tags = dict(tags or {})
         self._options = Options(metadata=metadata if callable(metadata) else dict(metadata or {}))
         self._shutdown_timeout = shutdown_timeout
-        self._run = secrets.randbits(64)
+        self._run = 0
         self._connection_numbers = itertools.count()
         self._tasks: list[asyncio.Task[None]] = []
         self._changed = Signal()
 
     async def __aenter__(self) -> Self:
         if not self._tasks:
+            # The worker may have been created before a fork, or have run on another loop.
+            self._run = secrets.randbits(64)
+            self._directors = [_Director(Reconnector(target, self._config, self._host)) for target in self._targets]
             for director in self._directors:
-                self._tasks.append(asyncio.create_task(self._serve(director), context=contextvars.Context()))
+                self._spawn(self._serve(director))
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*(director.client.close(self._shutdown_timeout) for director in self._directors))
+        while self._tasks:
+            self._tasks.pop().cancel()
+        self._changed = Signal()
+        timeout = self._shutdown_timeout
+        ends_at = monotonic() + timeout
+        await asyncio.gather(*(director.reconnector.finish(timeout, None) for director in self._directors))
+        if self._host.tasks:
+            await asyncio.wait(self._host.tasks, timeout=ends_at - monotonic())
+
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
+        self._tasks.append(asyncio.create_task(work, context=contextvars.Context()))
 
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
@@ -103,18 +123,15 @@ class Worker:
 
     async def run(self) -> None:
         """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process."""
-        loop = asyncio.get_running_loop()
         stop = asyncio.Event()
-        async with self, AsyncExitStack() as handlers:
-            for number in (signal.SIGINT, signal.SIGTERM):
-                loop.add_signal_handler(number, stop.set)
-                handlers.callback(loop.remove_signal_handler, number)
-            await stop.wait()
+        async with self:
+            with on_stop_signal(stop.set):
+                await stop.wait()
 
     async def _serve(self, director: _Director) -> None:
         while True:
             try:
-                connection = await director.client._reconnector.ready()
+                connection = await director.reconnector.ready()
             except RpcError as error:
                 await asyncio.sleep(self._on_failure(director, error))
             else:
@@ -134,6 +151,10 @@ class Worker:
                 director.backoff.reset()
                 director.reported = ""
                 self._changed.set()
+                if not director.has_registered:
+                    director.has_registered = True
+                    methods = [handler.method for handler in self._host.handlers.values()]
+                    self._spawn(check_options(connection, methods, self._options))
                 if is_unlimited:
                     await connection.retired.wait()
                     return
@@ -143,12 +164,7 @@ class Worker:
     async def _register(self, connection: Connection, number: int) -> float:
         """Returns the duration of the lease."""
         arguments = (self._name, self._run, number, self._tags)
-        attempt = unary_attempt(connection, Call(_REGISTER, arguments, self._options, connection.config.timeout))
-        try:
-            await attempt.send()
-            lease_ms: int = _REGISTER.decode(_REGISTER.response, await attempt.response())
-        finally:
-            attempt.close()
+        lease_ms: int = await call_once(connection, _REGISTER, arguments, self._options)
         return lease_ms / 1000
 
     def _on_failure(self, director: _Director, error: Exception) -> float:
@@ -158,6 +174,6 @@ class Worker:
         reason = error.message if isinstance(error, RpcError) else f"its metadata failed: {error!r}"
         if reason != director.reported:
             director.reported = reason
-            target = director.client._reconnector.target.name
+            target = director.reconnector.target.name
             log.warning("%s cannot register with the director %s: %s", self._name, target, reason)
         return max(director.backoff.next_pause(), REPEAT_MIN) * jitter()

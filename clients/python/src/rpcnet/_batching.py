@@ -1,0 +1,208 @@
+"""Gathers concurrent calls into batches."""
+
+import asyncio
+import contextvars
+import functools
+import inspect
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from dataclasses import dataclass
+from itertools import islice
+from math import inf
+from typing import Any, Protocol, TypeVar, overload
+
+from ._call import keep_slot
+from ._handlers import Place, place_of
+from ._signal import Signal, wait
+from ._threads import on_thread
+
+S = TypeVar("S")
+T = TypeVar("T")
+R = TypeVar("R")
+_Results = Iterable[R | Exception] | Awaitable[Iterable[R | Exception]]
+_SIZE_ATTRIBUTE = "_rpcnet_batch_size"
+
+
+class _Decorator(Protocol):
+    """The types of `batched`: for a function and a method with one argument, and for all others."""
+
+    @overload
+    def __call__(self, function: Callable[[list[T]], _Results[R]], /) -> Callable[[T], Coroutine[Any, Any, R]]: ...
+
+    @overload
+    def __call__(
+        self, function: Callable[[list[S], list[T]], _Results[R]], /
+    ) -> Callable[[S, T], Coroutine[Any, Any, R]]: ...
+
+    @overload
+    def __call__(
+        self, function: Callable[[S, list[T]], _Results[R]], /
+    ) -> Callable[[S, T], Coroutine[Any, Any, R]]: ...
+
+    @overload
+    def __call__(self, function: Callable[..., _Results[R]], /) -> Callable[..., Coroutine[Any, Any, R]]: ...
+
+
+def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
+    """Turns a function from a list of inputs to their results into a coroutine function for one input.
+
+    A function with several parameters gets a list for each. One batch runs at a time, for each `self` of a method. It
+    starts when the function is free, with up to `max_size` calls. If it is not full, its first call waits for `delay`
+    seconds. A plain function runs on a thread. A batch belongs to no call, so it has no `Context`.
+
+    An exception among the results is raised for its call. Raising one, or returning the wrong number of results, fails
+    the calls of that batch.
+    """
+    if not isinstance(max_size, int) or max_size < 1:
+        raise ValueError("invalid `max_size`: use a whole number above 0")
+    if not 0 <= delay < inf:
+        raise ValueError("invalid `delay`: use a number of seconds, or 0")
+
+    def decorate(function: Callable[..., Any], /) -> Any:
+        settings = _Settings(function, place_of(function), max_size, delay)
+        signature = inspect.signature(function)
+        names = list(signature.parameters)
+        first_input = 1 if names[:1] in (["self"], ["cls"]) else 0
+        kinds = {parameter.kind for parameter in signature.parameters.values()}
+        if len(names) == first_input or max(kinds) > inspect.Parameter.POSITIONAL_OR_KEYWORD:
+            raise TypeError("cannot batch this function: it needs a list as each parameter, and no `*` or `**`")
+        # A queue exists only while it has calls, so it keeps no object or loop alive.
+        queues: dict[object, _Queue] = {}
+
+        @functools.wraps(function)
+        async def call(*arguments: object, **keywords: object) -> object:
+            if keywords or len(arguments) != len(names):
+                bound = signature.bind(*arguments, **keywords)
+                bound.apply_defaults()
+                arguments = bound.args
+            owner = arguments[:first_input]
+            key = (asyncio.get_running_loop(), *map(id, owner))
+            if key not in queues:
+                queues[key] = _Queue(settings, owner, on_end=lambda: queues.pop(key))
+            return await queues[key].call(arguments[first_input:])
+
+        setattr(call, _SIZE_ATTRIBUTE, max_size)
+        return call
+
+    return decorate
+
+
+def batch_size_of(function: object) -> int:
+    """Returns the `max_size` of a batched function, or 1."""
+    size = getattr(function, _SIZE_ATTRIBUTE, None)
+    return size if isinstance(size, int) else 1
+
+
+@dataclass(frozen=True)
+class _Settings:
+    function: Callable[..., Any]
+    place: Place
+    max_size: int
+    delay: float
+
+
+@dataclass(slots=True, eq=False)
+class _Entry:
+    inputs: tuple[object, ...]
+    outcome: asyncio.Future[object]
+    starts_by: float
+
+
+class _Queue:
+    """Runs batches until no call is left, and then calls `on_end`."""
+
+    def __init__(self, settings: _Settings, owner: tuple[object, ...], on_end: Callable[[], object]) -> None:
+        self._settings = settings
+        self._owner = owner
+        self._on_end: Callable[[], object] | None = on_end
+        self._loop = asyncio.get_running_loop()
+        self._waiting: OrderedDict[_Entry, None] = OrderedDict()
+        self._running: list[_Entry] = []
+        self._kept_slots: list[Callable[[], None]] = []  # Those of the cancelled calls in the running batch.
+        self._changed = Signal()
+        self._task = self._loop.create_task(self._run(), context=contextvars.Context())
+        self._task.add_done_callback(lambda _: self._end())
+
+    async def call(self, inputs: tuple[object, ...]) -> object:
+        entry = _Entry(inputs, self._loop.create_future(), self._loop.time() + self._settings.delay)
+        self._waiting[entry] = None
+        if self._is_full():
+            self._changed.set()
+        try:
+            return await entry.outcome
+        except asyncio.CancelledError:
+            self._waiting.pop(entry, None)
+            if entry in self._running:
+                self._kept_slots.append(keep_slot())
+            raise
+
+    def _is_full(self) -> bool:
+        return len(self._waiting) >= self._settings.max_size
+
+    async def _run(self) -> None:
+        while self._waiting:
+            time_left = next(iter(self._waiting)).starts_by - self._loop.time()
+            if time_left > 0:
+                await wait(self._changed.until(self._is_full), time_left)
+            while self._waiting and len(self._running) < self._settings.max_size:
+                entry, _ = self._waiting.popitem(last=False)
+                if not entry.outcome.cancelled():
+                    self._running.append(entry)
+            if self._running:
+                self._deliver(await self._compute())
+        self._end()
+
+    async def _compute(self) -> list[object]:
+        """Returns a result or an exception for each running call."""
+        columns = [list(column) for column in zip(*(entry.inputs for entry in self._running), strict=True)]
+        count = len(self._running)
+
+        def start() -> Any:
+            results = self._settings.function(*self._owner, *columns)
+            return results if inspect.isawaitable(results) else _checked(results, count)
+
+        try:
+            results = await on_thread(start) if self._settings.place is Place.THREAD else start()
+            return _checked(await results, count) if inspect.isawaitable(results) else list(results)
+        except Exception as error:  # noqa: BLE001 - the calls raise it.
+            return [error] * count
+        except asyncio.CancelledError:
+            if self._task.cancelling():
+                raise
+            return [RuntimeError("the function of the batch was cancelled")] * count
+
+    def _deliver(self, results: list[object]) -> None:
+        for entry, result in zip(self._running, results, strict=True):
+            if entry.outcome.done():
+                continue
+            if isinstance(result, StopIteration):
+                entry.outcome.set_exception(RuntimeError("the function of the batch raised StopIteration"))
+            elif isinstance(result, Exception):
+                entry.outcome.set_exception(result)
+            else:
+                entry.outcome.set_result(result)
+        self._forget_batch()
+
+    def _forget_batch(self) -> None:
+        self._running = []
+        while self._kept_slots:
+            self._kept_slots.pop()()
+
+    def _end(self) -> None:
+        """Removes the queue. Calls are left only if its task was cancelled, as at the end of `asyncio.run`."""
+        if self._on_end:
+            self._on_end()
+            self._on_end = None
+        for entry in [*self._running, *self._waiting]:
+            entry.outcome.cancel()
+        self._forget_batch()
+
+
+def _checked(results: Any, count: int) -> list[object]:
+    if not isinstance(results, Iterable) or isinstance(results, str | bytes | Mapping | set):
+        raise TypeError(f"a batch returned {type(results).__name__}: return a list with a result for each input")
+    values = list(islice(results, count + 1))
+    if len(values) != count:
+        found = "more" if len(values) > count else len(values)
+        raise ValueError(f"a batch of {count} inputs returned {found} results: return one for each input")
+    return values

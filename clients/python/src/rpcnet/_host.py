@@ -1,0 +1,69 @@
+"""The state that all connections of a worker share: its handlers, its pools of slots and its load."""
+
+import asyncio
+import logging
+from collections.abc import Iterable, Mapping
+
+from ._batching import batch_size_of
+from ._call import Service
+from ._config import DEFAULT_MAX_CALLS, Config
+from ._handlers import Handler
+from ._slots import Pool
+
+log = logging.getLogger("rpcnet")
+# The keys of a mapping are invariant, so each kind of key is listed.
+Slots = int | Mapping[str, int] | Mapping[tuple[str, ...], int] | Mapping[str | tuple[str, ...], int]
+_SLOTS_MAX = 1 << 20
+# These limits keep the list of the pools within one frame.
+_POOLS_MAX = 256
+_POOLED_METHODS_MAX = 1024
+
+
+class Host:
+    """The services of a worker or client. Raises `ValueError` if `slots` does not fit them."""
+
+    def __init__(self, services: Iterable[Service], config: Config, slots: Slots | None = None) -> None:
+        self.handlers: dict[int, Handler] = {}
+        self.pools: list[Pool] = []
+        self.unanswered = 0
+        # The handler of a `no_cancel` method can outlast its connection.
+        self.tasks: set[asyncio.Task[None]] = set()
+        for service in services:
+            for method, function in service.handlers:
+                if method.id in self.handlers:
+                    raise ValueError("a method has two handlers: add each service once")
+                self.handlers[method.id] = Handler(method, function)
+
+        if isinstance(slots, Mapping):
+            for names, size in slots.items():
+                self._add_pool(size, self._select([names] if isinstance(names, str) else names))
+        elif slots is not None:
+            self._add_pool(slots, list(self.handlers.values()))
+        others = [handler for handler in self.handlers.values() if not handler.pool]
+        if others and config.max_calls < DEFAULT_MAX_CALLS:
+            self._add_pool(config.max_calls, others)
+        if len(self.pools) > _POOLS_MAX or sum(len(pool.method_ids) for pool in self.pools) > _POOLED_METHODS_MAX:
+            raise ValueError(f"invalid `slots`: the limits are {_POOLS_MAX} pools and {_POOLED_METHODS_MAX} methods")
+
+    def _select(self, names: Iterable[str]) -> list[Handler]:
+        selected = []
+        for name in names:
+            found = [it for it in self.handlers.values() if name in (it.method.name, it.method.name.rpartition(".")[0])]
+            if not found:
+                known = ", ".join(handler.method.name for handler in self.handlers.values())
+                raise ValueError(f"invalid `slots`: no service or method is named {name!r}; the methods are {known}")
+            selected += found
+        return selected
+
+    def _add_pool(self, size: int, handlers: list[Handler]) -> None:
+        if not isinstance(size, int) or not 0 < size <= _SLOTS_MAX or not handlers:
+            raise ValueError(f"invalid `slots`: a pool needs a method, and a whole number from 1 to {_SLOTS_MAX}")
+        pool = Pool(size, [handler.method.id for handler in handlers])
+        self.pools.append(pool)
+        for handler in handlers:
+            name = handler.method.name
+            if handler.pool:
+                raise ValueError(f"invalid `slots`: {name} is named twice; a method has one pool")
+            handler.pool = pool
+            if size < (batch_size := batch_size_of(handler.function)):
+                log.warning("the batches of %s never fill: raise its %d slots to at least %d", name, size, batch_size)

@@ -1,0 +1,302 @@
+"""A call from the server, from its request head to its response."""
+
+import asyncio
+import inspect
+import logging
+from collections.abc import AsyncIterable, Callable, Generator, Iterable
+from contextlib import aclosing, nullcontext, suppress
+from enum import Enum, auto
+from time import monotonic
+from typing import TYPE_CHECKING, Any
+
+from . import _frames as wire
+from ._call import CURRENT, Context, Method, keep_slot
+from ._errors import ApplicationError, RpcError, Status
+from ._frames import Reader, frame
+from ._handlers import Handler, Place
+from ._identity import is_allowed
+from ._mux import Stream
+from ._requests import RequestStream
+from ._slots import Slot
+from ._threads import WorkThread
+from .codec import Codec
+
+if TYPE_CHECKING:
+    from ._serving import Session
+
+log = logging.getLogger("rpcnet")
+_BEFORE_START = {
+    Status.CANCELLED: Status.CANCELLED_BEFORE_START,
+    Status.DEADLINE_EXCEEDED: Status.EXPIRED,
+    Status.STOPPED: Status.DRAINING,
+}
+# A handler is stopped this much before the deadline, so that the response arrives in time.
+_MARGIN_SHARE = 1 / 32
+_MARGIN_MAX = 0.1
+_DESCRIPTION_BYTES_MAX = 1024
+# A plain generator that has yielded nothing for this time is taken to be waiting, which starts its stream.
+_START_DELAY = 1.0
+
+
+class _Failed(Exception):
+    """Ends a call with a status."""
+
+    def __init__(self, status: Status, description: str = "") -> None:
+        self.status = status
+        self.description = description
+
+
+class _Stage(Enum):
+    WAITING = auto()  # For the request or a slot.
+    RUNNING = auto()
+    STREAMING = auto()  # The caller knows that the responses have started.
+    ENDED = auto()
+
+
+class Incoming:
+    """Serves one call. `reader` reads its stream, unless it is on a lane."""
+
+    def __init__(self, session: "Session", request: bytes, reader: Reader | None = None) -> None:
+        self._id, time_left_ms, method_id = wire.unpack(wire.REQUEST_HEAD, request)
+        fields, self._message = wire.read_fields(request, wire.REQUEST_HEAD.size)
+        time_left = time_left_ms / 1000
+        deadline = monotonic() + time_left - min(time_left * _MARGIN_SHARE, _MARGIN_MAX) if time_left else None
+        self._session = session
+        self._reader = reader
+        self._context = Context(*wire.read_metadata(fields), deadline)
+        self._handler = session.host.handlers.get(method_id)
+        self._stage = _Stage.WAITING
+        self._slot: Slot | None = None
+        self._task: asyncio.Task[Any] | None = None
+        self._status: Status | None = None  # Why the call was refused or cancelled.
+        session.count_unanswered(1)
+        if session.is_refusing:
+            self._status = Status.DRAINING
+        elif session.unanswered > session.calls_max:
+            self._status = Status.OVERLOADED
+        elif fields and max(fields) >= wire.CRITICAL:
+            self._status = Status.UNSUPPORTED
+
+    def cancel(self, status: Status) -> None:
+        """Stops the call. The running handler of a `no_cancel` method only loses its requests."""
+        if self._status or self._stage is _Stage.ENDED:
+            return
+        self._status = status
+        if not self._context._runs_to_end:
+            if self._task:
+                self._task.cancel()
+            return
+        if self._slot:
+            self._slot.detach()
+        if self._reader:
+            self._reader.stream.drop()
+
+    async def serve_lane(self, lane: Stream, free_id: Callable[[], object]) -> None:
+        """Responds on the lane, or on a new stream if the response is large."""
+        head, message = await self._respond(is_streaming=False)
+        stream = lane
+        if len(message) <= wire.PART_BYTES:
+            last = frame(wire.RESPONSE, head + message)
+        else:
+            with suppress(RpcError):
+                stream = await self._session.mux.open(is_unidirectional=True)
+            heads = frame(wire.LANE_ID, lane.id.to_bytes(8, "little")) + frame(wire.RESPONSE, head)
+            # The id is freed before the last byte, after which the server may use it again.
+            stream.write(wire.RESPONSE_STREAM + heads + wire.message_frames(message)[:-1])
+            last = message[-1:]
+        if not await stream.drain():
+            stream = lane
+            last = frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(self._id, Status.DISCARDED) + wire.NO_FIELDS)
+        free_id()
+        self._session.report_load(lane)
+        stream.write(last, is_last=stream is not lane)
+        await stream.drain(0)
+
+    async def serve_stream(self, stream: Stream, is_streaming: bool) -> None:
+        """Responds on the call's own stream."""
+
+        def watch() -> None:
+            if stream.was_reset or stream.is_reset or (stream.has_ended and not is_streaming):
+                self.cancel(Status.CANCELLED)
+
+        stream.on_end = watch
+        watch()
+        head, message = await self._respond(is_streaming)
+        stream.write(frame(wire.RESPONSE, head) + wire.message_frames(message), is_last=True)
+        stream.drop()
+        await stream.drain(0)
+
+    async def _respond(self, is_streaming: bool) -> tuple[bytes, bytes]:
+        """Runs the handler. Returns the head and the message of the response, whatever happens."""
+        left = self._context.time_left()
+        timer = None if left is None else self._session.mux.loop.call_later(left, self.cancel, Status.DEADLINE_EXCEEDED)
+        self._task = asyncio.current_task()
+        CURRENT.set(self._context)
+        fields = wire.NO_FIELDS
+        try:
+            handler = self._check(is_streaming)
+            error_class = None
+            try:
+                message = await self._run(handler)
+                status = Status.OK
+            except ApplicationError as error:
+                if error._received_from not in (None, handler.method.name):
+                    raise
+                status = Status.APPLICATION
+                error_class = error.error_class
+                message = self._encode(handler.method, handler.method.error, error.error)
+            fields = wire.write_fields(self._context.response_metadata, error_class=error_class)
+        except _Failed as failure:
+            status = failure.status
+            message = failure.description.encode(errors="replace")[:_DESCRIPTION_BYTES_MAX]
+        except (Exception, asyncio.CancelledError) as error:
+            status = self._status or Status.INTERNAL
+            message = b""
+            if not self._status or (self._context._runs_to_end and isinstance(error, Exception)):
+                log.exception("the handler of %s failed", self._handler and self._handler.method.name)
+        if timer:
+            timer.cancel()
+        if self._stage is _Stage.WAITING:
+            status = _BEFORE_START.get(status, status)
+        self._end()
+        return wire.RESPONSE_HEAD.pack(self._id, status) + fields, message
+
+    def _end(self) -> None:
+        self._stage = _Stage.ENDED
+        self._task = None
+        self._context.has_ended = True
+        self._session.count_unanswered(-1)
+        if self._slot:
+            self._slot.end_call()
+
+    def _check(self, is_streaming: bool) -> Handler:
+        """Returns the handler, if the call may run."""
+        if self._status:
+            raise _Failed(self._status)
+        if not self._handler:
+            raise _Failed(Status.UNKNOWN_METHOD)
+        method = self._handler.method
+        if not is_allowed(self._session.mux.peer_names, method.allow):
+            raise _Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
+        if is_streaming != (method.streams_responses or method.requests is not None):
+            raise _Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
+        return self._handler
+
+    async def _run(self, handler: Handler) -> bytes:
+        """Waits for the request and a slot, and returns the message of a successful response."""
+        method = handler.method
+        arguments = await self._arguments(method)
+        if pool := handler.pool or (handler.threads if handler.place is Place.THREAD else None):
+            self._slot = pool.request(self._session)
+            if self._slot.turn:
+                await self._slot.turn
+            self._context._keep_slot = self._slot.keep
+        if self._context.time_left() == 0:
+            raise _Failed(Status.EXPIRED)
+        self._stage = _Stage.RUNNING
+        self._context._runs_to_end = method.no_cancel
+
+        if handler.place is Place.LOOP:
+            result = handler.function(*arguments)
+        else:
+            with _thread_with_slot() as thread:
+                result = await thread.run(handler.function, *arguments)
+                if method.streams_responses and _is_blocking_stream(result):
+                    return await self._send_from_thread(method, result, thread)
+        if inspect.isawaitable(result):
+            self._move_to_loop(handler)
+            result = await result
+        if not method.streams_responses:
+            return self._encode(method, method.response, result)
+        if _is_blocking_stream(result):
+            with _thread_with_slot() as thread:
+                return await self._send_from_thread(method, result, thread)
+        # The stream starts when the generator first yields or waits. Before, it can still fail or set metadata.
+        self._session.mux.loop.call_soon(self._start)
+        return await self._send(method, result)
+
+    def _move_to_loop(self, handler: Handler) -> None:
+        """Treats a function that has returned an awaitable as asynchronous code, which needs no thread."""
+        handler.place = Place.LOOP
+        if self._slot and not handler.pool:
+            self._context._keep_slot = None
+            self._slot.end_call()
+            self._slot = None
+
+    async def _arguments(self, method: Method[Any]) -> list[object]:
+        try:
+            kind, message = await self._reader.read(wire.MESSAGE) if self._reader else (wire.MESSAGE, self._message)
+            if kind == wire.TOO_LARGE or len(message) > self._session.config.max_message_size:
+                raise _Failed(Status.REQUEST_TOO_LARGE)
+            arguments = list(method.decode(method.arguments, message))
+        except RpcError as error:
+            raise _Failed(Status.MALFORMED, error.message) from None
+        if self._reader and method.requests:
+            # The caller may send its first request only after the start.
+            on_blocking_read = self._start if method.streams_responses else lambda: None
+            arguments.append(RequestStream(method, self._reader, on_blocking_read))
+        return arguments
+
+    async def _send_from_thread(self, method: Method[Any], items: Iterable[object], thread: WorkThread) -> bytes:
+        """Sends the items of a plain iterable. All steps of a generator run on one thread, also its `finally`."""
+        timer = self._session.mux.loop.call_later(_START_DELAY, self._start)
+        try:
+            return await self._send(method, thread.iterate(items))
+        finally:
+            timer.cancel()
+            if inspect.isgenerator(items) and inspect.getgeneratorstate(items) != inspect.GEN_CLOSED:
+                thread.run(_close, method, items)
+
+    async def _send(self, method: Method[Any], items: Any) -> bytes:
+        """Sends the items of an asynchronous iterable. Returns the empty message that ends them."""
+        assert self._reader
+        stream = self._reader.stream
+        async with aclosing(items) if hasattr(items, "aclose") else nullcontext():
+            async for item in items:
+                if not self._status:
+                    self._start()
+                    stream.write(wire.message_frames(self._encode(method, method.response, item)))
+                # The item leaves even if the generator never waits.
+                await asyncio.sleep(0)
+                if not self._status and not await stream.drain():
+                    self._status = self._status or Status.CANCELLED
+                if self._status and not method.no_cancel:
+                    break
+        if self._status:
+            raise _Failed(self._status)
+        self._start()
+        return b""
+
+    def _start(self) -> None:
+        """Tells the caller once that the responses have started."""
+        if self._stage is _Stage.RUNNING and self._reader:
+            self._stage = _Stage.STREAMING
+            fields = wire.NO_FIELDS
+            # Invalid metadata fails the call when its response is written.
+            with suppress(ValueError, TypeError):
+                fields = wire.write_fields(self._context.response_metadata)
+            self._reader.stream.write(frame(wire.STARTED, fields))
+
+    def _encode(self, method: Method[Any], codec: Codec, value: object) -> bytes:
+        message = method.encode(codec, value)
+        if len(message) > self._session.response_bytes_max:
+            raise _Failed(Status.RESPONSE_TOO_LARGE)
+        return message
+
+
+def _thread_with_slot() -> WorkThread:
+    thread = WorkThread()
+    thread.on_free = keep_slot()
+    return thread
+
+
+def _is_blocking_stream(result: object) -> bool:
+    # A future is iterable too.
+    return isinstance(result, Iterable) and not isinstance(result, AsyncIterable | str | bytes | asyncio.Future)
+
+
+def _close(method: Method[Any], generator: Generator[object, Any, object]) -> None:
+    try:
+        generator.close()
+    except Exception:
+        log.exception("the handler of %s failed while it was closed", method.name)

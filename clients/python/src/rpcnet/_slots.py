@@ -1,0 +1,132 @@
+"""Limits the calls of some methods that run at once."""
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Callable, Hashable, Sequence
+from enum import Enum, auto
+
+from ._ledger import CHECK_INTERVAL, Claim, Ledger
+
+
+class Pool:
+    """Enforces the limit, whatever the callers do. Its ledger lends the slots, so that few calls wait here."""
+
+    def __init__(self, size: int, method_ids: Sequence[int] = ()) -> None:
+        self.size = size
+        self.method_ids = method_ids
+        self.ledger = Ledger(size)
+        self._used = 0
+        self._waiting: OrderedDict[Slot, asyncio.Future[None]] = OrderedDict()
+        self._borrowers: dict[Hashable, Callable[[], None]] = {}
+        self._check_timer: asyncio.TimerHandle | None = None
+
+    def request(self, holder: Hashable) -> "Slot":
+        """Returns the slot for a call of a connection. If it has a `turn`, the call must wait for that."""
+        slot = Slot(self, holder)
+        if self._used < self.size:
+            self._start(slot)
+        else:
+            slot.turn = asyncio.get_running_loop().create_future()
+            self._waiting[slot] = slot.turn
+        return slot
+
+    def join(self, holder: Hashable, on_offer_due: Callable[[], None]) -> int:
+        """Adds a connection that borrows slots. Returns the number that it is granted."""
+        self._borrowers[holder] = on_offer_due
+        return self.ledger.join(holder)
+
+    def leave(self, holder: Hashable) -> None:
+        """Takes all slots back from a connection."""
+        del self._borrowers[holder]
+        self.ledger.leave(holder)
+        self._settle()
+        if self._check_timer and not self._borrowers:
+            self._check_timer.cancel()
+            self._check_timer = None
+
+    def on_demand(self, holder: Hashable, returned: int, claim: Claim | None) -> None:
+        """Applies a demand frame."""
+        self.ledger.on_demand(holder, returned, claim)
+        self._settle()
+        self._check_later()
+
+    def _start(self, slot: "Slot") -> None:
+        slot.state = _State.RUNNING
+        self._used += 1
+        self.ledger.start_call(slot.holder)
+        self._settle()
+
+    def _linger(self, slot: "Slot") -> None:
+        slot.state = _State.LINGERING
+        self.ledger.linger(slot.holder)
+        self._settle()
+
+    def _release(self, slot: "Slot") -> None:
+        match slot.state:
+            case _State.WAITING:
+                self._waiting.pop(slot, None)
+                return
+            case _State.RUNNING:
+                self.ledger.end_call(slot.holder)
+            case _State.LINGERING:
+                self.ledger.end_lingering()
+        self._used -= 1
+        # The claims come first, so that callers that do not borrow cannot starve them.
+        self._settle()
+        while self._waiting and self._used < self.size:
+            following, turn = self._waiting.popitem(last=False)
+            if not turn.cancelled():
+                turn.set_result(None)
+                self._start(following)
+
+    def _settle(self) -> None:
+        for holder in self.ledger.settle():
+            self._borrowers[holder]()
+
+    def _check_later(self) -> None:
+        if not self._check_timer and self.ledger.has_claims():
+            self._check_timer = asyncio.get_running_loop().call_later(CHECK_INTERVAL, self._check)
+
+    def _check(self) -> None:
+        self._check_timer = None
+        if self.ledger.has_claims():
+            self.ledger.check()
+            self._settle()
+            self._check_later()
+
+
+class _State(Enum):
+    WAITING = auto()
+    RUNNING = auto()
+    LINGERING = auto()  # The call was cancelled or has ended, but its work continues.
+
+
+class Slot:
+    """The place of a call in a pool. It is free when the call has ended, and all work that keeps it."""
+
+    def __init__(self, pool: Pool, holder: Hashable) -> None:
+        self.holder = holder
+        self.state = _State.WAITING
+        self.turn: asyncio.Future[None] | None = None
+        self._pool = pool
+        self._users = 1
+
+    def keep(self) -> Callable[[], None]:
+        """Keeps the slot until the returned function is called."""
+        self._users += 1
+        return self._remove_user
+
+    def detach(self) -> None:
+        """Counts the slot apart from its connection, because the caller no longer waits for the work."""
+        if self.state is _State.RUNNING:
+            self._pool._linger(self)
+
+    def end_call(self) -> None:
+        self._remove_user()
+        if self._users:
+            self.detach()
+
+    def _remove_user(self) -> None:
+        self._users -= 1
+        if not self._users:
+            self._pool._release(self)
