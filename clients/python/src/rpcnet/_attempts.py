@@ -92,10 +92,14 @@ class LaneAttempt(Attempt):
 
     async def send(self) -> None:
         await self.connection.acquire(self.connection.unary_permits, self.call)
+        self.send_acquired()
+
+    def send_acquired(self) -> None:
+        """Sends the request, for which a permit was acquired."""
         assert self.connection.lane
         self._request = self.connection.lane.send(self.call)
 
-    def response(self) -> Awaitable[bytes]:
+    def response(self) -> asyncio.Future[bytes]:
         assert self._request
         return self._request.outcome
 

@@ -6,11 +6,15 @@ from collections.abc import Coroutine, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Self, TypeVar
 
+from ._attempts import Attempt, unary_attempt
 from ._background import Background
 from ._call import Call, Method, Options
+from ._calling import perform
 from ._client import BaseStub, Client, timeout_at_exit
 from ._config import Config
+from ._direct import try_call
 from ._errors import ErrorKind, Executed, RpcError, closed
+from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 
 T = TypeVar("T")
@@ -43,14 +47,35 @@ class BlockingClient:
 
     def _call(self, method: Method[T], arguments: object, options: Options, requests: Iterable[Any] = ()) -> T:
         call = Call(method, arguments, options, self._client.config.timeout)
-        message = Background.current().run(self._client._perform(call, requests))
-        value: T = method.decode(method.response, message)
+        value: T = method.decode(method.response, self._perform(call, requests))
         return value
+
+    def _perform(self, call: Call, requests: Iterable[Any]) -> bytes:
+        background = Background.current()
+        reconnector = self._client._reconnector
+        connection = reconnector.usable()
+        # After a fork, the connection is the parent's.
+        if connection and connection.mux.loop is background.loop and (sent := try_call(background, connection, call)):
+            if sent.message:
+                return sent.message
+            try:
+                return background.run(_complete(reconnector, sent))
+            except BaseException:
+                # An interruption can cancel the task before its first step.
+                background.loop.call_soon_threadsafe(sent.close)
+                raise
+        return background.run(self._client._perform(call, requests))
 
     def _stream(
         self, method: Method[T], values: object, options: Options, items: Iterable[Any] = ()
     ) -> "BlockingStream[T]":
         return BlockingStream(self, self._client._stream(method, values, options, items))
+
+
+async def _complete(reconnector: Reconnector, sent: Attempt) -> bytes:
+    attempt = await perform(reconnector, sent.call, unary_attempt, sent=sent)
+    attempt.close()
+    return attempt.message
 
 
 class BlockingStream(Iterator[T]):

@@ -16,17 +16,24 @@ A = TypeVar("A", bound=Attempt)
 
 
 async def perform(
-    reconnector: Reconnector, call: Call, new_attempt: Callable[[Connection, Call], A], may_hedge: bool = True
+    reconnector: Reconnector,
+    call: Call,
+    new_attempt: Callable[[Connection, Call], A],
+    may_hedge: bool = True,
+    sent: A | None = None,
 ) -> A:
-    """Returns the attempt that has succeeded, which the caller must close. Raises the error of the whole call."""
+    """Returns the attempt that has succeeded, which the caller must close. Raises the error of the whole call.
+
+    `sent` is a first attempt whose request was already sent.
+    """
     while True:
-        connection = reconnector.usable() or await _wait_for_connection(reconnector, call)
-        attempt = new_attempt(connection, call)
-        schema = call.method.schema
+        attempt = sent or new_attempt(reconnector.usable() or await _wait_for_connection(reconnector, call), call)
         try:
-            if schema and connection.fingerprints.get(schema.service_id, schema.fingerprint) != schema.fingerprint:
-                await _schemas.check(connection, call, schema)
-            await attempt.send()
+            if not sent:
+                if schema := attempt.connection.differing_schema(call):
+                    await _schemas.check(attempt.connection, call, schema)
+                await attempt.send()
+            sent = None
             is_hedged = may_hedge and call.method.idempotent and attempt.can_repeat
             if is_hedged and await attempt.is_overtaken() and call.count_attempt(Executed.MAYBE):
                 break

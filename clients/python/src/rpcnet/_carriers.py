@@ -1,6 +1,7 @@
 """Carries the records of QMux over TCP with TLS, WebSocket and Unix sockets."""
 
 import asyncio
+import socket
 import ssl
 from contextlib import suppress
 from typing import cast
@@ -23,6 +24,8 @@ _NOT_RPCNET = "the WebSocket server does not speak rpcnet; check the target"
 
 class Socket(asyncio.BufferedProtocol):
     """A byte stream on which each record follows its size."""
+
+    plain: socket.socket  # The socket of `transport`.
 
     def __init__(self, mux: Mux, tls: Tls | None) -> None:
         self.mux = mux
@@ -65,6 +68,18 @@ class Socket(asyncio.BufferedProtocol):
         else:
             if self.mux.error:
                 self.transport.close()
+
+    def read_now(self) -> None:
+        """Reads the data that has arrived. The event loop finds the end of the socket by itself."""
+        try:
+            size = self.plain.recv_into(self._received)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            self._fail(explain(error))
+            return
+        if size:
+            self.buffer_updated(size)
 
     def eof_received(self) -> None:
         self._fail(lost("the peer closed the socket"))

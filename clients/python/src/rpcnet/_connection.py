@@ -7,7 +7,7 @@ from time import monotonic
 from typing import Protocol, TypeVar
 
 from . import _frames as wire
-from ._call import Call
+from ._call import Call, Schema
 from ._carriers import Socket
 from ._config import Config, announced_idle_timeout
 from ._errors import ErrorKind, Executed, RpcError, Status, Violation, closed, expired, from_status, lost
@@ -130,6 +130,20 @@ class Connection:
             permits.release()
             raise (self.refusal or expired(Executed.NO, "the request was not sent")).with_executed(Executed.NO)
 
+    def try_acquire_idle(self, call: Call) -> bool:
+        """Acquires the permit for a unary call, if it is the only call and nothing delays or refuses it."""
+        if self.attempts or self.refusal or self.differing_schema(call) or not self.mux.can_flush_now():
+            return False
+        is_valid = len(call.message) <= self._request_bytes_max and monotonic() < call.start_deadline
+        return is_valid and self.unary_permits.try_acquire()
+
+    def differing_schema(self, call: Call) -> Schema | None:
+        """Returns the schema of a call if the server has another version of it."""
+        schema = call.method.schema
+        if schema and self.fingerprints.get(schema.service_id, schema.fingerprint) != schema.fingerprint:
+            return schema
+        return None
+
     def forget(self, attempt: InFlight) -> None:
         self.attempts.discard(attempt)
         if not self.attempts:
@@ -212,6 +226,15 @@ class Connection:
 
     async def _read_lane(self, lane: Lane) -> None:
         reader = Reader(lane.stream, is_lane=True)
+
+        def resolve_at_once() -> None:
+            """Spares each response an iteration of the loop. This task reads everything else."""
+            while (response := reader.take(wire.RESPONSE)) is not None:
+                lane.resolve(response)
+            if lane.stream.inbox or lane.stream.has_ended:
+                lane.stream.readable.set()
+
+        lane.stream.on_input = resolve_at_once
         try:
             while True:
                 kind, response = await reader.read(wire.RESPONSE, wire.FINISHED)

@@ -121,6 +121,7 @@ class Dial:
         except BaseException:
             plain.close()
             raise
+        carrier.plain = plain
         await loop.create_connection(lambda: carrier, sock=plain)
         connection.socket = carrier
 

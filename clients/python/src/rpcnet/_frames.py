@@ -198,6 +198,15 @@ class Reader:
                 stream.readable.clear()
                 await stream.readable.wait()
 
+    def take(self, kind: int) -> bytes | None:
+        """Returns the payload of the next frame, if that has arrived and has this type."""
+        inbox = self.stream.inbox
+        if len(inbox) < _PREFIX_BYTES or inbox[0] != kind or len(inbox) < (end := self._frame_size()):
+            return None
+        payload = bytes(inbox[_PREFIX_BYTES:end])
+        self.stream.consume(end)
+        return payload
+
     def _frame_size(self) -> int:
         inbox = self.stream.inbox
         size: int = U32.unpack_from(inbox)[0] >> 8

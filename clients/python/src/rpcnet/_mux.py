@@ -50,6 +50,7 @@ class Stream:
         # The peer's direction.
         self.inbox = bytearray()
         self.readable = Signal()
+        self.on_input: Callable[[], None] = self.readable.set
         self.received = 0
         self.limit = _WINDOW
         self.has_ended = only_sends
@@ -347,7 +348,7 @@ class Mux:
         stream.was_reset = was_reset
         if not stream.is_dropped:
             stream.inbox += data
-        stream.readable.set()
+        stream.on_input()
         self.liveness.on_data(self.liveness.heard_at)
         self.on_data()
         if has_ended:
@@ -365,6 +366,17 @@ class Mux:
         if not self._is_flush_due and not self.error:
             self._is_flush_due = True
             self.loop.call_soon(self._flush)
+
+    def can_flush_now(self) -> bool:
+        """Returns whether `flush_after` may be used."""
+        return not self._is_flush_due and monotonic() <= self.liveness.heard_at + _STALE_AFTER
+
+    def flush_after(self, write: Callable[[], None]) -> None:
+        """Sends the data of a function without waiting for the event loop."""
+        self._is_flush_due = True
+        write()
+        self._is_flush_due = False
+        self._write_batch()
 
     def _flush(self) -> None:
         if self._has_peer_parameters and monotonic() > self.liveness.heard_at + _STALE_AFTER:
