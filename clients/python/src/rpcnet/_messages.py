@@ -1,14 +1,17 @@
 """MessagePack with rpcnet's extensions, and the values that have no built-in type."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 
+from . import _arrays
+
 T_co = TypeVar("T_co", covariant=True)
 _PACKER_BYTES = 1024
 # Creating a packer costs more than packing a small message. Each one is taken out for its use, so threads share none.
-_idle_packers: list[Any] = []
+_idle_packers: list["_Packer"] = []
 
 
 class Mismatch(ValueError):
@@ -43,27 +46,96 @@ class _PackedPairs(dict[int, tuple[Any, Any]]):
         return self.values()
 
 
+class Packed:
+    """A value that is already MessagePack. msgpack itself cannot write floats of both sizes in one message."""
+
+    __slots__ = ("data",)
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+
+
+class _Packer:
+    """Lets msgpack write the one byte of `None` for each `Packed`, and then replaces these bytes."""
+
+    def __init__(self) -> None:
+        self._packer = msgpack.Packer(default=self._substitute, buf_size=_PACKER_BYTES)
+        self._gaps: list[tuple[int, bytes]] = []
+
+    def pack(self, value: object) -> bytes:
+        outline: bytes = self._packer.pack(value)
+        if not self._gaps:
+            return outline
+        parts = []
+        start = 0
+        for offset, data in self._gaps:
+            parts.append(outline[start:offset])
+            parts.append(data)
+            start = offset + 1
+        parts.append(outline[start:])
+        self._gaps.clear()
+        return b"".join(parts)
+
+    def close(self) -> None:
+        """Frees the buffer, which a cycle of references would keep until the next garbage collection."""
+        del self._packer
+
+    def _substitute(self, value: object) -> object:
+        if type(value) is not Packed:
+            return _pack_other(value)
+        written = self._packer.getbuffer()
+        self._gaps.append((len(written), value.data))
+        written.release()
+        return None
+
+
 def pack(value: object) -> bytes:
+    """Writes the output of a codec as a message."""
     try:
         packer = _idle_packers.pop()
     except IndexError:
-        packer = msgpack.Packer(default=_pack_other, buf_size=_PACKER_BYTES)
-    message: bytes = packer.pack(value)
+        packer = _Packer()
+    try:
+        message = packer.pack(value)
+    except BaseException:
+        packer.close()
+        raise
     # The buffer of a packer never shrinks.
     if len(message) <= _PACKER_BYTES:
         _idle_packers.append(packer)
+    else:
+        packer.close()
     return message
 
 
 def unpack(message: bytes) -> Any:
+    """Reads a message as the input of a codec."""
     return msgpack.unpackb(message, strict_map_key=False, object_pairs_hook=to_map, ext_hook=_unpack_extension)
 
 
-def to_map(pairs: list[tuple[Any, Any]]) -> dict[Any, Any] | Pairs:
+def packed_entries(message: bytes) -> dict[str, Packed]:
+    """Splits the arguments of a call. Unpacking and packing them would widen each `f32`."""
+    unpacker = msgpack.Unpacker(max_buffer_size=len(message))
+    unpacker.feed(message)
+    entries = {}
+    for _ in range(unpacker.read_map_header()):
+        name = unpacker.unpack()
+        start = unpacker.tell()
+        unpacker.skip()
+        entries[name] = Packed(message[start : unpacker.tell()])
+    return entries
+
+
+def to_map(pairs: Iterable[tuple[Any, Any]]) -> dict[Any, Any] | Pairs:
+    """Returns a `dict` if that keeps all pairs."""
+    # Without its C extension, msgpack 1.1 passes a generator.
+    if not isinstance(pairs, list):
+        pairs = list(pairs)
     try:
-        return entries if len(entries := dict(pairs)) == len(pairs) else Pairs(pairs)
+        entries = dict(pairs)
     except TypeError:
         return Pairs(pairs)
+    return entries if len(entries) == len(pairs) else Pairs(pairs)
 
 
 def _pack_other(value: object) -> object:
@@ -73,6 +145,9 @@ def _pack_other(value: object) -> object:
         return msgpack.ExtType(2 if value < 0 else 1, value.to_bytes(16, signed=value < 0))
     if isinstance(value, Some) and value.value is None:
         return msgpack.ExtType(0, b"\xc0")
+    plain = _arrays.to_list(_arrays.to_scalar(value))
+    if plain is not value:
+        return plain
     raise TypeError(f"a value of the type {type(value).__name__} has no form in MessagePack")
 
 

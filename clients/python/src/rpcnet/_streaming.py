@@ -13,6 +13,7 @@ from ._call import Call
 from ._calling import perform
 from ._errors import ErrorKind, Executed, RpcError, closed, expired
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
+from ._messages import packed_entries, unpack
 from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
@@ -146,8 +147,8 @@ class ResponseStream(AsyncIterator[T_co]):
         method = call.method
         if not self._count or method.resume is None:
             return
-        values = method.decode(lambda data, _: data, call.message)
-        position = self._cursor if method.cursor else values[method.resume] + self._count
+        values = packed_entries(call.message)
+        position = self._cursor if method.cursor else unpack(values[method.resume].data) + self._count
         encode = method.fields.names[method.resume].codec
         call.message = method.encode(lambda value, _: values | {method.resume: encode(value, True)}, position)
         self._count = 0

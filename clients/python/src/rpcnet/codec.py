@@ -4,14 +4,15 @@ import struct
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
 from itertools import repeat
 from typing import Any
 
-from . import _classes, _messages, _native
-from ._messages import Pairs, Some, UnknownVariant, to_map
+from . import _arrays, _classes, _messages, _native, _shortcuts
+from ._messages import Packed, Pairs, Some, UnknownVariant, pack, to_map, unpack
+from ._shortcuts import F32_MARKER, Entry, Shortcut, Unchanged
 
 Mismatch = _messages.Mismatch
 Renamed = _classes.Renamed
@@ -22,6 +23,8 @@ Codec = Callable[[Any, bool], Any]
 # How data is read. `_STRICT` requires the fields that Rust requires. `_RUST` also makes Rust's conversions.
 _LENIENT, _STRICT, _RUST = range(3)
 _READING = ContextVar("rpcnet.reading", default=_LENIENT)
+_SINGLE = struct.Struct(">f")
+_DOUBLE = struct.Struct(">d")
 
 
 def _check(value: Any, cls: Any, what: str, length: int | None = None) -> Any:
@@ -32,50 +35,88 @@ def _check(value: Any, cls: Any, what: str, length: int | None = None) -> Any:
     return value
 
 
-def _scalar(cls: type, length: int | None = None) -> Codec:
-    return lambda value, _: _check(value, cls, cls.__name__, length)
+def _unit(value: Any, _: bool) -> Any:
+    return _check(value, type(None), "NoneType")
+
+
+def _char(value: Any, _: bool) -> Any:
+    return _check(value, str, "str", 1)
+
+
+def _bool(value: Any, _: bool) -> Any:
+    return value if type(value) is bool else _check(_arrays.to_scalar(value), bool, "bool")
 
 
 def _integer(lowest: int, highest: int) -> Codec:
     def convert(value: Any, _: bool) -> Any:
-        if not lowest <= _check(value, int, "int") <= highest:
+        if type(value) is not int:
+            value = _check(_arrays.to_scalar(value), int, "int")
+        if not lowest <= value <= highest:
             raise Mismatch(f"expected an integer from {lowest} to {highest}")
         return value
 
-    return convert
+    return Unchanged(int, (lowest, highest)).mark(convert)
 
 
-def _float(layout: struct.Struct) -> Codec:
-    def convert(value: Any, encodes: bool) -> Any:
-        try:
-            number = layout.unpack(layout.pack(float(_check(value, (float, int), "float"))))[0]
-        except OverflowError:
-            raise Mismatch(f"the number is too large for {8 * layout.size} bits") from None
-        if encodes and isinstance(value, int) and number != value:
-            raise Mismatch("the integer has no exact form as a float")
-        return number
+def _to_float(value: Any, layout: struct.Struct, encodes: bool) -> Any:
+    """Converts a number of another class than `float`."""
+    value = _check(_arrays.to_scalar(value), (float, int), "float")
+    try:
+        [number] = layout.unpack(layout.pack(float(value)))
+    except OverflowError:
+        raise _too_large(layout) from None
+    if encodes and isinstance(value, int) and number != value:
+        raise Mismatch("the integer has no exact form as a float")
+    return number
 
-    return convert
+
+def _too_large(layout: struct.Struct) -> Mismatch:
+    return Mismatch(f"the number is too large for {8 * layout.size} bits")
+
+
+def _f32(value: Any, encodes: bool) -> Any:
+    if type(value) is not float:
+        value = _to_float(value, _SINGLE, encodes)
+    try:
+        data = _SINGLE.pack(value)
+    except OverflowError:
+        raise _too_large(_SINGLE) from None
+    return Packed(F32_MARKER + data) if encodes else _SINGLE.unpack(data)[0]
+
+
+def _f64(value: Any, encodes: bool) -> Any:
+    return value if type(value) is float else _to_float(value, _DOUBLE, encodes)
 
 
 def _string(value: Any, encodes: bool) -> Any:
-    if not encodes and isinstance(value, bytes | bytearray | memoryview) and _READING.get() == _RUST:
+    if type(value) is str:
+        return value
+    if not encodes and isinstance(value, bytes) and _READING.get() == _RUST:
         with suppress(UnicodeDecodeError):
             return str(value, "utf-8")
     return _check(value, str, "str")
 
 
 def _binary(value: Any, encodes: bool) -> Any:
+    if type(value) is bytes:
+        return value
     if isinstance(value, list) and not encodes:
         return bytes(U8(item, encodes) for item in value)
+    if _arrays.is_vector(value, "uint8"):
+        return value.tobytes()
     return _check(value, (bytes, bytearray, memoryview), "bytes")
 
 
 OPAQUE: Codec = lambda value, _: value
-BOOL, STR, UNIT, CHAR, BINARY = _scalar(bool), _string, _scalar(type(None)), _scalar(str, 1), _binary
+UNIT: Codec = _unit
+CHAR: Codec = _char
+BOOL: Codec = Unchanged(bool).mark(_bool)
+STR: Codec = Unchanged(str).mark(_string)
+BINARY: Codec = Unchanged(bytes).mark(_binary)
 U8, U16, U32, U64, U128 = (_integer(0, (1 << bits) - 1) for bits in (8, 16, 32, 64, 128))
 I8, I16, I32, I64, I128 = (_integer(-(1 << bits), (1 << bits) - 1) for bits in (7, 15, 31, 63, 127))
-F32, F64 = _float(struct.Struct("<f")), _float(struct.Struct("<d"))
+F32: Codec = _f32
+F64: Codec = Unchanged(float).mark(_f64)
 _SEQUENCES = (list, tuple, bytes)
 _BYTE_MAX = 255
 
@@ -95,7 +136,7 @@ BIG_DECIMAL = _native.BIG_DECIMAL
 
 
 def _string_or_number(value: Any, encodes: bool) -> Any:
-    return _check(value, (str, int, float), "str") if encodes else _string(value, encodes)
+    return _check(_arrays.to_scalar(value), (str, int, float), "str") if encodes else _string(value, encodes)
 
 
 STR_OR_NUMBER: Codec = _string_or_number
@@ -122,7 +163,8 @@ def one_of(values: Sequence[int]) -> Codec:
     """An enum that is encoded as an integer."""
 
     def convert(value: Any, _: bool) -> Any:
-        if _check(value, int, "int") not in values:
+        value = _check(_arrays.to_scalar(value), int, "int")
+        if value not in values:
             raise Mismatch(f"expected one of {values}")
         return value
 
@@ -143,6 +185,8 @@ def wrapped(cls: type, inner: Codec) -> Codec:
 
 
 def option(inner: Codec) -> Codec:
+    """`None`, or a value of `inner`."""
+
     def convert(value: Any, encodes: bool) -> Any:
         if value is None:
             return None
@@ -152,6 +196,8 @@ def option(inner: Codec) -> Codec:
             raise Mismatch("`Some(Some(None))` has no form on the wire")
         return Some(None) if data is None else data
 
+    if unchanged := Unchanged.of(inner):
+        return replace(unchanged, includes_none=True).mark(convert)
     return convert
 
 
@@ -181,12 +227,33 @@ def _check_sequence(value: Any, what: str, length: int | None, codecs: Iterable[
     # Each byte would become a number, although the caller may have meant the memory of larger ones.
     if encodes and isinstance(value, bytes) and not all(map(_is_byte, codecs)):
         raise Mismatch(f"expected {what}, got bytes")
+    if not isinstance(value, _SEQUENCES):
+        value = _arrays.to_list(value)
     return _check(value, _SEQUENCES, what, length)
 
 
 def list_of(inner: Codec, length: int | None = None) -> Codec:
+    """A `list`. Tuples and arrays can be sent as well."""
+    if inner is F32:
+        return _f32_list(length)
+    unchanged = Unchanged.of(inner)
+
     def convert(value: Any, encodes: bool) -> Any:
-        return _items(repeat(inner), _check_sequence(value, "list", length, (inner,), encodes), encodes)
+        items = _check_sequence(value, "list", length, (inner,), encodes)
+        if unchanged and unchanged.covers(items):
+            return list(items)
+        return _items(repeat(inner), items, encodes)
+
+    return convert
+
+
+def _f32_list(length: int | None) -> Codec:
+    def convert(value: Any, encodes: bool) -> Any:
+        if encodes and _arrays.is_vector(value, "float32") and length in (None, len(value)):
+            return _shortcuts.pack_f32_vector(value)
+        items = _check_sequence(value, "list", length, (F32,), encodes)
+        converted = _shortcuts.pack_f32_list(items) if encodes else _shortcuts.round_f32_list(items)
+        return _items(repeat(F32), items, encodes) if converted is None else converted
 
     return convert
 
@@ -210,6 +277,8 @@ def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
 
 
 def tuple_of(*parts: Codec) -> Codec:
+    """A `tuple` with one item for each part."""
+
     def convert(value: Any, encodes: bool) -> Any:
         return tuple(_items(parts, _check_sequence(value, "tuple", len(parts), parts, encodes), encodes))
 
@@ -219,8 +288,17 @@ def tuple_of(*parts: Codec) -> Codec:
 def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
     """A `dict`, or a list of pairs if the keys cannot be those of a `dict`."""
     convert_pairs = list_of(tuple_of(keys, values))
+    unchanged_keys = None if as_pairs else Unchanged.of(keys)
+    unchanged_values = Unchanged.of(values)
+
+    def is_unchanged(value: Any) -> bool:
+        if not (unchanged_keys and unchanged_values and type(value) is dict):
+            return False
+        return unchanged_keys.covers(value) and unchanged_values.covers(value.values())
 
     def convert(value: Any, encodes: bool) -> Any:
+        if is_unchanged(value):
+            return dict(value)
         if not (encodes and as_pairs):
             value = value.pairs if isinstance(value, Pairs) else list(_check(value, Mapping, "dict").items())
         pairs = convert_pairs(value, encodes)
@@ -311,11 +389,29 @@ def _flat(data: Any) -> Any:
     return {} if data is None else {data: None} if isinstance(data, str) else _check(data, dict, "a map")
 
 
+def _struct_shortcut(cls: type, table: Fields, encodes: bool) -> Shortcut | None:
+    """Compiles the conversion in one direction, if each field is one entry of the map."""
+    entries = []
+    for field in table.fields:
+        key = field.name if encodes else field.written_as or field.name
+        if table.names.get(key) is not field or field.clearable or not _shortcuts.can_compile(field.attribute):
+            return None
+        entries.append(Entry(field.attribute, key, field.codec, field.absent_as_none))
+    return _shortcuts.struct_encoder(cls, entries) if encodes else _shortcuts.struct_decoder(cls, entries)
+
+
 def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
     """A dataclass with named fields."""
     table = Fields(*fields, denies_unknown=denies_unknown)
+    # Compiling waits for the first use, because a program needs few of a large module's types.
+    shortcuts: dict[bool, Shortcut | None] = {}
 
     def convert(value: Any, encodes: bool) -> Any:
+        if encodes not in shortcuts:
+            shortcuts[encodes] = _struct_shortcut(cls, table, encodes)
+        shortcut = shortcuts[encodes]
+        if shortcut and (converted := shortcut(value)) is not None:
+            return converted
         if not encodes:
             instance = cls(**table.decode(value))
             if absent := table.absent(value):
@@ -406,7 +502,8 @@ class Untagged(Tagged):
     """An enum whose value is the first variant that fits the data."""
 
     def _encode(self, variant: Variant, data: Any) -> Any:
-        if first := self._fitting(self._variants[: self._variants.index(variant)], data, _RUST):
+        earlier = self._variants[: self._variants.index(variant)]
+        if earlier and (first := self._fitting(earlier, unpack(pack(data)), _RUST)):
             raise Mismatch(f"the receiver would read this `{variant.name}` as `{type(first[0]).__name__}`")
         return data
 
