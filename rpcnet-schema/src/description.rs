@@ -81,6 +81,9 @@ pub struct MethodDescription {
     /// The field of the items to which the argument `resume` is set. If `None`, that argument counts the items.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cursor: Option<String>,
+    /// Whether a handler that has started runs to its end, even if its call is cancelled.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub no_cancel: bool,
 }
 
 impl MethodDescription {
@@ -100,6 +103,7 @@ impl MethodDescription {
             allowed_callers: Vec::new(),
             resume: None,
             cursor: None,
+            no_cancel: false,
         }
     }
 }

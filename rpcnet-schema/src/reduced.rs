@@ -5,8 +5,8 @@ use std::mem;
 use crate::{Fields, ServiceDescription, Type, TypeDefinition, TypeDetails, texts};
 
 impl ServiceDescription {
-    /// Returns the description as a lock file stores it: without documentation, allowed callers, and the reasons of
-    /// [`Type::Opaque`]. Sorts the methods by name.
+    /// Returns the description as a lock file stores it: without documentation, allowed callers, `no_cancel`, and the
+    /// reasons of [`Type::Opaque`]. Sorts the methods by name.
     #[doc(hidden)]
     #[must_use]
     pub fn for_lock_file(&self) -> Self {
@@ -16,6 +16,7 @@ impl ServiceDescription {
         for method in &mut description.methods {
             method.documentation.clear();
             method.allowed_callers.clear();
+            method.no_cancel = false;
         }
         for definition in description.types.values_mut() {
             if let TypeDefinition::Enum { variants, .. } = definition {

@@ -73,6 +73,7 @@ impl Describer {
         described.streams_responses = matches!(method.kind(), MethodKind::ServerStreaming | MethodKind::Bidirectional);
         described.idempotent = method.is_idempotent();
         described.timeout = method.default_timeout();
+        described.no_cancel = !method.is_cancellable();
         described.allowed_callers = method.allowed_peers().iter().map(|&peer| peer.to_owned()).collect();
         described.resume = method.resume_argument().map(str::to_owned);
         described.cursor = method.cursor_field().map(str::to_owned);

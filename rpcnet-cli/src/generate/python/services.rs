@@ -109,6 +109,10 @@ impl<'a> Module<'a> {
         settings.extend(text::flags(flags));
         settings.extend(method.timeout.map(|timeout| format!("timeout={}", timeout.as_secs_f64())));
         settings.extend(self.resumption(method)?);
+        settings.extend(text::flags([("no_cancel", method.no_cancel)]));
+        if !method.allowed_callers.is_empty() {
+            settings.push(format!("allow={}", text::list(&method.allowed_callers)));
+        }
         settings.extend(classes.schema.iter().map(|schema| format!("schema={schema}")));
         let item = response.annotation;
         classes.methods += &format!("{constant}: rpcnet.Method[{item}] = {}\n", text::call("rpcnet.Method", settings));
@@ -131,7 +135,7 @@ impl<'a> Module<'a> {
         };
         let client = with_defaults.clone() + &stream(&["AsyncIterable", "Iterable"], native_requests.as_ref());
         let blocking = with_defaults + &stream(&["Iterable"], native_requests.as_ref());
-        let handler = received + &stream(&["AsyncIterator"], None);
+        let handler = received + &stream(&["rpcnet.RequestStream"], None);
         // A handler that inherits from the protocol must not report success for a method that it lacks.
         let missing =
             format!("raise NotImplementedError({})", text::literal(&format!("{}.{}", service.name, method.name)));
@@ -139,7 +143,7 @@ impl<'a> Module<'a> {
             let body = format!("return self._client._stream{arguments}");
             classes.client += &function(false, client, &format!("rpcnet.ResponseStream[{item}]"), &body);
             classes.blocking += &function(false, blocking, &format!("rpcnet.BlockingStream[{item}]"), &body);
-            let result = format!("AsyncIterator[{item}] | Awaitable[AsyncIterator[{item}]]");
+            let result = format!("Iterable[{item}] | AsyncIterator[{item}] | Awaitable[AsyncIterator[{item}]]");
             classes.handler += &function(false, handler, &result, &missing);
         } else {
             // mypy refuses `return` in a function whose type has no values.
@@ -148,7 +152,7 @@ impl<'a> Module<'a> {
             let (start, call) = (if is_never { "" } else { "return " }, format!("self._client._call{arguments}"));
             classes.client += &function(true, client, &item, &format!("{start}await {call}"));
             classes.blocking += &function(false, blocking, &item, &format!("{start}{call}"));
-            classes.handler += &function(true, handler, &item, &missing);
+            classes.handler += &function(false, handler, &format!("Awaitable[{item}] | {item}"), &missing);
         }
         classes.bindings.push(format!("({constant}, handler.{name}),"));
         Ok(())
