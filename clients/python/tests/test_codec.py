@@ -14,7 +14,7 @@ import msgpack
 import numpy as np
 import pytest
 
-from rpcnet import Method, RpcError, Some, _messages, codec
+from rpcnet import Method, RpcError, Some, _messages, _reading, codec
 from rpcnet.codec import BINARY, BOOL, F32, F64, I64, OPAQUE, STR, U8, U128, Field, Variant, list_of, map_of, option
 
 METHOD = Method("T.t", 1, codec.Fields(), codec.UNIT, codec.UNIT)
@@ -23,9 +23,14 @@ Pair = dataclasses.make_dataclass("Pair", ["a", "b"])
 First = dataclasses.make_dataclass("First", ["value"])
 Second = dataclasses.make_dataclass("Second", ["value"])
 
-SCALARS = [BOOL, U8, I64, U128, F32, F64, STR, BINARY, option(U8), option(STR), option(F32)]
+SCALARS = [BOOL, U8, I64, codec.U64, U128, F32, F64, STR, BINARY, option(U8), option(STR), option(F32)]
 VALUES = [None, Some(None), True, 0, -1, 255, 256, 2**24 + 1, 2**63, 2**100, enum.IntEnum("Level", "LOW").LOW]
 VALUES += [0.1, -0.0, 1e-40, 3.4028235e38, 1e39, -1e39, math.inf, math.nan, "four", b"\xca" * 3, [0.5], [], {}]
+
+
+@pytest.fixture(autouse=True)
+def readers_take_short_messages(monkeypatch):
+    monkeypatch.setattr(_reading, "_MESSAGE_BYTES_MIN", 1)
 
 
 def outcome(step, *arguments):
@@ -55,17 +60,43 @@ def test_collections_have_the_values_and_errors_of_their_items(inner):
     "options",
     [{}, {"optional": True}, {"absent_as_none": True}, {"optional": True, "absent_as_none": True}, {"written_as": "c"}],
 )
-def test_compiled_structs_have_the_values_and_errors_of_others(inner, options, monkeypatch):
-    key = "'\"\n{a}\\"
+@pytest.mark.parametrize("key", ["a", "'\"\n{a}\\"])
+def test_compiled_structs_have_the_values_and_errors_of_others(inner, options, key, monkeypatch):
     fields = Field("a", key, U8), Field("b", "b", inner, **options)
-    fast, general = codec.record(Pair, *fields), codec.record(Pair, *fields)
-    with monkeypatch.context() as patch:
-        patch.setattr(codec, "_struct_shortcut", lambda *_: None)
-        assert_same(general, general, None, None)
+    fast = codec.record(Pair, *fields)
+    monkeypatch.setattr(codec, "can_compile", lambda _: False)
+    general = codec.record(Pair, *fields)
     for value in VALUES:
         assert_same(fast, general, value, value)
-        for data in [{key: 1}, {"b": value, key: 1}, {key: 1, "c": value}, {key: value, "b": value, "d": 1}]:
-            assert_same(fast, general, Pair(data[key], value), data)
+        maps = [{key: 1}, {key: 1, "b": value}, {"b": value, key: 1}, {key: 1, "c": value}]
+        for data in [*maps, {key: value, "b": value, "d": 1}]:
+            pair = Pair(data[key], value)
+            assert_same(fast, general, pair, data)
+            assert_same(option(fast), option(general), pair, data)
+            assert_same(list_of(fast), list_of(general), [pair, pair], [data, data])
+
+
+def test_readers_agree_with_codecs_on_damaged_messages():
+    tree = codec.lazy(lambda: codec.record(Pair, Field("a", "a", list_of(F32, 2)), Field("b", "b", list_of(tree))))
+    row = codec.record(Pair, Field("a", "a", F32), Field("b", "b", option(STR)))
+    assert codec._table_of(row)
+    fields = codec.Fields(Field("t", "t", tree), Field("r", "r", list_of(row)), Field("u", "u", list_of(F32)))
+    method = dataclasses.replace(METHOD, fields=fields)
+    value = [Pair([0.5, 1.5], [Pair([2.5, 3.5], [])]), [Pair(0.5, "a"), Pair(1.5, None)], [0.5]]
+    message = encode(method.arguments, value)
+    assert fields.reader()(_messages.Unpacker(message)) == value
+    for at in range(len(message) + 1):
+        changed = [message[:at] + bytes([byte]) + message[at + 1 :] for byte in range(256)]
+        for damaged in [message[:at], *changed]:
+            expected = outcome(decode, lambda data, _: method.arguments(data, False), damaged)
+            assert outcome(method.decode, method.arguments, damaged) == expected
+
+
+def test_duplicate_and_denied_keys_in_a_list_of_structs_are_errors():
+    rows = list_of(codec.record(First, Field("value", "a", U8), denies_unknown=True))
+    for key, text in [("a", "1: expected a map with unique keys"), ("b", "1: unknown field")]:
+        with pytest.raises(RpcError, match=text):
+            decode(rows, _messages.pack([{"a": 1}, _messages.Pairs([("a", 1), (key, 2)])]))
 
 
 def test_f32_takes_five_bytes_beside_f64():
@@ -145,13 +176,18 @@ def test_map_can_arrive_as_a_generator():
     assert _messages.to_map(pair for pair in [("a", 1)]) == {"a": 1}
 
 
-def test_codec_needs_neither_numpy_nor_the_extension_of_msgpack():
+def test_codec_needs_no_compiled_package():
     program = """
-import sys
-from rpcnet import _messages, codec
-kind = codec.map_of(codec.STR, codec.list_of(codec.F32))
-value = {"a": [0.5] * 300, "b": [1, 0.25]}
-assert kind(_messages.unpack(_messages.pack(kind(value, True))), False) == value
+import dataclasses, sys
+sys.modules["msgspec"] = None
+from rpcnet import Method, codec
+Row = dataclasses.make_dataclass("Row", ["a"])
+method = Method("T.t", 1, codec.Fields(), codec.UNIT, codec.UNIT)
+for kind, value in [
+    (codec.map_of(codec.STR, codec.list_of(codec.F32)), {"a": [0.5] * 300, "b": [1, 0.25]}),
+    (codec.list_of(codec.record(Row, codec.Field("a", "a", codec.F32))), [Row(0.5)] * 300),
+]:
+    assert method.decode(kind, method.encode(kind, value)) == value
 assert "numpy" not in sys.modules
 """
     subprocess.run([sys.executable, "-c", program], env=os.environ | {"MSGPACK_PUREPYTHON": "1"}, check=True)

@@ -10,7 +10,8 @@ from typing import Any, Generic, TypeVar
 
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError, Status, Violation, from_status
 from ._frames import CLASS_FIELD, CRITICAL, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
-from ._messages import pack, unpack
+from ._messages import pack
+from ._reading import decode
 from ._retry import ATTEMPTS_MAX, Verdict, verdict_for
 from .codec import Codec, Fields, Mismatch
 
@@ -69,7 +70,7 @@ class Method(Generic[T]):
 
     def decode(self, codec: Codec, message: bytes) -> Any:
         try:
-            return codec(unpack(message), False)
+            return decode(codec, message, self.fields if codec == self.arguments else codec)
         except _FAILURES as error:
             text = f"cannot decode for {self.name}: {error}; check that both sides have compatible versions"
             raise RpcError(ErrorKind.SERIALIZATION, Executed.YES, text) from None

@@ -1,6 +1,6 @@
 """MessagePack with rpcnet's extensions, and the values that have no built-in type."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
@@ -9,6 +9,9 @@ import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
 from . import _arrays
 
 T_co = TypeVar("T_co", covariant=True)
+# Converts a value for the wire if the second argument is true, and from the wire otherwise.
+Codec = Callable[[Any, bool], Any]
+HEADER_BYTES_MAX = 5
 _PACKER_BYTES = 1024
 # Creating a packer costs more than packing a small message. Each one is taken out for its use, so threads share none.
 _idle_packers: list["_Packer"] = []
@@ -113,16 +116,35 @@ def unpack(message: bytes) -> Any:
     return msgpack.unpackb(message, strict_map_key=False, object_pairs_hook=to_map, ext_hook=_unpack_extension)
 
 
+def header_packer() -> Any:
+    """Returns a small `msgpack.Packer`, for the header of a list or map."""
+    return msgpack.Packer(buf_size=HEADER_BYTES_MAX)
+
+
+class Unpacker(msgpack.Unpacker):  # type: ignore[misc, unused-ignore]
+    """Reads the parts of a message, with the settings and limits of `unpack`."""
+
+    def __init__(self, message: bytes) -> None:
+        super().__init__(
+            max_buffer_size=len(message), strict_map_key=False, object_pairs_hook=to_map, ext_hook=_unpack_extension
+        )
+        self.feed(message)
+        self._message = message
+
+    def take_packed(self) -> bytes:
+        """Skips the next value, and returns its bytes."""
+        start = self.tell()
+        self.skip()
+        return self._message[start : self.tell()]
+
+
 def packed_entries(message: bytes) -> dict[str, Packed]:
     """Splits the arguments of a call. Unpacking and packing them would widen each `f32`."""
-    unpacker = msgpack.Unpacker(max_buffer_size=len(message))
-    unpacker.feed(message)
+    unpacker = Unpacker(message)
     entries = {}
     for _ in range(unpacker.read_map_header()):
         name = unpacker.unpack()
-        start = unpacker.tell()
-        unpacker.skip()
-        entries[name] = Packed(message[start : unpacker.tell()])
+        entries[name] = Packed(unpacker.take_packed())
     return entries
 
 

@@ -8,22 +8,24 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
 from itertools import repeat
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from . import _arrays, _classes, _messages, _native, _shortcuts
+from . import _arrays, _classes, _messages, _native, _reading, _shortcuts
 from ._messages import Packed, Pairs, Some, UnknownVariant, pack, to_map, unpack
-from ._shortcuts import F32_MARKER, Entry, Shortcut, Unchanged
+from ._shortcuts import F32_MARKER, SINGLE, Unchanged
+from ._structs import Compiled, Entry, can_compile
 
+if TYPE_CHECKING:
+    from ._tables import Table
+
+Codec = _messages.Codec
 Mismatch = _messages.Mismatch
 Renamed = _classes.Renamed
 tracks_unset = _classes.tracks_unset
 
-# Converts a value for the wire if the second argument is true, and from the wire otherwise.
-Codec = Callable[[Any, bool], Any]
 # How data is read. `_STRICT` requires the fields that Rust requires. `_RUST` also makes Rust's conversions.
 _LENIENT, _STRICT, _RUST = range(3)
 _READING = ContextVar("rpcnet.reading", default=_LENIENT)
-_SINGLE = struct.Struct(">f")
 _DOUBLE = struct.Struct(">d")
 
 
@@ -76,12 +78,12 @@ def _too_large(layout: struct.Struct) -> Mismatch:
 
 def _f32(value: Any, encodes: bool) -> Any:
     if type(value) is not float:
-        value = _to_float(value, _SINGLE, encodes)
+        value = _to_float(value, SINGLE, encodes)
     try:
-        data = _SINGLE.pack(value)
+        data = SINGLE.pack(value)
     except OverflowError:
-        raise _too_large(_SINGLE) from None
-    return Packed(F32_MARKER + data) if encodes else _SINGLE.unpack(data)[0]
+        raise _too_large(SINGLE) from None
+    return Packed(F32_MARKER + data) if encodes else SINGLE.unpack(data)[0]
 
 
 def _f64(value: Any, encodes: bool) -> Any:
@@ -174,7 +176,12 @@ def one_of(values: Sequence[int]) -> Codec:
 def lazy(describe: Callable[[], Codec]) -> Codec:
     """Defers the creation of a codec, so that types can be recursive."""
     described = cache(describe)
-    return lambda value, encodes: described()(value, encodes)
+
+    def convert(value: Any, encodes: bool) -> Any:
+        return described()(value, encodes)
+
+    vars(convert)["described"] = described
+    return convert
 
 
 def wrapped(cls: type, inner: Codec) -> Codec:
@@ -237,14 +244,33 @@ def list_of(inner: Codec, length: int | None = None) -> Codec:
     if inner is F32:
         return _f32_list(length)
     unchanged = Unchanged.of(inner)
+    find_table = cache(lambda: _table_of(inner))
 
     def convert(value: Any, encodes: bool) -> Any:
         items = _check_sequence(value, "list", length, (inner,), encodes)
         if unchanged and unchanged.covers(items):
             return list(items)
+        table = find_table() if encodes else None
+        if table and (data := table.pack(items)):
+            return Packed(data)
         return _items(repeat(inner), items, encodes)
 
-    return convert
+    def create_reader() -> _reading.Read | None:
+        read = _reading.list_reader(inner, length)
+        table = find_table()
+        return table.reader(otherwise=read) if read and table and length is None else read
+
+    return convert if unchanged else _reading.with_reader(convert, create_reader)
+
+
+def _table_of(item: Codec) -> "Table | None":
+    """Returns the shortcut for a list of structs, if the struct suits it and msgspec exists on this platform."""
+    if compiled := getattr(_shortcuts.resolve(item), "compiled", None):
+        with suppress(ImportError, ValueError):
+            from ._tables import Table
+
+            return Table(compiled)
+    return None
 
 
 def _f32_list(length: int | None) -> Codec:
@@ -255,7 +281,7 @@ def _f32_list(length: int | None) -> Codec:
         converted = _shortcuts.pack_f32_list(items) if encodes else _shortcuts.round_f32_list(items)
         return _items(repeat(F32), items, encodes) if converted is None else converted
 
-    return convert
+    return _reading.with_reader(convert, lambda: _reading.f32_list_reader(length))
 
 
 def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
@@ -335,6 +361,14 @@ class Fields:
         self._owners = {key: field for field in reversed(fields) for key in field.claims or ()} | self.names
         options = (field for field in plain if field.optional and not field.absent_as_none)
         self._options = {it.attribute: [key for key in self.names if self.names[key] is it] for it in options}
+        self.is_plain = all(map(self._is_plain, fields))
+        if self.is_plain:
+            _reading.with_reader(self, lambda: _reading.arguments_reader([(it.name, it.codec) for it in fields]))
+
+    def _is_plain(self, field: Field) -> bool:
+        """Returns whether a field is one entry of the map, whose value only its codec converts."""
+        keys = field.name, field.written_as or field.name
+        return not field.clearable and all(self.names.get(key) is field for key in keys)
 
     def encode(self, values: Sequence[Any], absent: Container[str] = ()) -> dict[Any, Any]:
         """Also leaves out the attributes in `absent` if they are `None`."""
@@ -389,29 +423,20 @@ def _flat(data: Any) -> Any:
     return {} if data is None else {data: None} if isinstance(data, str) else _check(data, dict, "a map")
 
 
-def _struct_shortcut(cls: type, table: Fields, encodes: bool) -> Shortcut | None:
-    """Compiles the conversion in one direction, if each field is one entry of the map."""
-    entries = []
-    for field in table.fields:
-        key = field.name if encodes else field.written_as or field.name
-        if table.names.get(key) is not field or field.clearable or not _shortcuts.can_compile(field.attribute):
-            return None
-        entries.append(Entry(field.attribute, key, field.codec, field.absent_as_none))
-    return _shortcuts.struct_encoder(cls, entries) if encodes else _shortcuts.struct_decoder(cls, entries)
+def _entry(field: Field) -> Entry:
+    received_key = field.written_as or field.name
+    return Entry(field.attribute, field.name, received_key, field.codec, field.codec is F32, field.absent_as_none)
 
 
 def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
     """A dataclass with named fields."""
     table = Fields(*fields, denies_unknown=denies_unknown)
-    # Compiling waits for the first use, because a program needs few of a large module's types.
-    shortcuts: dict[bool, Shortcut | None] = {}
 
     def convert(value: Any, encodes: bool) -> Any:
-        if encodes not in shortcuts:
-            shortcuts[encodes] = _struct_shortcut(cls, table, encodes)
-        shortcut = shortcuts[encodes]
-        if shortcut and (converted := shortcut(value)) is not None:
-            return converted
+        if compiled:
+            converted = compiled.encode(value) if encodes else compiled.decode(value)
+            if converted is not None:
+                return converted
         if not encodes:
             instance = cls(**table.decode(value))
             if absent := table.absent(value):
@@ -420,6 +445,11 @@ def record(cls: type, *fields: Field, denies_unknown: bool = False) -> Codec:
         _check(value, cls, cls.__name__)
         return table.encode([getattr(value, field.attribute) for field in fields], getattr(value, "__absent__", ()))
 
+    compiled: Compiled | None = None
+    if table.is_plain and all(can_compile(field.attribute) for field in fields):
+        compiled = Compiled(cls, [_entry(field) for field in fields], convert)
+        vars(convert)["compiled"] = compiled
+        _reading.with_reader(convert, compiled.reader)
     return convert
 
 

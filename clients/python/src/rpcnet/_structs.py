@@ -1,0 +1,130 @@
+"""Compiles functions for one struct, as `dataclasses` does, so that a usual field costs no Python call.
+
+In their source, `field0` and `codec0` belong to the first entry. Keys appear only as literals.
+"""
+
+import keyword
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from ._messages import Codec, Mismatch, header_packer, pack, to_map
+from ._reading import Read, Unusual, reader_of
+from ._shortcuts import Unchanged
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A field with one key in its struct's map."""
+
+    attribute: str
+    sent_key: str
+    received_key: str
+    codec: Codec
+    is_f32: bool
+    omits_none: bool
+
+
+def can_compile(attribute: str) -> bool:
+    """Returns whether an attribute can stand in source code."""
+    return attribute.isascii() and attribute.isidentifier() and not keyword.iskeyword(attribute)
+
+
+class Compiled:
+    """The functions of a struct. Each is compiled at its first use, and leaves unusual values to `general`."""
+
+    def __init__(self, cls: type, entries: Sequence[Entry], general: Codec) -> None:
+        self._cls = cls
+        self.entries = list(enumerate(entries))
+        self._general = general
+        self.header: bytes = header_packer().pack_map_header(len(entries))
+
+    @cached_property
+    def encode(self) -> Callable[[Any], Any]:
+        """Converts an instance to a `dict`, or returns `None` if it is unusual."""
+        lines = self.take_attributes() + self._convert_fields(encodes=True)
+        pairs = ", ".join(f"{entry.sent_key!r}: field{index}" for index, entry in self.entries)
+        return self.compile("value", [*lines, f"return {{{pairs}}}"])
+
+    @cached_property
+    def decode(self) -> Callable[[Any], Any]:
+        """Converts a `dict` to an instance, or returns `None` unless it has exactly the expected keys."""
+        lines = [f"if type(value) is not dict or len(value) != {len(self.entries)}: return None"]
+        for index, entry in self.entries:
+            lines.append(f"try: field{index} = value[{entry.received_key!r}]")
+            lines.append("except KeyError: return None")
+        return self.compile("value", [*lines, *self._convert_fields(encodes=False), f"return {self.instance()}"])
+
+    def reader(self) -> Read:
+        """Compiles a reader that expects the keys in their order, and compares them without decoding them."""
+        lines = [
+            "count = unpacker.read_map_header()",
+            f"if count != {len(self.entries)}: return general(read_map(unpacker, count), False)",
+        ]
+        readers = {}
+        for index, entry in self.entries:
+            key = pack(entry.received_key)
+            lines.append(f"if unpacker.read_bytes({len(key)}) != {key!r}: raise Unusual")
+            if entry.is_f32 or Unchanged.of(entry.codec):
+                lines.append(f"field{index} = unpacker.unpack()")
+                lines.append(_conversion(index, entry, encodes=False))
+            else:
+                readers[f"read{index}"] = reader_of(entry.codec)
+                lines.append(f"field{index} = read{index}(unpacker)")
+        return self.compile("unpacker", [*lines, f"return {self.instance()}"], read_map=_read_map, **readers)
+
+    def take_attributes(self) -> list[str]:
+        """Returns the lines that read the fields of `value`, or give up unless all of them are sent."""
+        lines = ["if type(value) is not cls or getattr(value, '__absent__', None): return None"]
+        for index, entry in self.entries:
+            lines.append(f"field{index} = value.{entry.attribute}")
+            if entry.omits_none:
+                lines.append(f"if field{index} is None: return None")
+        return lines
+
+    def _convert_fields(self, encodes: bool) -> list[str]:
+        lines = []
+        for index, entry in self.entries:
+            lines += _with_path(entry, _conversion(index, entry, encodes))
+        return lines
+
+    def instance(self) -> str:
+        """Returns the expression that creates an instance from the fields."""
+        # Positional arguments are faster, but some classes take only keywords.
+        if getattr(self._cls, "__match_args__", None) == tuple(entry.attribute for _, entry in self.entries):
+            arguments = [f"field{index}" for index, _ in self.entries]
+        else:
+            arguments = [f"{entry.attribute}=field{index}" for index, entry in self.entries]
+        return f"cls({', '.join(arguments)})"
+
+    def compile(self, parameters: str, lines: list[str], **names: Any) -> Callable[..., Any]:
+        """Returns a function with these lines, which can also use `names`."""
+        names |= {"Mismatch": Mismatch, "Unusual": Unusual, "cls": self._cls, "general": self._general}
+        names |= {f"codec{index}": entry.codec for index, entry in self.entries}
+        source = "\n    ".join([f"def convert({parameters}):", *lines])
+        exec(compile(source, f"<rpcnet codec of {self._cls.__name__}>", "exec"), names)  # noqa: S102
+        function: Callable[..., Any] = names["convert"]
+        return function
+
+
+def _conversion(index: int, entry: Entry, encodes: bool) -> str:
+    """Returns a statement that calls the codec of a field, unless it would leave the value unchanged."""
+    field = f"field{index}"
+    statement = f"{field} = codec{index}({field}, {encodes})"
+    unchanged = Unchanged.of(entry.codec)
+    return f"if not ({unchanged.condition(field)}): {statement}" if unchanged else statement
+
+
+def _with_path(entry: Entry, statement: str) -> list[str]:
+    """Makes the errors of a statement name the field."""
+    return [
+        "try:",
+        f"    {statement}",
+        "except Mismatch as error:",
+        f"    raise Mismatch('{entry.attribute}: ' + str(error)) from None",
+    ]
+
+
+def _read_map(unpacker: Any, count: int) -> Any:
+    return to_map([(unpacker.unpack(), unpacker.unpack()) for _ in range(count)])
