@@ -1,8 +1,12 @@
 """Plain handlers, slots, load reports and the options of methods, called by directors that these tests play."""
 
 import asyncio
+import functools
+import json
 import os
 import struct
+import subprocess
+import sys
 import threading
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -109,8 +113,32 @@ class Work:
     async def batched(self):
         await rpcnet.batched(max_size=1)(lambda _: [self.plain()])(None)
 
+    @rpcnet.batched(max_size=1)
+    def batched_handler(self, _=None):
+        return [self.plain()]
 
-@pytest.mark.parametrize("kind", ["plain", "to_thread", "batched"])
+
+async def test_batched_handler_returns_large_values_and_errors_and_keeps_its_decorators(api, targets):
+    @rpcnet.batched(max_size=4)
+    def shout(texts):
+        special = {"large": "A" * 100_000, "error": api.StringException("own error"), "type": 5}
+        return [special.get(text, text) for text in texts]
+
+    @functools.wraps(shout)
+    async def wrapped(text):
+        return (await shout(text)).upper()
+
+    for handler, expected in ((shout, "a"), (wrapped, "A")):
+        async with rpcnet.Client(
+            targets["unix"], services=[rpcnet.Service([(api._Callback_shout, handler)])]
+        ) as client:
+            calls = map(api.BehaviourClient(client).call_back, ["a", "large", "error", "type"])
+            small, large, error, mistyped = await asyncio.gather(*calls, return_exceptions=True)
+        assert (small, len(large)) == (expected, 100_000)
+        assert "own error" in str(error) and "the handler failed" in str(mistyped)
+
+
+@pytest.mark.parametrize("kind", ["plain", "to_thread", "batched", "batched_handler"])
 async def test_work_of_a_cancelled_call_keeps_its_slot_from_all_directors(kind):
     work = Work()
     async with directors([(UNARY, getattr(work, kind))], slots=1) as (first, second):
@@ -288,3 +316,50 @@ def test_priority_is_an_entry_of_the_metadata():
     assert stub._options.fields({}) == wire.write_fields({"a": "b", "rpcnet-priority": "-128"})
     with pytest.raises(ValueError, match="invalid `priority`"):
         stub.with_options(priority=128)
+
+
+HANDLERS = """
+from collections.abc import AsyncIterator, Iterator
+import rpcnet
+from options import ModelHandler, ModelServer
+
+class Plain(ModelHandler):
+    def one(self, data: bytes) -> bytes:
+        return data
+    def many(self, data: bytes, requests: Iterator[bytes]) -> Iterator[bytes]:
+        yield from requests
+
+class Asynchronous(ModelHandler):
+    async def one(self, data: bytes) -> bytes:
+        return data
+    async def many(self, data: bytes, requests: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+        yield data
+
+class Batched:
+    many = Plain().many
+    @rpcnet.batched(max_size=2)
+    def one(self, inputs: list[bytes]) -> list[bytes]:
+        return inputs
+
+class Wrong:
+    many = Plain().many
+    @rpcnet.batched(max_size=2)
+    async def one(self, inputs: list[bytes]) -> list[int]:
+        return []
+
+ModelServer(Wrong())  # type: ignore[arg-type]
+services = [ModelServer(Plain()), ModelServer(Asynchronous()), ModelServer(Batched())]
+rpcnet.Worker("w", "", services, slots={"Model.one": 1, ("Model.many",): 2})
+"""
+
+
+def test_generated_module_has_the_options_and_accepts_all_kinds_of_handlers(generate, directory):
+    one = {"name": "one", "arguments": [{"name": "data", "type": "binary"}], "response": "binary", "error": "binary"}
+    many = one | {"name": "many", "requests": "binary", "streams_responses": True}
+    one |= {"no_cancel": True, "allowed_callers": ["a.example"]}
+    (directory / "options.json").write_text(json.dumps([{"name": "Model", "methods": [one, many], "types": {}}]))
+    method = generate("options", directory / "options.json")._Model_one
+    assert (method.no_cancel, method.allow) == (True, ["a.example"])
+    cache = f"{os.environ['WORK']}/python-mypy-generated"
+    command = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", cache, "-c", HANDLERS]
+    subprocess.run(command, check=True, cwd=directory)

@@ -9,10 +9,12 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import islice
 from math import inf
+from time import monotonic
+from types import MethodType
 from typing import Any, Protocol, TypeVar, overload
 
 from ._call import keep_slot
-from ._handlers import Place, place_of
+from ._places import Place, place_of
 from ._signal import Signal, wait
 from ._threads import on_thread
 
@@ -20,7 +22,7 @@ S = TypeVar("S")
 T = TypeVar("T")
 R = TypeVar("R")
 _Results = Iterable[R | Exception] | Awaitable[Iterable[R | Exception]]
-_SIZE_ATTRIBUTE = "_rpcnet_batch_size"
+_ATTRIBUTE = "_rpcnet_batcher"
 
 
 class _Decorator(Protocol):
@@ -59,29 +61,19 @@ def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
         raise ValueError("invalid `delay`: use a number of seconds, or 0")
 
     def decorate(function: Callable[..., Any], /) -> Any:
-        settings = _Settings(function, place_of(function), max_size, delay)
-        signature = inspect.signature(function)
-        names = list(signature.parameters)
-        first_input = 1 if names[:1] in (["self"], ["cls"]) else 0
-        kinds = {parameter.kind for parameter in signature.parameters.values()}
-        if len(names) == first_input or max(kinds) > inspect.Parameter.POSITIONAL_OR_KEYWORD:
-            raise TypeError("cannot batch this function: it needs a list as each parameter, and no `*` or `**`")
-        # A queue exists only while it has calls, so it keeps no object or loop alive.
-        queues: dict[object, _Queue] = {}
+        batcher = _Batcher(function, max_size, delay)
 
         @functools.wraps(function)
         async def call(*arguments: object, **keywords: object) -> object:
-            if keywords or len(arguments) != len(names):
-                bound = signature.bind(*arguments, **keywords)
-                bound.apply_defaults()
-                arguments = bound.args
-            owner = arguments[:first_input]
-            key = (asyncio.get_running_loop(), *map(id, owner))
-            if key not in queues:
-                queues[key] = _Queue(settings, owner, on_end=lambda: queues.pop(key))
-            return await queues[key].call(arguments[first_input:])
+            entry = batcher.submit(*arguments, **keywords)
+            try:
+                return await entry.outcome
+            except asyncio.CancelledError:
+                entry.queue.cancel(entry, keep_slot())
+                raise
 
-        setattr(call, _SIZE_ATTRIBUTE, max_size)
+        batcher.decorated = call
+        setattr(call, _ATTRIBUTE, batcher)
         return call
 
     return decorate
@@ -89,62 +81,99 @@ def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
 
 def batch_size_of(function: object) -> int:
     """Returns the `max_size` of a batched function, or 1."""
-    size = getattr(function, _SIZE_ATTRIBUTE, None)
-    return size if isinstance(size, int) else 1
+    batcher = getattr(function, _ATTRIBUTE, None)
+    return batcher.max_size if isinstance(batcher, _Batcher) else 1
 
 
-@dataclass(frozen=True)
-class _Settings:
-    function: Callable[..., Any]
-    place: Place
-    max_size: int
-    delay: float
+def submitter_of(function: object) -> Callable[..., "Entry"] | None:
+    """Returns a function that adds a call to a batch without a coroutine, if `batched` is the outermost decorator."""
+    batcher = getattr(function, _ATTRIBUTE, None)
+    if not isinstance(batcher, _Batcher):
+        return None
+    if type(function) is MethodType and function.__func__ is batcher.decorated:
+        return functools.partial(batcher.submit, function.__self__)
+    return batcher.submit if function is batcher.decorated else None
 
 
 @dataclass(slots=True, eq=False)
-class _Entry:
+class Entry:
+    """A call of a batched function."""
+
+    queue: "_Queue"
     inputs: tuple[object, ...]
     outcome: asyncio.Future[object]
     starts_by: float
 
 
+class _Batcher:
+    """A batched function, with a queue for each loop and each `self`."""
+
+    def __init__(self, function: Callable[..., Any], max_size: int, delay: float) -> None:
+        self.function = function
+        self.decorated: object = None
+        self.place = place_of(function)
+        self.max_size = max_size
+        self.delay = delay
+        self._signature = inspect.signature(function)
+        self._names = list(self._signature.parameters)
+        self._first_input = 1 if self._names[:1] in (["self"], ["cls"]) else 0
+        # A queue exists only while it has calls, so it keeps no object or loop alive.
+        self._queues: dict[object, _Queue] = {}
+        kinds = {parameter.kind for parameter in self._signature.parameters.values()}
+        if len(self._names) == self._first_input or max(kinds) > inspect.Parameter.POSITIONAL_OR_KEYWORD:
+            raise TypeError("cannot batch this function: it needs a list as each parameter, and no `*` or `**`")
+
+    def submit(self, /, *arguments: object, **keywords: object) -> Entry:
+        if keywords or len(arguments) != len(self._names):
+            bound = self._signature.bind(*arguments, **keywords)
+            bound.apply_defaults()
+            arguments = bound.args
+        key = (asyncio.get_running_loop(), id(arguments[0]) if self._first_input else None)
+        if key not in self._queues:
+            self._queues[key] = _Queue(self, arguments[: self._first_input], lambda: self._queues.pop(key))
+        return self._queues[key].add(arguments[self._first_input :])
+
+
 class _Queue:
     """Runs batches until no call is left, and then calls `on_end`."""
 
-    def __init__(self, settings: _Settings, owner: tuple[object, ...], on_end: Callable[[], object]) -> None:
-        self._settings = settings
+    def __init__(self, batcher: _Batcher, owner: tuple[object, ...], on_end: Callable[[], object]) -> None:
+        self._batcher = batcher
         self._owner = owner
         self._on_end: Callable[[], object] | None = on_end
         self._loop = asyncio.get_running_loop()
-        self._waiting: OrderedDict[_Entry, None] = OrderedDict()
-        self._running: list[_Entry] = []
+        self._waiting: OrderedDict[Entry, None] = OrderedDict()
+        self._running: list[Entry] = []
         self._kept_slots: list[Callable[[], None]] = []  # Those of the cancelled calls in the running batch.
         self._changed = Signal()
         self._task = self._loop.create_task(self._run(), context=contextvars.Context())
         self._task.add_done_callback(lambda _: self._end())
 
-    async def call(self, inputs: tuple[object, ...]) -> object:
-        entry = _Entry(inputs, self._loop.create_future(), self._loop.time() + self._settings.delay)
+    def add(self, inputs: tuple[object, ...]) -> Entry:
+        entry = Entry(self, inputs, self._loop.create_future(), monotonic() + self._batcher.delay)
         self._waiting[entry] = None
-        if self._is_full():
+        if self._batcher.delay and self._is_full():
             self._changed.set()
-        try:
-            return await entry.outcome
-        except asyncio.CancelledError:
-            self._waiting.pop(entry, None)
-            if entry in self._running:
-                self._kept_slots.append(keep_slot())
-            raise
+        return entry
+
+    def cancel(self, entry: Entry, release_slot: Callable[[], None]) -> None:
+        """Drops a call. Releases its slot as soon as no batch works on it."""
+        entry.outcome.cancel()
+        self._waiting.pop(entry, None)
+        if entry in self._running:
+            self._kept_slots.append(release_slot)
+        else:
+            release_slot()
 
     def _is_full(self) -> bool:
-        return len(self._waiting) >= self._settings.max_size
+        return len(self._waiting) >= self._batcher.max_size
 
     async def _run(self) -> None:
         while self._waiting:
-            time_left = next(iter(self._waiting)).starts_by - self._loop.time()
+            time_left = next(iter(self._waiting)).starts_by - monotonic()
             if time_left > 0:
                 await wait(self._changed.until(self._is_full), time_left)
-            while self._waiting and len(self._running) < self._settings.max_size:
+            while self._waiting and len(self._running) < self._batcher.max_size:
                 entry, _ = self._waiting.popitem(last=False)
                 if not entry.outcome.cancelled():
                     self._running.append(entry)
@@ -158,11 +187,11 @@ class _Queue:
         count = len(self._running)
 
         def start() -> Any:
-            results = self._settings.function(*self._owner, *columns)
+            results = self._batcher.function(*self._owner, *columns)
             return results if inspect.isawaitable(results) else _checked(results, count)
 
         try:
-            results = await on_thread(start) if self._settings.place is Place.THREAD else start()
+            results = await on_thread(start) if self._batcher.place is Place.THREAD else start()
             return _checked(await results, count) if inspect.isawaitable(results) else list(results)
         except Exception as error:  # noqa: BLE001 - the calls raise it.
             return [error] * count

@@ -2,21 +2,35 @@
 
 import asyncio
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
 
-from ._batching import batch_size_of
-from ._call import Service
+from ._batching import batch_size_of, submitter_of
+from ._call import Method, Service
 from ._config import DEFAULT_MAX_CALLS, Config
-from ._handlers import Handler
+from ._places import place_of
 from ._slots import Pool
 
 log = logging.getLogger("rpcnet")
 # The keys of a mapping are invariant, so each kind of key is listed.
 Slots = int | Mapping[str, int] | Mapping[tuple[str, ...], int] | Mapping[str | tuple[str, ...], int]
+_THREADS_MAX = 64
 _SLOTS_MAX = 1 << 20
 # These limits keep the list of the pools within one frame.
 _POOLS_MAX = 256
 _POOLED_METHODS_MAX = 1024
+
+
+class Handler:
+    """The function of a method, with its place and its slots."""
+
+    def __init__(self, method: Method[Any], function: Callable[..., Any]) -> None:
+        self.method = method
+        self.function = function
+        self.place = place_of(function, method.streams_responses)
+        self.submit = submitter_of(function)
+        self.pool: Pool | None = None
+        self.threads = Pool(_THREADS_MAX)  # Limits a plain function without a `pool`. It is never lent.
 
 
 class Host:

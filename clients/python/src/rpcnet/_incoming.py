@@ -6,16 +6,19 @@ import logging
 from collections.abc import AsyncIterable, Callable, Generator, Iterable
 from contextlib import aclosing, nullcontext, suppress
 from enum import Enum, auto
+from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
 from . import _frames as wire
+from ._batching import Entry
 from ._call import CURRENT, Context, Method, keep_slot
 from ._errors import ApplicationError, RpcError, Status
 from ._frames import Reader, frame
-from ._handlers import Handler, Place
+from ._host import Handler
 from ._identity import is_allowed
-from ._mux import Stream
+from ._mux import QUEUED_BYTES, Stream
+from ._places import Place
 from ._requests import RequestStream
 from ._slots import Slot
 from ._threads import WorkThread
@@ -61,12 +64,15 @@ class Incoming:
         fields, self._message = wire.read_fields(request, wire.REQUEST_HEAD.size)
         time_left = time_left_ms / 1000
         deadline = monotonic() + time_left - min(time_left * _MARGIN_SHARE, _MARGIN_MAX) if time_left else None
+        self.expires_at = deadline or inf
         self._session = session
         self._reader = reader
         self._context = Context(*wire.read_metadata(fields), deadline)
         self._handler = session.host.handlers.get(method_id)
         self._stage = _Stage.WAITING
         self._slot: Slot | None = None
+        self._entry: Entry | None = None  # Its place in a batch, if it has started without a task.
+        self._response = b""  # The result of `_entry`, once it is encoded.
         self._task: asyncio.Task[Any] | None = None
         self._status: Status | None = None  # Why the call was refused or cancelled.
         session.count_unanswered(1)
@@ -82,6 +88,8 @@ class Incoming:
         if self._status or self._stage is _Stage.ENDED:
             return
         self._status = status
+        if self._entry:
+            self._entry.queue.cancel(self._entry, self._slot.keep() if self._slot else lambda: None)
         if not self._context._runs_to_end:
             if self._task:
                 self._task.cancel()
@@ -90,6 +98,42 @@ class Incoming:
             self._slot.detach()
         if self._reader:
             self._reader.stream.drop()
+
+    def try_join_batch(self) -> asyncio.Future[object] | None:
+        """Starts a call on a lane without a task, if its handler is batched, and nothing delays or refuses it.
+
+        Once the result is done, `try_respond` or else `serve_lane` completes the call.
+        """
+        handler = self._handler
+        if not handler or not handler.submit or handler.method.no_cancel:
+            return None
+        if handler.pool and not handler.pool.has_free_slot():
+            return None
+        try:
+            self._check(is_streaming=False)
+            self._entry = handler.submit(*self._decode(handler.method, self._message))
+        except Exception:  # noqa: BLE001 - `serve_lane` meets the same failure, and reports it.
+            return None
+        self._stage = _Stage.RUNNING
+        self._slot = handler.pool.request(self._session) if handler.pool else None
+        return self._entry.outcome
+
+    def try_respond(self, lane: Stream, outcome: asyncio.Future[object]) -> bool:
+        """Sends the result from a batch, if it is a value that the lane can take at once."""
+        assert self._handler
+        if outcome.cancelled() or outcome.exception() or len(lane.outbox) > QUEUED_BYTES:
+            return False
+        method = self._handler.method
+        try:
+            self._response = self._encode(method, method.response, outcome.result())
+        except Exception:  # noqa: BLE001 - `serve_lane` meets the same failure, and reports it.
+            return False
+        if len(self._response) > wire.PART_BYTES:
+            return False
+        self._end()
+        self._session.report_load(lane)
+        lane.write(frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(self._id, Status.OK) + wire.NO_FIELDS + self._response))
+        return True
 
     async def serve_lane(self, lane: Stream, free_id: Callable[[], object]) -> None:
         """Responds on the lane, or on a new stream if the response is large."""
@@ -128,8 +172,6 @@ class Incoming:
 
     async def _respond(self, is_streaming: bool) -> tuple[bytes, bytes]:
         """Runs the handler. Returns the head and the message of the response, whatever happens."""
-        left = self._context.time_left()
-        timer = None if left is None else self._session.mux.loop.call_later(left, self.cancel, Status.DEADLINE_EXCEEDED)
         self._task = asyncio.current_task()
         CURRENT.set(self._context)
         fields = wire.NO_FIELDS
@@ -154,8 +196,6 @@ class Incoming:
             message = b""
             if not self._status or (self._context._runs_to_end and isinstance(error, Exception)):
                 log.exception("the handler of %s failed", self._handler and self._handler.method.name)
-        if timer:
-            timer.cancel()
         if self._stage is _Stage.WAITING:
             status = _BEFORE_START.get(status, status)
         self._end()
@@ -176,7 +216,7 @@ class Incoming:
         if not self._handler:
             raise _Failed(Status.UNKNOWN_METHOD)
         method = self._handler.method
-        if not is_allowed(self._session.mux.peer_names, method.allow):
+        if method.allow and not is_allowed(self._session.mux.peer_names, method.allow):
             raise _Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
         if is_streaming != (method.streams_responses or method.requests is not None):
             raise _Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
@@ -185,7 +225,12 @@ class Incoming:
     async def _run(self, handler: Handler) -> bytes:
         """Waits for the request and a slot, and returns the message of a successful response."""
         method = handler.method
-        arguments = await self._arguments(method)
+        if self._entry:
+            return self._response or self._encode(method, method.response, self._entry.outcome.result())
+        if self._reader:
+            arguments = await self._read_arguments(method, self._reader)
+        else:
+            arguments = self._decode(method, self._message)
         if pool := handler.pool or (handler.threads if handler.place is Place.THREAD else None):
             self._slot = pool.request(self._session)
             if self._slot.turn:
@@ -223,18 +268,26 @@ class Incoming:
             self._slot.end_call()
             self._slot = None
 
-    async def _arguments(self, method: Method[Any]) -> list[object]:
+    def _decode(self, method: Method[Any], message: bytes) -> list[object]:
+        if len(message) > self._session.config.max_message_size:
+            raise _Failed(Status.REQUEST_TOO_LARGE)
         try:
-            kind, message = await self._reader.read(wire.MESSAGE) if self._reader else (wire.MESSAGE, self._message)
-            if kind == wire.TOO_LARGE or len(message) > self._session.config.max_message_size:
-                raise _Failed(Status.REQUEST_TOO_LARGE)
-            arguments = list(method.decode(method.arguments, message))
+            return list(method.decode(method.arguments, message))
         except RpcError as error:
             raise _Failed(Status.MALFORMED, error.message) from None
-        if self._reader and method.requests:
+
+    async def _read_arguments(self, method: Method[Any], reader: Reader) -> list[object]:
+        try:
+            kind, message = await reader.read(wire.MESSAGE)
+        except RpcError as error:
+            raise _Failed(Status.MALFORMED, error.message) from None
+        if kind == wire.TOO_LARGE:
+            raise _Failed(Status.REQUEST_TOO_LARGE)
+        arguments = self._decode(method, message)
+        if method.requests:
             # The caller may send its first request only after the start.
             on_blocking_read = self._start if method.streams_responses else lambda: None
-            arguments.append(RequestStream(method, self._reader, on_blocking_read))
+            arguments.append(RequestStream(method, reader, on_blocking_read))
         return arguments
 
     async def _send_from_thread(self, method: Method[Any], items: Iterable[object], thread: WorkThread) -> bytes:

@@ -17,7 +17,7 @@ from ._qmux import OF_SERVER, RECORD_BYTES, UNIDIRECTIONAL, Parameters, read_var
 from ._signal import Signal
 
 _WINDOW = 1 << 20
-_QUEUED_BYTES = 256 << 10
+QUEUED_BYTES = 256 << 10
 _BATCH_BYTES = 64 << 10
 _FRAME_DATA_BYTES = RECORD_BYTES - 32
 # The connection has no window of its own, so that unread streams cannot block the others.
@@ -73,7 +73,7 @@ class Stream:
             self.is_ending = is_last
             self.mux.schedule(self)
 
-    async def drain(self, bytes_max: int = _QUEUED_BYTES) -> bool:
+    async def drain(self, bytes_max: int = QUEUED_BYTES) -> bool:
         """Waits until at most `bytes_max` bytes are unsent. Returns whether the stream can still deliver data."""
         while len(self.outbox) > bytes_max:
             self.writable.clear()

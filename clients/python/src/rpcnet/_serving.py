@@ -4,6 +4,8 @@ import asyncio
 import logging
 from collections.abc import Callable, Coroutine
 from functools import partial
+from math import inf
+from time import monotonic
 
 from . import _frames as wire
 from ._config import DEFAULT_MAX_CALLS, Config
@@ -15,7 +17,7 @@ from ._incoming import Incoming
 from ._lending import Lending
 from ._mux import Mux, Stream
 from ._qmux import UNIDIRECTIONAL
-from ._signal import Signal
+from ._signal import Alarm, Signal
 
 log = logging.getLogger("rpcnet")
 # How long requests are accepted after a go-away, because they may have been on their way.
@@ -26,13 +28,13 @@ _CALLS_PER_SLOT = 4
 
 
 class Session:
-    """Serves the server's streams. Calls `on_change` when a call ends, and when the server makes no more."""
+    """Serves the server's streams. Calls `on_change` when the last call ends, and when the server makes no more."""
 
     def __init__(self, host: Host, mux: Mux, config: Config, on_change: Callable[[], None]) -> None:
         self.host = host
         self.mux = mux
         self.config = config
-        self.calls: dict[Incoming, asyncio.Task[None]] = {}
+        self.calls: set[Incoming] = set()
         self.calls_max = config.max_calls
         self.unanswered = 0
         self.response_bytes_max = 0
@@ -40,11 +42,15 @@ class Session:
         self.is_peer_done = False
         self._on_change = on_change
         self._changed = Signal()
+        # All calls share one timer.
+        self._alarm = Alarm(self._expire)
         self._lanes = 0
+        self._sending_lanes: set[Stream] = set()
         self._wants_load = False
         self._control: Stream | None = None
         self._has_gone_away = False
         mux.on_close.append(lambda _: self.stop())
+        mux.on_close.append(lambda _: self._alarm.cancel())
 
     def go_away(self, timeout: float | None) -> None:
         """Tells the server once to make no more calls. Its calls in flight have `timeout` to finish."""
@@ -91,6 +97,7 @@ class Session:
             await self._serve_lane(reader)
         elif kind in (wire.CALL, wire.STREAMING) and is_permitted:
             call = Incoming(self, (await reader.read(wire.REQUEST))[1], reader)
+            self._add(call)
             await self._spawn(call, call.serve_stream(reader.stream, kind == wire.STREAMING))
         else:
             raise Violation("unexpected stream")
@@ -112,7 +119,8 @@ class Session:
             if lending:
                 lending.end()
         self.is_peer_done = True
-        self._notify()
+        self._changed.set()
+        self._on_change()
 
     def _greet(self, control: Stream, hello: bytes) -> Lending | None:
         """Answers the server's hello, and lends slots to the server if it borrows them."""
@@ -141,7 +149,7 @@ class Session:
                         raise Violation("invalid call id")
                     call = Incoming(self, result[1])
                     calls[id] = call
-                    self._spawn(call, call.serve_lane(reader.stream, partial(calls.pop, id)))
+                    self._start_on_lane(call, reader.stream, partial(calls.pop, id))
                 elif id in calls:
                     calls[id].cancel(Status.CANCELLED)
             await self._changed.until(lambda: not calls or self.mux.error)
@@ -150,17 +158,56 @@ class Session:
             for call in calls.values():
                 call.cancel(Status.CANCELLED)
 
+    def _start_on_lane(self, call: Incoming, lane: Stream, free_id: Callable[[], object]) -> None:
+        def complete(outcome: asyncio.Future[object]) -> None:
+            if call.try_respond(lane, outcome):
+                free_id()
+                self._forget_when_sent(call, lane)
+            else:
+                self._spawn(call, call.serve_lane(lane, free_id))
+
+        self._add(call)
+        if outcome := call.try_join_batch():
+            outcome.add_done_callback(complete)
+        else:
+            self._spawn(call, call.serve_lane(lane, free_id))
+
+    def _forget_when_sent(self, call: Incoming, lane: Stream) -> None:
+        """The connection may close after its last call, so one call stays until the lane's responses have left."""
+
+        async def drain() -> None:
+            await lane.drain(0)
+            self._sending_lanes.remove(lane)
+
+        if lane in self._sending_lanes:
+            self._forget(call)
+        else:
+            self._sending_lanes.add(lane)
+            self._spawn(call, drain())
+
+    def _add(self, call: Incoming) -> None:
+        self.calls.add(call)
+        self._alarm.ring_by(call.expires_at)
+
+    def _expire(self) -> None:
+        now = monotonic()
+        for call in self.calls:
+            if call.expires_at <= now:
+                call.cancel(Status.DEADLINE_EXCEEDED)
+        self._alarm.ring_by(min((call.expires_at for call in self.calls if call.expires_at > now), default=inf))
+
     def _spawn(self, call: Incoming, serving: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        def on_done(task: asyncio.Task[None]) -> None:
+            self.host.tasks.discard(task)
+            self._forget(call)
+
         task = self.mux.loop.create_task(serving)
-        self.calls[call] = task
         self.host.tasks.add(task)
-        task.add_done_callback(lambda _: self._forget(call))
+        task.add_done_callback(on_done)
         return task
 
     def _forget(self, call: Incoming) -> None:
-        self.host.tasks.discard(self.calls.pop(call))
-        self._notify()
-
-    def _notify(self) -> None:
+        self.calls.remove(call)
         self._changed.set()
-        self._on_change()
+        if not self.calls:
+            self._on_change()

@@ -20,6 +20,9 @@ class Pool:
         self._borrowers: dict[Hashable, Callable[[], None]] = {}
         self._check_timer: asyncio.TimerHandle | None = None
 
+    def has_free_slot(self) -> bool:
+        return self._used < self.size
+
     def request(self, holder: Hashable) -> "Slot":
         """Returns the slot for a call of a connection. If it has a `turn`, the call must wait for that."""
         slot = Slot(self, holder)

@@ -8,10 +8,6 @@ from enum import Enum, auto
 from functools import partial
 from typing import Any
 
-from ._call import Method
-from ._slots import Pool
-
-_THREADS_MAX = 64
 _ASYNCHRONOUS_TYPE = re.compile(r"\b(Awaitable|Coroutine|CoroutineType|Async(Iter|Gener)\w+|ResponseStream)\b")
 _BLOCKING_TYPE = re.compile(r"([\w.]+\.)?(Iterator|Iterable|Generator|Sequence|list)\b")
 # Names in the code of a function that needs a running loop. The second ones are also common outside asyncio.
@@ -24,17 +20,6 @@ class Place(Enum):
 
     LOOP = auto()
     THREAD = auto()
-
-
-class Handler:
-    """The function of a method, with its place and its slots."""
-
-    def __init__(self, method: Method[Any], function: Callable[..., Any]) -> None:
-        self.method = method
-        self.function = function
-        self.place = place_of(function, method.streams_responses)
-        self.pool: Pool | None = None
-        self.threads = Pool(_THREADS_MAX)  # Limits a plain function without a `pool`. It is never lent.
 
 
 def place_of(function: Callable[..., Any], streams_responses: bool = False) -> Place:
