@@ -110,5 +110,10 @@ spec:
       pods:
         metric: { name: rpcnet_server_calls }
         target: { type: AverageValue, averageValue: "50" }
+    # For workers with slots, whose surplus calls wait at the directors. Set the target to about 75% of a worker's slots.
+    - type: External
+      external:
+        metric: { name: rpcnet_slot_demand }
+        target: { type: AverageValue, averageValue: "6" }
   behavior:
     scaleDown: { stabilizationWindowSeconds: 300 }

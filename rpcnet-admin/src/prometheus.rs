@@ -102,6 +102,12 @@ pub(crate) fn calls(text: &str) -> BTreeMap<(Side, String), Calls> {
     methods
 }
 
+/// Returns the sum of all series with this name.
+pub(crate) fn total(text: &str, name: &str) -> f64 {
+    let series = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(['{', ' ']));
+    series.filter_map(|rest| rest.rsplit(' ').next()?.parse::<f64>().ok()).fold(0.0, |sum, value| sum + value)
+}
+
 fn is_failure(labels: &str) -> bool {
     !matches!(label(labels, "error_type"), None | Some("CANCELLED"))
         && matches!(label(labels, "error_class"), None | Some("UNAVAILABLE" | "INTERNAL"))

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use rpcnet::{ConnectionLoad, MethodKind, PeerIdentity, ServerMonitor, ServiceDescriptor};
 use serde_json::{Value, json};
 
-use crate::{admin::State, history::Series};
+use crate::{admin::State, history::Series, prometheus::total};
 
 /// Returns the components that are not ready, with the reasons.
 pub(crate) fn reasons_not_ready(state: &State) -> Vec<(String, String)> {
@@ -20,7 +20,19 @@ pub(crate) fn status(state: &State) -> Value {
         "reasons": reasons.iter().map(|(name, reason)| json!({ "component": name, "reason": reason })).collect::<Vec<_>>(),
         "has_metrics": state.metrics.is_some(),
         "servers": state.servers.iter().map(server).collect::<Vec<_>>(),
+        "queue": state.metrics.as_ref().map(|metrics| queue(&metrics.render())),
         "cluster": cluster(state),
+    })
+}
+
+/// Returns the waiting calls of this process's clients, and the slots of their servers.
+fn queue(metrics: &str) -> Value {
+    json!({
+        "calls": total(metrics, "rpcnet_client_queued_calls") as u64,
+        "waited_calls": total(metrics, "rpcnet_client_queue_duration_seconds_count") as u64,
+        "waited_seconds": total(metrics, "rpcnet_client_queue_duration_seconds_sum"),
+        "slots": total(metrics, "rpcnet_client_slots") as u64,
+        "used_slots": total(metrics, "rpcnet_client_used_slots") as u64,
     })
 }
 
@@ -50,6 +62,8 @@ fn server(server: &ServerMonitor) -> Value {
         "draining": load.draining,
         "calls": load.calls_in_flight,
         "max_calls": load.max_calls,
+        "slots": load.slots,
+        "used_slots": load.used_slots,
         "connections": load.connections,
         "max_connections": load.max_connections,
         "streams": load.streaming_calls,

@@ -98,6 +98,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     let server = Server::builder(server_config.build()?)
         .interceptor(CallMetrics::server())
         .service(GreetingServer::new(MyGreeting))
+        .slots(1, ["Greeting.watch"])
         .reflection()
         .enable_cluster(config)
         .start()
@@ -124,6 +125,8 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     client.erase().await.expect_err("not allowed");
     let mut endless = client.watch().await?;
     endless.next().await.ok_or("no item")??;
+    let impatient = client.with_timeout(std::time::Duration::from_millis(10));
+    assert!(impatient.watch().await.is_err(), "the only slot is in use");
     let attempts = connection.with_attempt_interceptor(CallMetrics::attempts());
     GreetingClient::new(attempts).greet("Ada".into()).await?;
 
@@ -144,6 +147,9 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
         ["rpc_server_call_duration_seconds_count", r#"rpc_status_code="APPLICATION""#, r#"error_class="INVALID""#],
         ["rpc_client_call_duration_seconds_count", r#""Greeting.greet""#, r#"error_class="INVALID""#],
         ["rpc_client_call_duration_seconds_count", r#""Greeting.erase""#, r#"server_address="127.0.0.1""#],
+        ["rpcnet_client_queue_duration_seconds_count", r#""Greeting.watch""#, "} "],
+        ["rpcnet_client_queued_calls", r#""Greeting.watch""#, "} 0"],
+        ["rpcnet_server_used_slots", "server_port", "} 1"],
         ["rpcnet_server_method_refusals_total", r#""Greeting.erase""#, "} 1"],
         ["rpcnet_server_first_item_duration_seconds_count", r#""Greeting.watch""#, "} 1"],
         ["rpcnet_client_first_item_duration_seconds_count", r#""Greeting.watch""#, "} 1"],
@@ -158,6 +164,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     let status = get(&admin, "/status").await?;
     assert!(status.contains(r#""name":"Greeting.greet""#) && status.contains(r#""state":"alive""#), "{status}");
     assert!(status.contains(r#""name":"client""#), "{status}");
+    assert_eq!(status.matches(r#""used_slots":1"#).count(), 2, "of the server and of the clients: {status}");
     let tool = ClusterMembership::new(ClusterConfig::builder().with_node_id("tool").build()?).await?;
     tool.join([node.to_seed()]).await?;
     node.wait_until(|view| view.member_count() == 3).await?;

@@ -20,7 +20,10 @@ pub use crate::{
     input_file::{read_bytes, read_text, secret_file_name, text_of},
     limits::RateLimiter,
     log_limit::LogLimit,
-    session::calling::{CallPermit, Connection, Health, LoadListener, ResponseFuture, StreamPermit, silent_error},
+    session::calling::{
+        CallPermit, CallQueue, Connection, Health, Line, LoadListener, Need, Place, ResponseFuture, Room, StreamPermit,
+        Supplier, silent_error,
+    },
     sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     target::split_host_and_port,
 };

@@ -82,6 +82,7 @@ pub mod runtime;
 mod server;
 mod service;
 mod session;
+mod slots;
 mod sys;
 mod target;
 
@@ -237,6 +238,7 @@ pub use rpcnet_macros::service;
 pub use server::WebSocketService;
 pub use server::{ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome};
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
+pub use slots::Slot;
 pub use target::{Carrier, Target};
 
 /// Functions that create and combine streams, such as `stream::iter` and `stream::unfold`. Re-exported from `futures`.

@@ -60,7 +60,21 @@ function meter(used, limit, warns = true) {
   return element("div", { class: "meter" }, bar);
 }
 
-function showTiles({ servers }) {
+function slotTiles(servers, queue) {
+  const slots = (label, used, all) => tile(label, format.count(used), "", meter(used, all, false), `of ${format.count(all)}`);
+  const own = name => sum(servers.map(server => server[name] ?? 0));
+  const tiles = [];
+  if (own("slots")) tiles.push(slots("Used slots", own("used_slots"), own("slots")));
+  if (queue?.slots || queue?.calls) {
+    const added = name => queue[name] - (data.earlierQueue?.[name] ?? 0);
+    const [wait, unit] = format.seconds(added("waited_calls") ? added("waited_seconds") / added("waited_calls") : null).split(" ");
+    tiles.push(slots("Used slots of workers", queue.used_slots, queue.slots),
+      tile("Queue", format.count(queue.calls), "", null, "waiting calls"), tile("Waiting time", wait, unit, null, "mean of the calls that waited"));
+  }
+  return tiles;
+}
+
+function showTiles({ servers, queue }) {
   const all = seriesOf("");
   const now = recent(all);
   const spark = (values, kind) => sparkline(values, kind, 200, 30, POINTS);
@@ -78,7 +92,7 @@ function showTiles({ servers }) {
       tile(label, show(total(name)), "", meter(total(name), total("max_" + name)), `of ${show(total("max_" + name))}`);
     tiles.push(used("Connections", "connections", format.count), used("Memory for messages", "memory", format.bytes));
   }
-  byId("tiles").replaceChildren(...tiles);
+  byId("tiles").replaceChildren(...tiles, ...slotTiles(servers, queue));
 }
 
 function showCharts() {
@@ -198,7 +212,7 @@ async function update() {
   }
   setTimeout(update, INTERVAL_MS);
   if (loaded) {
-    data = { status: loaded[0], history: loaded[1] };
+    data = { status: loaded[0], history: loaded[1], earlierQueue: data?.status.queue };
     show();
   }
 }

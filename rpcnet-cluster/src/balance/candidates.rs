@@ -146,6 +146,11 @@ impl Candidates {
         worker.health(request.now) <= self.pool_health.accepted() && !request.avoids(worker)
     }
 
+    /// Returns whether a pick could probe a worker whose breaker is open.
+    pub(crate) fn has_probe_due(&self) -> bool {
+        self.pool_health.has_probe_due(BreakerState::ProbeDue)
+    }
+
     pub(crate) fn pool(&self) -> &PoolState {
         &self.pool
     }

@@ -34,9 +34,13 @@ impl TriedWorkers {
         self.count += 1;
     }
 
+    pub(crate) fn keys(&self) -> &[u64] {
+        &self.keys[..self.count.min(Self::MAX)]
+    }
+
     /// Returns whether the list contains this worker.
     pub fn contains(&self, worker: &Worker) -> bool {
-        let keys = &self.keys[..self.count.min(Self::MAX)];
+        let keys = self.keys();
         // Checks for an empty list first, so that first attempts need not read the worker's key.
         !keys.is_empty() && keys.contains(&worker.key())
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rpcnet::{
-    __channel::{Response, StreamingCall},
+    __channel::{Response, Room, StreamingCall},
     ErrorClass, ErrorKind, RpcError,
 };
 use tokio::time::Instant;
@@ -32,8 +32,8 @@ pub(super) struct Attempts<'a> {
     /// Whether the call is safe to retry even if its handler may already have run.
     pub(super) may_repeat: bool,
     pub(super) state: RetryState,
-    /// The worker for the next attempt, if the balancer should not pick one.
-    pub(super) next: Option<Picked>,
+    /// The worker for the next attempt, if the call has reserved room at one.
+    pub(super) next: Option<(Picked, Room)>,
     /// The last time read from the clock, as a [`Time`] for load balancing and as an [`Instant`].
     pub(super) now: Time,
     pub(super) instant: Instant,

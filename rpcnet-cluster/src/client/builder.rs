@@ -59,7 +59,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
 
     /// Sets how workers are chosen: a [`LoadBalancingStrategy`] or a custom [`Balancer`] (default:
     /// [`LoadBalancingStrategy::PeakEwma`], or [`LoadBalancingStrategy::ZoneAware`] if there is a
-    /// [zone](Self::with_zone)).
+    /// [zone](Self::with_zone)). The strategy of a [`WorkerRegistry`](crate::WorkerRegistry) replaces the default.
     pub fn with_strategy(mut self, balancer: impl Balancer + 'static) -> Self {
         self.balancer = Some(Arc::new(balancer));
         self
@@ -151,6 +151,8 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     pub fn start(mut self) -> ClusterClient {
         if let Some(balancer) = self.balancer {
             self.settings.balancer = balancer;
+        } else if let Some(strategy) = self.source.chosen_strategy() {
+            self.settings.balancer = Arc::new(strategy);
         } else if self.settings.candidates.local_zone.is_some() {
             self.settings.balancer = Arc::new(LoadBalancingStrategy::ZoneAware);
         }

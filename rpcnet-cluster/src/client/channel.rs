@@ -5,20 +5,19 @@ use std::{fmt, sync::Arc, time::Duration};
 use bytes::Bytes;
 use rpcnet::{
     __channel::{
-        Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
+        Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Room, Sealed, StreamingCall, UnaryCall, Verdict,
     },
     ErrorKind, Executed, RpcError,
 };
 
 use super::{
     attempts::Attempts,
-    connection::WorkerConnection,
     shared::{Handle, Shared},
-    worker_group::{Group, Picked},
+    worker_group::{Group, Picked, Snapshot},
 };
 use crate::{
     Filter, FilterError,
-    balance::{Balancer, Hedging, LoadBalancingStrategy, affinity_key},
+    balance::{Balancer, Hedging, LoadBalancingStrategy, PickRequest, affinity_key},
     membership::Time,
 };
 
@@ -176,43 +175,21 @@ impl ClusterChannel {
         self.inner.group.as_ref().map_err(unusable)
     }
 
-    /// Picks a worker that the call has not tried yet.
-    pub(super) fn pick(&self, attempts: &mut Attempts<'_>) -> Option<Picked> {
-        if let Some(next) = attempts.next.take() {
-            return Some(next);
+    /// Returns the worker at which the call has reserved room, or picks one that it has not tried yet.
+    pub(super) fn pick(&self, attempts: &mut Attempts<'_>) -> Option<(Picked, Option<Room>)> {
+        if let Some((next, room)) = attempts.next.take() {
+            return Some((next, Some(room)));
         }
         let snapshot = attempts.group.snapshot();
-        let mut request = attempts.request(&snapshot);
+        Some((self.pick_from(&snapshot, attempts.request(&snapshot))?, None))
+    }
+
+    #[inline]
+    pub(super) fn pick_from(&self, snapshot: &Snapshot, mut request: PickRequest<'_>) -> Option<Picked> {
         if let Some(key) = self.inner.key {
             request = request.with_affinity_key(key);
         }
         snapshot.pick(&*self.inner.balancer, &request)
-    }
-
-    /// Returns whether there is another eligible worker that the call has not tried yet, and whose connection is
-    /// `suitable`.
-    pub(super) fn has_other(
-        &self,
-        picked: &Picked,
-        attempts: &Attempts<'_>,
-        suitable: impl Fn(&WorkerConnection) -> bool,
-    ) -> bool {
-        let snapshot = attempts.group.snapshot();
-        let request = attempts.request(&snapshot);
-        snapshot.others(picked, &request, suitable).next().is_some()
-    }
-
-    /// Like [`Self::has_other`], but returns the worker with the fewest calls from this client.
-    pub(super) fn least_busy_other(
-        &self,
-        picked: &Picked,
-        attempts: &Attempts<'_>,
-        suitable: impl Fn(&WorkerConnection) -> bool,
-    ) -> Option<Picked> {
-        let snapshot = attempts.group.snapshot();
-        let request = attempts.request(&snapshot);
-        let others = snapshot.others(picked, &request, suitable);
-        others.min_by_key(|other| other.worker.in_flight()).map(Arc::clone)
     }
 
     pub(super) fn wait_for_ready(&self) -> bool {

@@ -106,9 +106,14 @@ impl ConnectionManager {
                 }
                 () = shared.outdated.notified() => {}
                 () = shared.closing() => return self.close().await,
-                _ = outlier_check.tick() => { self.check_for_ejections(); continue; }
+                _ = outlier_check.tick() => {
+                    self.check_for_ejections();
+                    shared.update_lines();
+                    continue;
+                }
             }
             self.update_groups();
+            shared.update_lines();
             self.report_events();
         }
     }
@@ -210,7 +215,7 @@ impl ConnectionManager {
     fn has_substitute(&self, id: &NodeId) -> bool {
         let Ok(index) = self.workers.binary_search_by(|worker| worker.id().cmp(id)) else { return false };
         let groups = self.shared.groups();
-        let mut groups = groups.values().filter(|group| group.filter.matches(self.workers[index].tags()));
+        let mut groups = groups.values().filter(|group| group.filter.matches_worker(&self.workers[index]));
         groups.any(|group| group.snapshot().workers().iter().any(|other| other.id() != id))
     }
 
@@ -264,7 +269,7 @@ impl ConnectionManager {
     /// Returns the workers of a group, including unconnected ones.
     fn members(&self, group: &Group) -> Vec<Worker> {
         let mut members: Vec<_> =
-            self.workers.iter().filter(|worker| group.filter.matches(worker.tags())).cloned().collect();
+            self.workers.iter().filter(|worker| group.filter.matches_worker(worker)).cloned().collect();
         if let Some(subset) = &self.shared.settings.candidates.subset {
             subset.apply(&mut members);
         }

@@ -5,8 +5,8 @@ use std::{pin::pin, time::Duration};
 
 use futures::future::{Either, select};
 use rpcnet::{
-    __channel::{Encode, Response, ResponseFuture, UnaryCall},
-    Executed, RpcError,
+    __channel::{Encode, Need, Response, ResponseFuture, Room, UnaryCall},
+    ErrorKind, Executed, RpcError,
 };
 use tokio::time::{Instant, timeout};
 
@@ -58,8 +58,9 @@ pub(super) async fn call<'a>(
         let is_overdue = health.is_overdue();
         let mut replacement = attempts.group.snapshot().replacement_of(first).filter(|_| is_overdue);
         attempts.refresh_clock();
+        let mut found_busy_worker = false;
         while attempts.has_attempts_left()
-            && let Some(second) = channel.pick(attempts).or_else(|| replacement.take())
+            && let Some((second, room)) = channel.pick(attempts).or_else(|| Some((replacement.take()?, None)))
         {
             // Leaving an overdue worker adds no load to the others, and so needs no permit.
             let permit = match hedge {
@@ -72,7 +73,7 @@ pub(super) async fn call<'a>(
             };
             let refund = || permit.map(|(hedging, permit)| hedging.refund(permit));
             // The first response may arrive while the second attempt's interceptors wait, for example for a token.
-            let begun = match unless_ready(begin(attempts, call, request, &second), &mut sent).await {
+            let begun = match unless_ready(begin(attempts, call, request, &second, room), &mut sent).await {
                 Ok(Ok((other, other_sent))) => (&second, other, other_sent),
                 Err(answer) => {
                     refund();
@@ -80,6 +81,7 @@ pub(super) async fn call<'a>(
                 }
                 Ok(Err(reason)) => {
                     refund();
+                    found_busy_worker |= reason.kind() == ErrorKind::Overloaded;
                     attempts.skip(&second, reason);
                     if !attempts.state.tried().contains(&first.worker) {
                         // The list of skipped workers was full, so the first attempt's worker was dropped from it and
@@ -94,6 +96,15 @@ pub(super) async fn call<'a>(
         }
         // Other workers may have capacity later, while the first attempt is still in progress.
         attempts.state.reset_skipped_except(&first.worker);
+        if is_overdue && found_busy_worker {
+            // While other calls wait, only a call in their line gets room.
+            let waited = unless_ready(channel.wait_in_line(attempts, &Need::unary(call)), &mut sent).await;
+            match waited {
+                Err(answer) => return (None, attempt.finish(answer, IDEMPOTENT)),
+                Ok(_) if attempts.next.is_some() => continue,
+                Ok(_) => {}
+            }
+        }
         let answer = match is_overdue {
             true => timeout(OVERDUE_CHECK_INTERVAL, &mut sent).await.ok(),
             false => sent.unless_late_with_timer(health, hedge.map(|(hedging, timer)| timer.next(hedging))).await,
@@ -143,17 +154,22 @@ async fn begin<'a, 'p>(
     call: &'p UnaryCall,
     request: &mut (impl Encode + Send),
     picked: &'p Picked,
+    room: Option<Room>,
 ) -> Result<(Attempt<'p>, ResponseFuture<'p>), RpcError>
 where
     'a: 'p,
 {
     let connection = &picked.connection;
     let refusal = || connection.rejection().unwrap_or_else(|| super::at_capacity(picked.worker.id()));
-    let permit = connection.try_acquire().ok_or_else(refusal)?;
+    let mut room = room.or_else(|| connection.try_room(&Need::unary(call))).ok_or_else(refusal)?;
+    let permit = room.take_permit(connection).ok_or_else(refusal)?;
     let attempt = attempts.begin(picked, true);
     call.timeline().end_attempt();
     match connection.send(permit, call, request, attempts.instant, None).await {
-        Ok(sent) => Ok((attempt, sent)),
+        Ok(mut sent) => {
+            room.keep_for(&mut sent);
+            Ok((attempt, sent))
+        }
         Err(error) => {
             attempts.withdraw(attempt);
             Err(error)

@@ -1,6 +1,7 @@
 //! The cluster client: calls to the workers of a cluster, with load balancing and retries.
 
 mod attempts;
+mod broadcast;
 mod builder;
 mod channel;
 mod connection;
@@ -11,6 +12,7 @@ mod hedging_by_method;
 mod loader;
 mod missing_methods;
 mod observer;
+mod queue;
 mod resilience;
 mod retry_policy;
 mod retry_state;
@@ -108,8 +110,9 @@ use shared::{Handle, Shared};
 ///
 /// If no worker is connected, a call waits for the first connection attempt and fails with [`ErrorKind::NoWorker`] if
 /// that fails. It keeps waiting if [`wait_for_ready`](rpcnet::ClientConfigBuilder::with_wait_for_ready) is enabled,
-/// unless the call was already sent to a worker and failed. If all workers are at their concurrency limit, the call
-/// waits for a permit.
+/// unless the call was already sent to a worker and failed. If no worker has a free
+/// [slot](rpcnet::ServerBuilder::slots), or all are at their limit of calls per connection, the call waits in the
+/// client's queue for the first one that has room.
 ///
 /// # Streams
 ///

@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use rpcnet::ClientConfig;
+use rpcnet::{__channel::CallQueue, ClientConfig};
 use tokio::{
     sync::{Notify, Semaphore},
     task::AbortHandle,
@@ -35,6 +35,7 @@ pub(super) struct Shared {
     /// The hedging state of each method, or `None` if hedging is disabled.
     pub(super) hedging: Option<HedgingByMethod>,
     pub(super) clock: Clock,
+    pub(super) queue: CallQueue,
     /// All workers, as last reported by the source.
     pub(super) workers: ArcSwap<Vec<Worker>>,
     pub(super) source: Arc<SourceStatus>,
@@ -57,6 +58,10 @@ pub(super) struct Clock {
 }
 
 impl Clock {
+    pub(super) fn now(self) -> Time {
+        self.time(Instant::now())
+    }
+
     pub(super) fn time(self, at: Instant) -> Time {
         Time::from_elapsed(at.saturating_duration_since(self.started))
     }
@@ -66,6 +71,7 @@ impl Shared {
     pub(super) fn new(config: ClientConfig, settings: Settings) -> Self {
         Self {
             hedging: settings.hedging.then(|| HedgingByMethod::new(settings.hedge_share)),
+            queue: CallQueue::of(&config),
             config,
             settings,
             clock: Clock { started: Instant::now() },
@@ -81,7 +87,7 @@ impl Shared {
 
     /// Returns the current time for load balancing.
     pub(super) fn now(&self) -> Time {
-        self.time(Instant::now())
+        self.clock.now()
     }
 
     pub(super) fn time(&self, at: Instant) -> Time {
@@ -163,6 +169,12 @@ impl Shared {
         // sees that the client is closing, and closes it.
         let _groups_lock = self.groups_lock.lock();
         self.groups.load().values().for_each(|group| group.close());
+        self.update_lines();
+    }
+
+    /// Applies the current workers and their health to the waiting calls.
+    pub(super) fn update_lines(&self) {
+        self.groups.load().values().for_each(|group| group.update_lines(self.clock));
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rpcnet::{
-    __channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict, silent_error},
+    __channel::{Need, Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict, silent_error},
     ErrorClass, ErrorKind, Executed, RpcError,
 };
 use tokio::{task::yield_now, time::Instant};
@@ -11,7 +11,6 @@ use tokio::{task::yield_now, time::Instant};
 use super::{
     attempts::Attempts,
     channel::ClusterChannel,
-    connection::WorkerConnection,
     missing_methods::MissingMethods,
     observer::{AttemptEvent, AttemptResult},
     retry_policy::{is_failure_after_start, outcome_of},
@@ -37,13 +36,14 @@ impl ClusterChannel {
             attempts.admit()?;
         }
         attempts.resume(call);
+        let bytes = first.map_or(0, <[u8]>::len);
         loop {
             if attempts.are_many() {
                 yield_now().await;
             }
-            let Some(picked) = self.pick(&mut attempts) else {
+            let Some((picked, room)) = self.pick(&mut attempts) else {
                 call.timeline().enter(Phase::Connection);
-                self.wait_for_worker(&mut attempts, call.start_deadline()).await?;
+                Box::pin(self.wait_for_worker(&mut attempts, Need::streaming(call), bytes)).await?;
                 continue;
             };
             if picked.connection.health().is_silent() {
@@ -52,18 +52,15 @@ impl ClusterChannel {
                 yield_now().await;
                 continue;
             }
-            let permit = match picked.connection.try_acquire_stream() {
-                Some(permit) => permit,
-                None => {
-                    call.timeline().enter(Phase::Permit);
-                    let wait = picked.connection.acquire_stream(call.start_deadline());
-                    let has_permit = |connection: &WorkerConnection| connection.try_acquire_stream().is_some();
-                    let waited = self.wait_for_permit(&picked, &mut attempts, wait, has_permit).await;
-                    let Some(permit) = waited.map_err(|error| picked.explain(error, call.timeline()))? else {
-                        continue;
-                    };
-                    permit
-                }
+            let permit = match room {
+                Some(room) => room.into_stream_permit(),
+                None if picked.connection.has_slots_for(call.method_id()) => None,
+                None => picked.connection.try_acquire_stream(),
+            };
+            let Some(permit) = permit else {
+                call.timeline().enter(Phase::Permit);
+                Box::pin(self.find_room(picked, &mut attempts, Need::streaming(call), &mut || bytes)).await?;
+                continue;
             };
             let watch = StreamTracker::new(handle, group, &picked, call);
             match picked.connection.start_streaming(permit, call, first).await {

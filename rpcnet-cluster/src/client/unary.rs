@@ -3,24 +3,18 @@
 //! If a call succeeds at the first attempt, this module boxes and locks nothing for it. The connection encodes the
 //! arguments, once for each attempt.
 
-use std::{pin::pin, time::Duration};
-
 use rpcnet::{
-    __channel::{Encode, Phase, Response, UnaryCall, Verdict},
+    __channel::{CallPermit, Encode, Need, Phase, Response, Room, UnaryCall, Verdict},
     ErrorKind, RpcError,
 };
-use tokio::{
-    task::yield_now,
-    time::{Instant, timeout, timeout_at},
-};
+use tokio::{task::yield_now, time::timeout_at};
 
 use super::{
     attempts::Attempts,
     channel::ClusterChannel,
-    connection::WorkerConnection,
     hedge::{self, HedgeTimer},
     retry_policy::Decision,
-    worker_group::{Availability, Picked},
+    worker_group::{Availability, Member, Picked},
 };
 
 impl ClusterChannel {
@@ -38,23 +32,18 @@ impl ClusterChannel {
             if attempts.are_many() {
                 yield_now().await;
             }
-            let Some(picked) = self.pick(&mut attempts) else {
+            let Some((picked, mut room)) = self.pick(&mut attempts) else {
                 call.timeline().enter(Phase::Connection);
-                self.wait_for_worker(&mut attempts, call.deadline()).await?;
+                let bytes = request.size();
+                Box::pin(self.wait_for_worker(&mut attempts, Need::unary(call), bytes)).await?;
                 continue;
             };
-            let permit = match picked.connection.try_acquire() {
-                Some(permit) => permit,
-                None => {
-                    call.timeline().enter(Phase::Permit);
-                    let wait = picked.connection.acquire(call.deadline());
-                    let has_permit = |connection: &WorkerConnection| connection.try_acquire().is_some();
-                    let waited = self.wait_for_permit(&picked, &mut attempts, wait, has_permit).await;
-                    let Some(permit) = waited.map_err(|error| picked.explain(error, call.timeline()))? else {
-                        continue;
-                    };
-                    permit
-                }
+            let Some(permit) = picked.permit(call, room.as_mut()) else {
+                call.timeline().enter(Phase::Permit);
+                let request = &mut request;
+                let size = &mut move || request.size();
+                Box::pin(self.find_room(picked, &mut attempts, Need::unary(call), size)).await?;
+                continue;
             };
             call.timeline().sent();
             let attempt = attempts.begin(&picked, false);
@@ -73,6 +62,9 @@ impl ClusterChannel {
                     continue;
                 }
             };
+            if let Some(room) = room {
+                room.keep_for(&mut sent);
+            }
             let began = attempts.now;
             let answer = match call.is_idempotent() {
                 true => sent.unless_late(picked.connection.health(), nudge).await,
@@ -98,65 +90,14 @@ impl ClusterChannel {
         }
     }
 
-    /// Waits for a permit of a worker that is at its concurrency limit. Returns `None` if the call should go to another
-    /// worker instead. `has_permit` returns whether a connection has a free permit.
-    pub(super) async fn wait_for_permit<T>(
+    /// Waits until a worker is available for a call that has found no worker. Its request has `bytes`.
+    pub(super) async fn wait_for_worker(
         &self,
-        picked: &Picked,
         attempts: &mut Attempts<'_>,
-        wait: impl Future<Output = Result<T, RpcError>>,
-        has_permit: impl Fn(&WorkerConnection) -> bool,
-    ) -> Result<Option<T>, RpcError> {
-        if let Some(refusal) = picked.connection.rejection() {
-            if attempts.skip(picked, refusal) {
-                // The snapshot is outdated. Yield to the task that updates it.
-                yield_now().await;
-            }
-            return Ok(None);
-        }
-        // The worker is at its concurrency limit, so try the others.
-        let is_open = |connection: &WorkerConnection| connection.is_open();
-        if self.has_other(picked, attempts, is_open) {
-            if !attempts.skip(picked, super::at_capacity(picked.worker.id())) {
-                return Ok(None);
-            }
-            // The list of skipped workers was full, so the balancer could pick the same ones again and again. Use any
-            // worker that has a free permit instead. If there is none, wait for this one.
-            attempts.next = self.least_busy_other(picked, attempts, &has_permit);
-            if attempts.next.is_some() {
-                return Ok(None);
-            }
-        }
-        let (mut wait, mut interval) = (pin!(wait), PERMIT_CHECK_INTERVAL);
-        let waited = loop {
-            if let Ok(waited) = timeout(interval, &mut wait).await {
-                break waited;
-            }
-            // A skipped worker may have a free permit by now. Otherwise, the call continues to wait, and keeps its
-            // place in the queue of this worker.
-            attempts.reset_skipped();
-            if self.has_other(picked, attempts, &has_permit) {
-                return Ok(None);
-            }
-            interval = (2 * interval).min(PERMIT_CHECK_INTERVAL_MAX);
-        };
-        match waited {
-            Ok(permit) => {
-                attempts.refresh_clock();
-                Ok(Some(permit))
-            }
-            Err(error) if error.kind() == ErrorKind::DeadlineExceeded => {
-                Err(attempts.state.named(error, &picked.worker))
-            }
-            Err(error) => {
-                attempts.skip(picked, error);
-                Ok(None)
-            }
-        }
-    }
-
-    /// Waits until a worker is available for a call that has found no worker.
-    pub(super) async fn wait_for_worker(&self, attempts: &mut Attempts<'_>, deadline: Instant) -> Result<(), RpcError> {
+        need: Need,
+        bytes: usize,
+    ) -> Result<(), RpcError> {
+        let mut place = None;
         let group = attempts.group;
         let mut changes = group.changes();
         loop {
@@ -186,7 +127,11 @@ impl ClusterChannel {
                     Availability::Exhausted | Availability::Pending => {}
                 }
             }
-            match timeout_at(deadline, changes.changed()).await {
+            if place.is_none() {
+                let entered = self.shared().queue.enter(&need, bytes, false);
+                place = Some(entered.map_err(|error| attempts.state.with_executed(error))?);
+            }
+            match timeout_at(need.starts_by, changes.changed()).await {
                 // The channel can't be closed, since the sender lives as long as the client.
                 Ok(Ok(()) | Err(_)) => {}
                 Err(_) => {
@@ -224,8 +169,14 @@ impl Attempts<'_> {
     }
 }
 
-/// After this time, a call that waits for a permit checks whether another worker has a free one. The interval doubles
-/// after each check, so that many waiting calls need little CPU time.
-const PERMIT_CHECK_INTERVAL: Duration = Duration::from_millis(20);
-/// The maximum interval between these checks.
-const PERMIT_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
+impl Member {
+    /// Returns the permit in the call's `room`, or a free one if the call needs no slot.
+    #[inline]
+    fn permit(&self, call: &UnaryCall, room: Option<&mut Room>) -> Option<CallPermit<'_>> {
+        match room {
+            Some(room) => room.take_permit(&self.connection),
+            None if self.connection.has_slots_for(call.method_id()) => None,
+            None => self.connection.try_acquire(),
+        }
+    }
+}

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use super::{
     connection::{ConnectionState, WorkerConnection},
     missing_methods::MissingMethodIndex,
+    queue::Lines,
     resilience::Resilience,
 };
 use crate::{
@@ -22,6 +23,7 @@ pub(super) struct Group {
     /// The retry budget and load shedders of this group. Each group has its own, since the workers of other groups may
     /// be healthy while these are not.
     pub(super) resilience: Resilience,
+    pub(super) lines: Lines,
     snapshot: ArcSwap<Snapshot>,
     /// The version of the snapshot, for calls that wait for a change.
     changed: watch::Sender<u64>,
@@ -72,7 +74,13 @@ impl Group {
     /// Creates a group without workers.
     pub(super) fn new(filter: Filter, resilience: Resilience) -> Self {
         let snapshot = Snapshot::without_workers(Unconnected::default());
-        Self { filter, resilience, snapshot: ArcSwap::from_pointee(snapshot), changed: watch::Sender::new(0) }
+        Self {
+            filter,
+            resilience,
+            lines: Lines::default(),
+            snapshot: ArcSwap::from_pointee(snapshot),
+            changed: watch::Sender::new(0),
+        }
     }
 
     /// Makes all waiting and future calls fail.
@@ -231,16 +239,18 @@ impl Snapshot {
         RpcError::of_channel(ErrorKind::UnknownMethod, Executed::No, message)
     }
 
-    /// Returns the other eligible workers whose connections are `suitable`.
-    pub(super) fn others(
-        &self,
-        picked: &Picked,
-        request: &PickRequest<'_>,
-        suitable: impl Fn(&WorkerConnection) -> bool,
-    ) -> impl Iterator<Item = &Picked> {
-        let others = self.members.iter().filter(move |other| other.worker.id() != picked.worker.id());
-        let takers = others.filter(move |other| suitable(&other.connection));
-        takers.filter(move |other| self.candidates.is_eligible(&other.worker, request))
+    pub(super) fn members(&self) -> &[Picked] {
+        &self.members
+    }
+
+    /// Returns whether a worker is healthy enough for a call, which has not tried it yet.
+    pub(super) fn is_eligible(&self, member: &Member, request: &PickRequest<'_>) -> bool {
+        self.candidates.pool_health.refresh(&self.candidates, request.now());
+        self.candidates.is_eligible(&member.worker, request)
+    }
+
+    pub(super) fn has_probe_due(&self) -> bool {
+        self.candidates.has_probe_due()
     }
 
     /// Returns the same worker with the connection that has replaced the one of `picked`.

@@ -6,7 +6,7 @@ use rpcnet::__channel::RateLimiter;
 use tokio::time::sleep_until;
 
 use super::{WorkerSink, WorkerSource};
-use crate::{ClusterMembership, Filter, WorkerRegistry, balance::WorkerInfo};
+use crate::{ClusterMembership, Filter, LoadBalancingStrategy, WorkerRegistry, balance::WorkerInfo};
 
 impl WorkerSource for ClusterMembership {
     /// Reports every member that has a server, including this node. The filter of each channel selects its workers.
@@ -19,6 +19,10 @@ impl WorkerSource for WorkerRegistry {
     /// Reports the registry's workers.
     async fn run(self, workers: WorkerSink) {
         follow(self.cluster(), self.workers_filter(), &workers).await;
+    }
+
+    fn chosen_strategy(&self) -> Option<LoadBalancingStrategy> {
+        Some(self.strategy()).filter(|strategy| *strategy != LoadBalancingStrategy::default())
     }
 }
 

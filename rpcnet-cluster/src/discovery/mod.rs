@@ -41,4 +41,10 @@ pub trait WorkerSource: Send + 'static {
     ///
     /// Calls wait for the first report, so it should come soon, even if there are no workers.
     fn run(self, workers: WorkerSink) -> impl Future<Output = ()> + Send;
+
+    /// Returns the strategy that the user has chosen for this source. It applies unless the client sets its own.
+    #[doc(hidden)]
+    fn chosen_strategy(&self) -> Option<crate::LoadBalancingStrategy> {
+        None
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr, sync::Arc};
 
-use crate::Tags;
+use crate::{NodeId, Tags, balance::Worker};
 
 /// Selects nodes by their tags. Parsed once, then matched without allocating.
 ///
@@ -30,6 +30,8 @@ use crate::Tags;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
     terms: Arc<[Term]>,
+    /// The only worker that matches, in the filter of a broadcast's channel.
+    worker: Option<NodeId>,
 }
 
 /// The reason why a [`Filter`] is invalid.
@@ -81,6 +83,14 @@ impl Filter {
     /// Returns whether a node with these tags matches.
     pub fn matches(&self, tags: &Tags) -> bool {
         self.terms.iter().all(|term| term.matches(tags.get(&term.name)))
+    }
+
+    pub(crate) fn of_worker(worker: NodeId) -> Self {
+        Self { worker: Some(worker), ..Self::default() }
+    }
+
+    pub(crate) fn matches_worker(&self, worker: &Worker) -> bool {
+        self.worker.as_ref().is_none_or(|id| id == worker.id()) && self.matches(worker.tags())
     }
 }
 
@@ -137,12 +147,15 @@ impl FromStr for Filter {
             let error = |reason| FilterError { filter: text.to_owned(), term: term.to_owned(), reason };
             Term::parse(term).map_err(error)
         };
-        Ok(Self { terms: text.split(',').map(parse).collect::<Result<_, _>>()? })
+        Ok(Self { terms: text.split(',').map(parse).collect::<Result<_, _>>()?, worker: None })
     }
 }
 
 impl fmt::Display for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(worker) = &self.worker {
+            return write!(f, "worker {worker}");
+        }
         for (index, Term { name, test }) in self.terms.iter().enumerate() {
             f.write_str(if index == 0 { "" } else { "," })?;
             match test {

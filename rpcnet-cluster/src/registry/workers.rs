@@ -23,7 +23,7 @@ use crate::{
 ///
 /// The registry makes no calls itself. It knows the load that workers publish by gossip at most once a second, and the
 /// calls that are counted with [`Worker::begin_call`] or [`Worker::begin_timed_call`]. When used as the source of a
-/// [`ClusterClient`](crate::ClusterClient), it supplies the workers, and the client's own strategy chooses among them.
+/// [`ClusterClient`](crate::ClusterClient), it supplies the workers, and its strategy unless the client sets one.
 ///
 /// ```
 /// # async fn example(cluster: rpcnet_cluster::ClusterMembership) -> Result<(), Box<dyn std::error::Error>> {

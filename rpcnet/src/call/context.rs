@@ -9,7 +9,7 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     task,
@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{ClientMemory, Metadata, PeerIdentity, debug_fields};
-use crate::{RpcError, lifecycle::Lifecycle};
+use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
 /// cancelled.
@@ -77,6 +77,7 @@ struct Inner {
     cancel_waker: AtomicWaker,
     /// Whether the handler's task has started. Used only for calls that have their own QUIC stream.
     started: AtomicBool,
+    slot: OnceLock<WeakSlot>,
 }
 
 /// The origin of a call. The default is an in-process call.
@@ -127,6 +128,7 @@ impl Inner {
             *self.response_metadata.get_mut() = Metadata::default();
         }
         *self.cancelled.get_mut() = false;
+        self.slot.take();
     }
 }
 
@@ -313,6 +315,7 @@ impl Context {
             cancelled: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
             started: AtomicBool::new(false),
+            slot: OnceLock::new(),
         };
         Self { inner: Arc::new(inner), changed_metadata: None }
     }
@@ -334,6 +337,11 @@ impl Context {
     /// Returns whether the call has arrived on `connection`.
     pub(crate) fn is_from<C>(&self, connection: &Arc<C>) -> bool {
         self.inner.origin.connection == Arc::as_ptr(connection).addr()
+    }
+
+    /// Returns the call's slot. Empty until it has one.
+    pub(crate) fn slot(&self) -> &OnceLock<WeakSlot> {
+        &self.inner.slot
     }
 
     pub(crate) fn caller_handle(&self) -> Option<&CallerHandle> {

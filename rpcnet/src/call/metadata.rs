@@ -71,6 +71,8 @@ struct Entry {
     is_propagated: bool,
 }
 
+const PRIORITY: &str = "rpcnet-priority";
+
 impl Metadata {
     /// The maximum encoded size: names, values, and three bytes for each entry.
     pub const MAX_BYTES: usize = 8 * 1024;
@@ -141,6 +143,20 @@ impl Metadata {
             Err(at) => entries.insert(at, Entry { name: name.into(), value, is_propagated }),
         }
         Ok(())
+    }
+
+    /// Creates metadata with the priority of a call. The default priority is 0.
+    ///
+    /// Of the calls that wait for a [slot](crate::ServerBuilder::slots), those with a higher priority go first. The
+    /// calls of a handler have the priority of its own call, unless they set one. It is the entry `rpcnet-priority`.
+    pub fn from_priority(priority: i8) -> Self {
+        let entry = Entry { name: PRIORITY.into(), value: priority.to_string().into(), is_propagated: false };
+        Self { entries: Some(Arc::new(vec![entry])) }
+    }
+
+    /// Returns the [priority](Self::from_priority), or `None` if there is no valid one.
+    pub fn priority(&self) -> Option<i8> {
+        self.text(PRIORITY)?.trim().parse().ok()
     }
 
     /// Returns the value of `name`.

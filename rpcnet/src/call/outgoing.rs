@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
+    codec::Scratch,
     interceptors::AttemptInterceptors,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
     reflection::internal::CalledSchema,
@@ -64,6 +65,8 @@ pub struct StreamingCall {
     /// Whether the call has a single request. The client keeps it until the handler has started, to send it again if
     /// necessary.
     pub(crate) keeps_request: bool,
+    /// Whether the call continues a resumable stream.
+    pub(crate) is_resumption: bool,
     pub(crate) attempts: FailedAttempts,
     attempt_count: u32,
     /// The number of attempts that still run on silent servers.
@@ -103,6 +106,17 @@ pub trait Encode {
     /// Returns the request without copying it, if it is already encoded and so large that it needs its own QUIC stream.
     fn large(&self) -> Option<Bytes> {
         None
+    }
+
+    /// Returns the size of the encoded request in bytes.
+    fn size(&self) -> usize {
+        if let Some(message) = self.large() {
+            return message.len();
+        }
+        let mut scratch = Scratch::take();
+        // The error is reported when the request is sent.
+        let _ = self.encode(Encoding::Rows, &mut scratch.bytes);
+        scratch.bytes.len()
     }
 }
 
@@ -235,6 +249,7 @@ impl StreamingCall {
             idempotent: method.is_some_and(Method::is_idempotent),
             has_single_response: false,
             keeps_request: false,
+            is_resumption: false,
             attempts: FailedAttempts::default(),
             attempt_count: 0,
             silent_attempts: 0,
@@ -352,6 +367,7 @@ impl StreamingCall {
         Self {
             timeline: Timeline::new(now),
             messages: CountedMessages::default(),
+            is_resumption: true,
             start_deadline: self.deadline.map_or(start_deadline, |deadline| deadline.min(start_deadline)),
             ..self.clone()
         }

@@ -36,8 +36,8 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// Returns the server's address.
     fn remote_addr(&self) -> SocketAddr;
 
-    /// Prevents new calls on the connection. Calls in flight continue.
-    fn drain(&self);
+    /// Called when the final response has arrived.
+    fn on_end(&mut self, status: Status);
 
     fn health(&self) -> Arc<dyn ConnectionHealth>;
 
@@ -294,10 +294,9 @@ impl ResponseSource {
         }
     }
 
-    fn on_end(&self, status: Status) {
-        // The connection is drained here, because the server's go-away frame may arrive later than this response.
-        if let (Self::Stream { connection, .. }, Status::Draining) = (self, status) {
-            connection.drain();
+    fn on_end(&mut self, status: Status) {
+        if let Self::Stream { connection, .. } = self {
+            connection.on_end(status);
         }
     }
 

@@ -40,6 +40,7 @@ pub(crate) struct ClientSettings {
     /// The minimum and maximum delay between attempts to connect.
     pub(crate) reconnect_backoff: (Duration, Duration),
     pub(crate) wait_for_ready: bool,
+    pub(crate) queue: QueueLimits,
     #[cfg(feature = "tcp")]
     pub(crate) has_tcp_fallback: bool,
     #[cfg(feature = "websocket")]
@@ -52,6 +53,13 @@ pub(crate) struct ClientSettings {
     pub(crate) connection: ConnectionSettings,
     /// The socket that connections share if the bind address has a fixed port.
     pub(crate) endpoint: Arc<SharedEndpoint>,
+}
+
+/// The limits that the user has set for waiting calls.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct QueueLimits {
+    pub(crate) calls_max: Option<usize>,
+    pub(crate) bytes_max: Option<usize>,
 }
 
 impl ClientConfig {
@@ -82,6 +90,8 @@ impl ClientConfig {
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
+            queued_calls_max: None,
+            queued_bytes_max: None,
             #[cfg(feature = "tcp")]
             has_tcp_fallback: true,
             #[cfg(feature = "websocket")]
@@ -206,6 +216,8 @@ pub struct ClientConfigBuilder {
     message_bytes_max: usize,
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
+    queued_calls_max: Option<usize>,
+    queued_bytes_max: Option<usize>,
     #[cfg(feature = "tcp")]
     has_tcp_fallback: bool,
     #[cfg(feature = "websocket")]
@@ -345,6 +357,16 @@ impl ClientConfigBuilder {
         /// [`Client::connect`](crate::Client::connect) then also waits for the server, up to the connect timeout.
         pub fn with_wait_for_ready(wait: bool) => wait_for_ready = wait;
 
+        /// Sets how many calls may wait for a [slot](crate::ServerBuilder::slots) (default: 10,000). Further calls fail
+        /// at once with [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded).
+        ///
+        /// In a `ClusterClient`, a limit that is set also applies to calls that wait for a worker, or at a worker's
+        /// limit of calls per connection.
+        pub fn with_max_queued_calls(calls: usize) => queued_calls_max = Some(calls);
+
+        /// Limits the encoded size of the [waiting calls](Self::with_max_queued_calls), in bytes (default: 256 MiB).
+        pub fn with_max_queued_bytes(bytes: usize) => queued_bytes_max = Some(bytes);
+
         /// Sets the interval of liveness probes while calls are in flight or streams are open, and makes these calls
         /// fail as soon as the server is silent.
         ///
@@ -401,6 +423,7 @@ impl ClientConfigBuilder {
         in_range("with_reconnect_backoff", min, limits::TIMEOUT)?;
         in_range("with_reconnect_backoff", max, min..=*limits::TIMEOUT.end())?;
         optional_in_range("with_in_flight_probe_interval", self.probe_interval.flatten(), limits::TIMEOUT)?;
+        optional_in_range("with_max_queued_calls", self.queued_calls_max, 1..=u32::MAX as usize)?;
         optional_in_range("with_unary_stream_count", self.lanes, limits::LANES)?;
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
         let peer = self.peer()?;
@@ -428,6 +451,7 @@ impl ClientConfigBuilder {
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
             wait_for_ready: self.wait_for_ready,
+            queue: QueueLimits { calls_max: self.queued_calls_max, bytes_max: self.queued_bytes_max },
             #[cfg(feature = "tcp")]
             has_tcp_fallback: self.has_tcp_fallback,
             #[cfg(feature = "websocket")]

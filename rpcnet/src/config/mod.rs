@@ -41,7 +41,7 @@ pub use places::Places;
 pub use server::{ServerConfig, ServerConfigBuilder};
 
 pub(crate) use certificates::{CurrentCertificates, Trust};
-pub(crate) use client::ClientSettings;
+pub(crate) use client::{ClientSettings, QueueLimits};
 pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
 #[cfg(feature = "tcp")]

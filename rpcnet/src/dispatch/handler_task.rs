@@ -17,7 +17,15 @@ use tokio::{
 };
 
 use super::{Gate, Route, computing::ComputeSlot, dispatcher::HandlerFuture};
-use crate::{Context, call::time_spent, limits::Share, log_limit::LogLimit, proto::Status, service::Reply};
+use crate::{
+    Context,
+    call::time_spent,
+    limits::Share,
+    log_limit::LogLimit,
+    proto::Status,
+    service::Reply,
+    slots::{Holder, SlotUse},
+};
 
 /// The future of a call's reply. It completes when the handler completes or panics, the caller cancels, or the deadline
 /// passes. Cancellation and the deadline drop the handler, unless its method is declared `no_cancel`.
@@ -39,6 +47,8 @@ pub(crate) struct ReplyFuture {
     timer: Option<Pin<Box<Sleep>>>,
     /// The slot for the next poll of a handler that computes, or the wait for it.
     compute_slot: Option<MaybeDone<BoxFuture<'static, ComputeSlot>>>,
+    /// The call's slot in the pool of its method, if that has one.
+    pool_slot: Option<SlotUse>,
 }
 
 impl ReplyFuture {
@@ -62,7 +72,19 @@ impl ReplyFuture {
             polled_at: None,
             timer: None,
             compute_slot: None,
+            pool_slot: None,
         }
+    }
+
+    /// Makes the handler wait for a slot, if its method has a pool.
+    pub(super) fn in_pool(mut self, holder: Holder) -> Self {
+        self.pool_slot = self.route.pool.get().map(|pool| SlotUse::new(pool, holder));
+        self
+    }
+
+    /// Returns whether a cancellation or the deadline ends the call now.
+    fn can_stop(&self) -> bool {
+        self.route.cancellable || matches!(self.pool_slot, Some(SlotUse::Waiting(_)))
     }
 
     /// Passes the handler's reply through `work`, whose time counts as that of the handler.
@@ -89,19 +111,20 @@ impl ReplyFuture {
             self.refuse(status)
         } else if let Poll::Ready(reply) = self.poll_in_place(clock, cx) {
             reply
-        } else if self.route.cancellable && self.poll_deadline(cx).is_ready() {
+        } else if self.can_stop() && self.poll_deadline(cx).is_ready() {
             self.stop_at_deadline()
         } else {
             return Poll::Pending;
         };
         self.release_slot();
         self.drop_handler();
+        self.pool_slot = None;
         Poll::Ready(reply)
     }
 
     /// Returns a status if the call was cancelled, or expired before its handler started.
     fn poll_refusal(&mut self, cx: &task::Context<'_>) -> Poll<Status> {
-        if self.route.cancellable && self.context.poll_cancelled(cx).is_ready() {
+        if self.can_stop() && self.context.poll_cancelled(cx).is_ready() {
             // If the server is stopping, the caller may retry on another server.
             return Poll::Ready(match (self.context.has_server_stopped(), self.started) {
                 (true, true) => Status::Stopped,
@@ -118,6 +141,9 @@ impl ReplyFuture {
 
     /// Waits until the handler can be polled at once. If it computes, this takes a slot and keeps it for that poll.
     pub(crate) fn poll_ready(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        if let Some(slot) = &mut self.pool_slot {
+            ready!(slot.poll(&self.context, cx));
+        }
         let slots = self.route.compute_slots.get().filter(|_| self.route.offload.computes());
         let Some((slots, share)) = slots.zip(self.share.as_ref()) else {
             self.release_slot();
@@ -148,7 +174,7 @@ impl ReplyFuture {
         };
         let start = *clock;
         let has_expired = self.context.deadline_instant().is_some_and(|deadline| deadline <= start);
-        if has_expired && self.timer.is_some() {
+        if has_expired && self.timer.is_some() && self.route.cancellable {
             // The handler is not polled after its deadline, because it can no longer respond in time. Its own calls may
             // have failed at the same deadline.
             return Poll::Pending;

@@ -11,7 +11,10 @@ mod streaming_handler;
 
 use std::{
     future::poll_fn,
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use futures::future::join;
@@ -28,6 +31,7 @@ use crate::{
     limits::Share,
     proto::{CloseCode, RequestHead, Status},
     service::{EncodedCall, Reply},
+    slots::Holder,
 };
 use router::is_optional_method;
 
@@ -49,6 +53,8 @@ pub(crate) struct Gate {
     /// The runtime on which the calls arrive.
     io: Handle,
     identity: Option<PeerIdentity>,
+    /// Identifies the caller in the pools of slots.
+    pub(crate) holder: Holder,
     /// The resources of the caller's connection. `None` for a caller in the same process, which has no limits.
     share: Option<Arc<Share>>,
     /// The permits for the caller's handlers that wait in the queue of `application` for their first poll.
@@ -64,7 +70,9 @@ impl Gate {
 
     /// Creates a gate whose handlers run on the current runtime.
     pub(crate) fn in_process(router: &Arc<Router>, identity: Option<PeerIdentity>) -> Self {
+        static NEXT_HOLDER: AtomicU64 = AtomicU64::new(0);
         Self {
+            holder: NEXT_HOLDER.fetch_add(1, Ordering::Relaxed),
             router: Arc::clone(router),
             application: Handle::current(),
             io: Handle::current(),
@@ -152,7 +160,7 @@ impl Gate {
     /// Returns the future of an admitted call, whose handler has not been polled. `now` is the current time.
     pub(crate) fn prepare(&self, route: &Arc<Route>, call: EncodedCall, context: Context, now: Instant) -> ReplyFuture {
         let handler = self.router.dispatcher(route.service).into_future(call);
-        ReplyFuture::new(handler, context, Arc::clone(route), self.share.clone(), Some(now))
+        ReplyFuture::new(handler, context, Arc::clone(route), self.share.clone(), Some(now)).in_pool(self.holder)
     }
 
     /// Spawns the future that `run` makes of a call on the application runtime.

@@ -15,8 +15,12 @@ use super::{
     offload::OffloadPolicy,
 };
 use crate::{
-    ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming, call::MethodMap,
-    interceptors::Interceptor, reflection::internal::Schema,
+    ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming,
+    call::MethodMap,
+    interceptors::Interceptor,
+    proto::{POOLED_METHODS_MAX, POOLS_MAX},
+    reflection::internal::Schema,
+    slots::Pool,
 };
 
 /// All methods of a server.
@@ -24,6 +28,7 @@ use crate::{
 pub(crate) struct Router {
     routes: MethodMap<Arc<Route>>,
     services: Vec<Entry>,
+    pools: Vec<Arc<Pool>>,
     /// Whether typed calls could reach a raw handler.
     has_raw_typed_method: bool,
 }
@@ -48,6 +53,8 @@ pub(crate) struct Route {
     ///
     /// Each method has its own, so that a slow one does not delay the first calls of others.
     pub(super) compute_slots: OnceLock<ComputeSlots>,
+    /// The slots of which each call needs one. Empty if the calls are not limited.
+    pub(crate) pool: OnceLock<Arc<Pool>>,
     /// The number of calls that were refused before the interceptors saw them.
     pub(crate) refused: AtomicU64,
 }
@@ -77,6 +84,7 @@ impl Route {
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
             compute_slots: OnceLock::new(),
+            pool: OnceLock::new(),
         }
     }
 }
@@ -156,6 +164,40 @@ impl Router {
         self.add_route(method, 0, true)?;
         self.services.push(Entry { descriptor: None, make, schema: None });
         Ok(())
+    }
+
+    /// Lets the methods and services with these names share `size` slots.
+    pub(crate) fn add_pool(&mut self, size: usize, names: &[String]) -> Result<(), RpcError> {
+        let invalid = |problem: String| Err(misconfigured(format!("invalid slots: {problem}")));
+        if !(1..=SLOTS_MAX).contains(&size) {
+            return invalid(format!("their number must be from 1 to {SLOTS_MAX}, but is {size}"));
+        }
+        if names.is_empty() {
+            return invalid("name at least one service or method".to_owned());
+        }
+        let is_named = |route: &Route, name: &str| {
+            route.name == name || route.name.rsplit_once('.').is_some_and(|(service, _)| service == name)
+        };
+        if let Some(name) = names.iter().find(|name| !self.routes.values().any(|route| is_named(route, name))) {
+            return invalid(format!("the server has no `{name}`; write `Service` or `Service.method`"));
+        }
+        let routes = self.routes.values().filter(|route| names.iter().any(|name| is_named(route, name)));
+        let pool = Arc::new(Pool::new(size as u32, routes.clone().map(|route| route.id).collect()));
+        for route in routes {
+            if route.pool.set(Arc::clone(&pool)).is_err() {
+                return invalid(format!("`{}` is in two pools; name it in only one", route.name));
+            }
+        }
+        self.pools.push(pool);
+        let methods = self.routes.values().filter(|route| route.pool.get().is_some()).count();
+        if self.pools.len() > POOLS_MAX || methods > POOLED_METHODS_MAX {
+            return invalid(format!("there can be {POOLS_MAX} pools with {POOLED_METHODS_MAX} methods in total"));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn pools(&self) -> &[Arc<Pool>] {
+        &self.pools
     }
 
     /// Makes handlers that compute leave the workers of `runtime`, because connections run there.
@@ -241,3 +283,6 @@ pub(super) fn is_optional_method(id: u64) -> bool {
 
 /// The comparison of schemas, and the bulk messages of `rpcnet-cluster`.
 const OWN_RAW_METHODS: [&str; 2] = ["rpcnet.Schema.compare", "rpcnet.cluster.bulk"];
+
+/// The maximum size of a pool.
+const SLOTS_MAX: usize = 65_536;

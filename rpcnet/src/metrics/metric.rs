@@ -117,9 +117,14 @@ impl MetricDefinition {
 
     /// Increases the gauge with these label values by one, until the guard is dropped.
     pub(crate) fn count(&self, values: &[SharedString]) -> Counted {
+        self.count_by(values, 1)
+    }
+
+    /// Increases the gauge with these label values by `amount`, until the guard is dropped.
+    pub(crate) fn count_by(&self, values: &[SharedString], amount: u32) -> Counted {
         let gauge = self.to_gauge(values);
-        gauge.increment(1.0);
-        Counted(gauge)
+        gauge.increment(amount);
+        Counted(gauge, amount)
     }
 
     /// Returns the histogram with these label values.
@@ -138,11 +143,11 @@ impl MetricDefinition {
 }
 
 /// The guard returned by [`MetricDefinition::count`].
-pub(crate) struct Counted(Gauge);
+pub(crate) struct Counted(Gauge, u32);
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        self.0.decrement(1.0);
+        self.0.decrement(self.1);
     }
 }
 

@@ -45,6 +45,7 @@ pub use calls::CallMetrics;
 pub(crate) use certificate_expiry::CertificateExpiry;
 #[doc(hidden)]
 pub use durations::MethodDurations;
+pub(crate) use metric::Counted;
 pub use metric::MetricDefinition;
 
 /// The upper bounds of the buckets for durations, in seconds, from 10 µs to 100 s. Recorders that need buckets should
@@ -95,6 +96,14 @@ definitions! {
         "Time until a caller has received the first item of a stream";
     CLIENT_ATTEMPT_DURATION: seconds("rpcnet.client.attempt.duration", call_labels!())
         "Duration of the attempts of calls by clients, including retries and hedged attempts";
+    CLIENT_QUEUED_CALLS: gauge("rpcnet.client.queued_calls", &["rpc.method"])
+        "Calls that wait in a client for a slot or for a worker";
+    CLIENT_QUEUE_DURATION: seconds("rpcnet.client.queue.duration", &["rpc.method"])
+        "Time for which such calls have waited";
+    CLIENT_SLOTS: gauge("rpcnet.client.slots", &[])
+        "Slots of the servers that the clients are connected to";
+    CLIENT_USED_SLOTS: gauge("rpcnet.client.used_slots", &[])
+        "Slots that the calls of all clients use";
     CLIENT_CONNECTIONS: gauge("rpcnet.client.connections", &[])
         "Open connections of all clients";
     CLIENT_CARRIER_CONNECTIONS: gauge("rpcnet.client.carrier.connections", &["carrier"])
@@ -113,6 +122,10 @@ definitions! {
         "Streaming calls in progress at a server";
     SERVER_CALLS: gauge("rpcnet.server.calls", &["server.port"])
         "Calls in progress at a server, except calls that complete at their first poll";
+    SERVER_SLOTS: gauge("rpcnet.server.slots", &["server.port"])
+        "Slots in all pools of a server";
+    SERVER_USED_SLOTS: gauge("rpcnet.server.used_slots", &["server.port"])
+        "Slots of a server that calls, or the work of cancelled calls, use";
     SERVER_MEMORY: bytes("rpcnet.server.memory", &["server.port"])
         "Memory of a server for requests and unacknowledged responses";
     SERVER_RECEIVED: bytes_total("rpcnet.server.received", &["server.port"])

@@ -31,6 +31,12 @@ byte_enum! {
         /// Control stream: the server accepts no more calls. The client closes the connection when it has all
         /// responses.
         GoAway = 0x84,
+        /// Control stream: the server's pools of slots, right after its hello.
+        Pools = 0x05,
+        /// Control stream: the server grants slots, and describes the calls that wait at its other clients.
+        Offer = 0x06,
+        /// Control stream: the client returns slots, and describes its waiting calls.
+        Demand = 0x07,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.

@@ -84,6 +84,16 @@ impl Hello {
         self.features & DUPLEX != 0
     }
 
+    /// Announces that a client borrows slots, or that a server lends some.
+    pub(crate) const fn with_slots(self, has_slots: bool) -> Self {
+        Self { features: self.features | if has_slots { SLOTS } else { 0 }, ..self }
+    }
+
+    /// Returns whether the sender borrows or lends slots.
+    pub(crate) const fn has_slots(&self) -> bool {
+        self.features & SLOTS != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -184,6 +194,7 @@ const SCHEMAS: u32 = 0x02;
 const LZ4: u32 = 0x04;
 const ROWS: u32 = 0x08;
 const DUPLEX: u32 = 0x10;
+const SLOTS: u32 = 0x20;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -13,6 +13,7 @@ mod head;
 mod hello;
 mod message;
 mod reader;
+mod slots;
 mod status;
 
 pub use error_class::ErrorClass;
@@ -27,6 +28,7 @@ pub(crate) use head::{
 pub(crate) use hello::{Hello, SchemaVersion, VERSION, read_schemas};
 pub(crate) use message::{begin_message, end_message, put_end, put_message};
 pub(crate) use reader::{Frame, FrameReader, Piece};
+pub(crate) use slots::{AnnouncedPool, POOLED_METHODS_MAX, POOLS_MAX, Transfer};
 pub(crate) use status::Status;
 
 use byte_enum::byte_enum;
@@ -129,6 +131,8 @@ pub(crate) enum ProtocolError {
     UnexpectedFrame { kind: u8 },
     #[error("unknown stream kind {kind:#04x}")]
     UnknownStream { kind: u8 },
+    #[error("unknown pool of slots {pool}")]
+    UnknownPool { pool: u8 },
     #[error("second control stream")]
     SecondControlStream,
     #[error("more than {LANES_MAX} lanes")]

@@ -33,6 +33,8 @@ pub struct ServerBuilder<I = ()> {
     config: ServerConfig,
     interceptors: Arc<I>,
     router: Router,
+    /// The size and the methods of each pool of slots.
+    pools: Vec<(usize, Vec<String>)>,
     /// The hash of this server's node id in a cluster, which the server reports to clients.
     node: Arc<AtomicU64>,
     /// The server after it has started. The health and reflection services use it.
@@ -44,7 +46,15 @@ pub struct ServerBuilder<I = ()> {
 impl ServerBuilder {
     pub(super) fn new(config: ServerConfig) -> Self {
         let (router, started) = (Router::default(), Arc::default());
-        Self { config, interceptors: Arc::new(()), router, node: Arc::default(), started, error: None }
+        Self {
+            config,
+            interceptors: Arc::new(()),
+            router,
+            pools: Vec::new(),
+            node: Arc::default(),
+            started,
+            error: None,
+        }
     }
 
     /// Boxes the future, so that it is compiled once in this crate, and not in each crate that starts a server.
@@ -52,10 +62,12 @@ impl ServerBuilder {
         Box::pin(self.start_services())
     }
 
-    #[cfg_attr(not(feature = "reflection"), expect(unused_mut))]
     async fn start_services(mut self) -> Result<Server, RpcError> {
         if let Some(error) = self.error {
             return Err(error);
+        }
+        for (size, names) in &self.pools {
+            self.router.add_pool(*size, names)?;
         }
         // This describes all services now, so that the first client does not have to wait for it.
         let registry = Arc::new(Registry::new(self.router.schemas()));
@@ -111,8 +123,16 @@ impl<I: Interceptor> ServerBuilder<I> {
                 "add interceptors to the server before services and handlers, or they would not apply to them";
             self.note(Err(RpcError::new(ErrorKind::Configuration, Executed::No, message)));
         }
-        let Self { config, interceptors, router, node, started, error } = self;
-        ServerBuilder { config, interceptors: Arc::new((interceptors, interceptor)), router, node, started, error }
+        let Self { config, interceptors, router, pools, node, started, error } = self;
+        ServerBuilder {
+            config,
+            interceptors: Arc::new((interceptors, interceptor)),
+            router,
+            pools,
+            node,
+            started,
+            error,
+        }
     }
 
     /// Adds a typed service, which is a handler wrapped in its generated server type, such as `GreetingServer`.
@@ -126,6 +146,20 @@ impl<I: Interceptor> ServerBuilder<I> {
             self.router.add_service(InterceptedService::new(service, Arc::clone(&self.interceptors)))
         };
         self.note(added);
+        self
+    }
+
+    /// Runs at most `count` calls of some methods at once, streams included. Each name is that of a service, such as
+    /// `Model`, or of a method, such as `Model.embed`. Call this again for methods with slots of their own.
+    ///
+    /// Further calls wait in their client's [queue](crate::ClientConfigBuilder::with_max_queued_calls), in the order
+    /// of their [priority](crate::Metadata::from_priority). A `ClusterClient` sends each to the first worker with a
+    /// free slot. Use [`Slot`](crate::Slot) for work that outlives a cancelled call.
+    ///
+    /// [`ServerBuilder::start`] returns an error if a name is unknown, if two pools contain the same method, or if
+    /// `count` is not from 1 to 65,536.
+    pub fn slots(mut self, count: usize, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.pools.push((count, names.into_iter().map(Into::into).collect()));
         self
     }
 
@@ -329,8 +363,8 @@ impl<I: Interceptor> ServerBuilder<I> {
     ///
     /// If the future is dropped, the server stops.
     pub async fn start(self) -> Result<Server, RpcError> {
-        let Self { config, router, node, started, error, .. } = self;
-        ServerBuilder { config, interceptors: Arc::new(()), router, node, started, error }.start_boxed().await
+        let Self { config, router, pools, node, started, error, .. } = self;
+        ServerBuilder { config, interceptors: Arc::new(()), router, pools, node, started, error }.start_boxed().await
     }
 
     fn note(&mut self, added: Result<(), RpcError>) {

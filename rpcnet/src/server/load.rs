@@ -23,6 +23,10 @@ pub struct ServerLoad {
     pub calls_in_flight: usize,
     /// The limit of `calls_in_flight`. Calls beyond it are refused.
     pub max_calls: usize,
+    /// The number of [slots](crate::ServerBuilder::slots) in all pools.
+    pub slots: usize,
+    /// The number of slots that are in use.
+    pub used_slots: usize,
     /// Whether the server is shutting down.
     pub draining: bool,
     /// The number of open connections.
@@ -141,7 +145,10 @@ impl ServerMonitor {
     /// Returns the current load.
     pub fn load(&self) -> ServerLoad {
         let limits = &self.shared.config.settings().limits;
+        let pools = self.shared.host.router.pools();
         ServerLoad {
+            slots: pools.iter().map(|pool| pool.size()).sum(),
+            used_slots: pools.iter().map(|pool| pool.used()).sum(),
             calls_in_flight: self.shared.calls_in_flight(),
             max_calls: limits.max_calls,
             draining: self.shared.life().is_draining(),

@@ -8,7 +8,8 @@ use crate::Carrier;
 use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
     SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CARRIER_CONNECTIONS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS,
-    SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_STREAMS,
+    SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_SLOTS, SERVER_STREAMS,
+    SERVER_USED_SLOTS,
 };
 
 impl ServerMonitor {
@@ -23,6 +24,8 @@ impl ServerMonitor {
             (SERVER_CONNECTIONS, load.connections),
             (SERVER_STREAMS, load.streaming_calls),
             (SERVER_CALLS, load.calls_in_flight),
+            (SERVER_SLOTS, load.slots),
+            (SERVER_USED_SLOTS, load.used_slots),
             (SERVER_MEMORY, load.memory_for_messages),
         ];
         for (metric, value) in gauges {

@@ -29,8 +29,9 @@ pub(crate) enum Direction {
 
 /// The state that a calling half needs if the peer makes calls, too.
 pub(super) struct Duplex {
-    /// The end of this stream tells the peer that this half is done.
-    pub(super) control: SendStream,
+    /// The end of this stream tells the peer that this half is done. `None` if the sender of demands for slots has the
+    /// stream, and ends it.
+    pub(super) control: Option<SendStream>,
     /// The parts for the serving half, until it is started.
     pub(super) incoming: Option<(Connected, Option<PeerIdentity>)>,
 }
@@ -38,7 +39,7 @@ pub(super) struct Duplex {
 impl Duplex {
     /// Ends the calling half. Returns whether a serving half will close the connection.
     pub(super) fn finish(&mut self) -> bool {
-        self.incoming.is_none() && self.control.finish().is_ok()
+        self.incoming.is_none() && self.control.as_mut().is_none_or(|control| control.finish().is_ok())
     }
 }
 

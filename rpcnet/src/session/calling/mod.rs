@@ -3,6 +3,7 @@
 //! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
 //! [`liveness`] of the peer, which [`health`] reports. [`duplex`] has the rules for a peer that makes calls, too.
+//! Calls for which the server has no slot wait in the [`queue`].
 
 mod duplex;
 mod health;
@@ -11,6 +12,7 @@ mod large;
 mod liveness;
 mod load_reports;
 mod permits;
+mod queue;
 mod responses;
 mod stream_permits;
 mod streaming;
@@ -35,6 +37,7 @@ pub use load_reports::LoadListener;
 pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
+pub use queue::{CallQueue, Line, Need, Place, Room, Supplier};
 pub use streaming::StreamPermit;
 pub(crate) use tasks::CallingSettings;
 
@@ -48,6 +51,7 @@ use crate::{
 };
 use duplex::Duplex;
 use lane::LanePool;
+use queue::Pools;
 use responses::WaitingStreams;
 use stream_permits::StreamPermits;
 
@@ -57,6 +61,8 @@ use stream_permits::StreamPermits;
 pub struct Connection {
     shared: Arc<Shared>,
     stream_permits: StreamPermits,
+    /// The server's pools of slots, if it has any.
+    pools: Option<Arc<Pools>>,
     /// A hash of the id of the cluster node that the server belongs to.
     node: Option<u64>,
     schemas: ServerSchemas,
@@ -265,7 +271,7 @@ impl Connection {
     }
 
     /// Returns the error of calls that this connection no longer accepts.
-    fn rejection_error(&self) -> RpcError {
+    pub(crate) fn rejection_error(&self) -> RpcError {
         self.shared
             .lanes
             .close_reason()

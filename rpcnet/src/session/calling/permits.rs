@@ -38,6 +38,9 @@ const CALLS_MAX: u32 = 65_536;
 #[derive(Debug)]
 pub struct CallPermit<'a>(&'a CallPermits);
 
+/// A [`CallPermit`] that can be passed between tasks. Empty once it is attached again.
+pub(super) struct OwnedCallPermit(Option<Arc<CallPermits>>);
+
 /// A guard that counts a streaming call as in flight.
 #[derive(Debug)]
 pub(crate) struct OpenStream(Arc<CallPermits>);
@@ -148,6 +151,28 @@ impl CallPermit<'_> {
     /// Keeps the permit in use until [`CallPermits::release`] is called for the call's id.
     pub(crate) fn forget(self) {
         mem::forget(self);
+    }
+
+    /// `permits` must be those that have issued this permit.
+    pub(super) fn detach(self, permits: &Arc<CallPermits>) -> OwnedCallPermit {
+        self.forget();
+        OwnedCallPermit(Some(Arc::clone(permits)))
+    }
+}
+
+impl OwnedCallPermit {
+    /// `permits` must be those that have issued this permit.
+    pub(super) fn attach(mut self, permits: &CallPermits) -> CallPermit<'_> {
+        self.0 = None;
+        CallPermit(permits)
+    }
+}
+
+impl Drop for OwnedCallPermit {
+    fn drop(&mut self) {
+        if let Some(permits) = &self.0 {
+            permits.release(1);
+        }
     }
 }
 

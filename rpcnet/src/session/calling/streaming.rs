@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::{Connection, Health, duplex::ResponseMemory, permits::OpenStream, stream_head};
+use super::{Connection, Health, duplex::ResponseMemory, permits::OpenStream, queue::Lease, stream_head};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent},
@@ -16,10 +16,16 @@ use crate::{
 };
 
 /// The permission to make one streaming call. Released when it is dropped.
-#[derive(Debug)]
 pub struct StreamPermit {
     _permit: OwnedSemaphorePermit,
     _open: OpenStream,
+    lease: Option<Box<Lease>>,
+}
+
+impl StreamPermit {
+    pub(super) fn with_lease(self, lease: Option<Lease>) -> Self {
+        Self { lease: lease.map(Box::new), ..self }
+    }
 }
 
 impl Connection {
@@ -31,8 +37,19 @@ impl Connection {
     /// Turns a permit of the semaphore into a permit for a streaming call. Returns `None` if the connection accepts no
     /// more calls.
     fn admit_stream(&self, permit: OwnedSemaphorePermit) -> Option<StreamPermit> {
-        (!self.shared.permits.is_closed())
-            .then(|| StreamPermit { _permit: permit, _open: self.shared.permits.begin_stream() })
+        (!self.shared.permits.is_closed()).then(|| StreamPermit {
+            _permit: permit,
+            _open: self.shared.permits.begin_stream(),
+            lease: None,
+        })
+    }
+
+    /// Waits for a permit without a deadline. Returns `None` if the connection accepts no more calls.
+    pub(super) async fn next_stream_permit(&self) -> Option<StreamPermit> {
+        tokio::select! {
+            permit = self.stream_permits.streaming() => self.admit_stream(permit),
+            () = self.shared.permits.closed() => None,
+        }
     }
 
     /// Waits for a permit for a streaming call. Callers get permits in order of arrival.
@@ -57,11 +74,12 @@ impl Connection {
     /// Returns the same errors as [`Connection::send`].
     pub async fn start_streaming(
         self: &Arc<Self>,
-        permit: StreamPermit,
+        mut permit: StreamPermit,
         call: &StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         self.check_request_size(first.map_or(0, <[u8]>::len))?;
+        let mut lease = permit.lease.take();
         let permit = match self.check_schema(call.schema, call.method_id) {
             Check::Passed => permit,
             Check::Refused(reason) => return Err(refusal_error(reason)),
@@ -100,7 +118,10 @@ impl Connection {
         }
         let packets_sent = self.shared.carrier.path().sent();
         let memory = ResponseMemory::new(self.shared.share.as_ref());
-        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, memory, _permit: permit };
+        if let Some(lease) = &mut lease {
+            lease.on_sent();
+        }
+        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, memory, lease, _permit: permit };
         let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
@@ -126,6 +147,7 @@ struct StreamGuard {
     packets_sent: u32,
     memory: ResponseMemory,
     _permit: StreamPermit,
+    lease: Option<Box<Lease>>,
 }
 
 impl StreamConnection for StreamGuard {
@@ -133,8 +155,14 @@ impl StreamConnection for StreamGuard {
         self.connection.remote_addr()
     }
 
-    fn drain(&self) {
-        self.connection.drain();
+    fn on_end(&mut self, status: Status) {
+        // The connection is drained here, because the server's go-away frame may arrive later than this response.
+        if status == Status::Draining {
+            self.connection.drain();
+        }
+        if let Some(lease) = self.lease.take() {
+            lease.end(status);
+        }
     }
 
     fn health(&self) -> Arc<dyn ConnectionHealth> {

@@ -3,6 +3,7 @@
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
 use bytes::{BufMut, BytesMut};
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Semaphore};
 
@@ -11,13 +12,14 @@ use super::{
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::Liveness,
+    queue::Pools,
     responses::WaitingStreams,
     stream_permits::StreamPermits,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::{self, Connected, FrameReceiver, SendStream, probing::Probing},
-    config::{ClientSettings, ServerConfig},
+    config::{ClientSettings, QueueLimits, ServerConfig},
     limits::Link,
     proto::{
         CloseCode, Compression, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas,
@@ -31,6 +33,7 @@ pub(crate) struct CallingSettings {
     message_bytes_max: usize,
     compression: Compression,
     lanes: Option<usize>,
+    queue: QueueLimits,
     probing: Probing,
     tolerated_silence: Duration,
 }
@@ -42,6 +45,7 @@ impl CallingSettings {
             message_bytes_max: settings.message_bytes_max,
             compression: settings.connection.compression,
             lanes: settings.lanes,
+            queue: settings.queue,
             probing: settings.probing,
             tolerated_silence: settings.connection.tolerated_silence,
         }
@@ -58,6 +62,7 @@ impl CallingSettings {
             message_bytes_max: config.settings().limits.message_bytes_max,
             compression: connection.compression,
             lanes: None,
+            queue: QueueLimits::default(),
             probing: Probing::Adaptive { keep_alive },
             tolerated_silence: connection.tolerated_silence,
         }
@@ -78,15 +83,30 @@ impl Connection {
     where
         W: Future<Output = RpcError> + Send + 'static,
     {
-        let (mut control, send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
+        let (mut control, mut send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
+        let is_duplex = hello.is_duplex() && !matches!(settings.direction, Direction::Forward);
+        let pools = match hello.has_slots() {
+            true => Some(Arc::new(Pools::read(&control.payload_of(FrameKind::Pools).await?, settings.queue)?)),
+            false => None,
+        };
+        if !is_duplex && pools.is_none() {
+            // The hello is the client's only frame on this stream. Ending it saves the server a buffer.
+            send.finish()?;
+        }
+        let dropped = Arc::new(Semaphore::new(0));
+        let (demands, send) = match pools.clone() {
+            Some(pools) => (Some(Box::pin(pools.send_demands(send, Arc::clone(&dropped)))), None),
+            None => (None, Some(send)),
+        };
+        let offers = pools.clone();
         let (incoming, share, runtime) = match settings.direction {
-            Direction::Offered(identity) if send.is_some() => {
+            Direction::Offered(identity) if is_duplex => {
                 (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None, Handle::current())
             }
             Direction::Reverse(share, application) => (None, Some(share), application),
             Direction::Forward | Direction::Offered(_) => (None, None, Handle::current()),
         };
-        let duplex = send.map(|control| Box::new(Mutex::new(Duplex { control, incoming })));
+        let duplex = is_duplex.then(|| Box::new(Mutex::new(Duplex { control: send, incoming })));
         let permits = Arc::new(match duplex {
             Some(_) => CallPermits::with_reserve(hello.max_calls, NESTED_CALLS),
             None => CallPermits::new(hello.max_calls),
@@ -121,7 +141,8 @@ impl Connection {
                 error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
                 error = task.accept_responses(&mut acceptor) => error,
-                error = read_control(&mut control, &task.permits) => error,
+                error = read_control(&mut control, &task.permits, offers.as_deref()) => error,
+                Some(Err(error)) = OptionFuture::from(demands) => error,
                 Err(error) = task.open_lanes(lanes, &lane_runtime) => error,
                 error = watch => error,
             };
@@ -136,7 +157,8 @@ impl Connection {
             node: hello.node(),
             schemas,
             runtime,
-            dropped: Arc::new(Semaphore::new(0)),
+            pools,
+            dropped,
             duplex,
             request_bytes_max: usize::try_from(hello.message_bytes_max)
                 .unwrap_or(usize::MAX)
@@ -146,16 +168,16 @@ impl Connection {
     }
 }
 
-/// Opens the control stream, sends this end's hello and waits for the peer's. Returns the sending half of the stream
-/// only if both ends make calls.
+/// Opens the control stream, sends this end's hello and waits for the peer's.
 async fn greet(
     carrier: &carrier::Connection,
     settings: &CallingSettings,
     load_reports: &LoadReports,
-) -> Result<(FrameReceiver, Option<SendStream>, Hello, ServerSchemas), RpcError> {
+) -> Result<(FrameReceiver, SendStream, Hello, ServerSchemas), RpcError> {
     // The limit of concurrent calls from the peer is 0, because this half serves none.
     let own = Hello::new(0, settings.message_bytes_max as u64)
         .with_rows(true)
+        .with_slots(true)
         .with_duplex(!matches!(settings.direction, Direction::Forward))
         .with_compression(settings.compression);
     let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };
@@ -165,10 +187,6 @@ async fn greet(
     own.put(&mut opening);
     let (receive, mut send) = carrier.open().await?;
     send.send(opening.freeze()).await?;
-    // The hello is the client's only frame on this stream. Closing the stream now saves the server a buffer.
-    if !own.is_duplex() {
-        send.finish()?;
-    }
     let mut frames = FrameReceiver::opened(receive);
     let payload = frames.payload_of(FrameKind::Hello).await?;
     let hello = Hello::read(&payload)?;
@@ -181,10 +199,6 @@ async fn greet(
         );
         return Err(RpcError::new(ErrorKind::Protocol, Executed::No, message));
     }
-    if own.is_duplex() && !hello.is_duplex() {
-        send.finish()?;
-    }
-    let send = (own.is_duplex() && hello.is_duplex()).then_some(send);
     Ok((frames, send, hello, ServerSchemas::new(read_schemas(&payload))))
 }
 
@@ -247,8 +261,8 @@ impl Shared {
     }
 }
 
-/// Reads the control stream until the connection ends. The server sends only pongs and a go-away frame there.
-async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits) -> RpcError {
+/// Reads the control stream until the connection ends. The server sends only pongs, offers and a go-away there.
+async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits, pools: Option<&Pools>) -> RpcError {
     loop {
         match frames.next().await {
             Ok(Some(Frame { kind: FrameKind::Pong, .. })) => {}
@@ -258,6 +272,11 @@ async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits) -> RpcE
                     permits.close();
                 }
                 Err(error) => return error.into(),
+            },
+            Ok(Some(Frame { kind: FrameKind::Offer, payload })) => match pools.map(|pools| pools.on_offer(&payload)) {
+                Some(Ok(())) => {}
+                Some(Err(error)) => return error.into(),
+                None => return FrameKind::Offer.unexpected(),
             },
             Ok(Some(Frame { kind, .. })) => return kind.unexpected(),
             Ok(None) => return ProtocolError::Truncated.into(),

@@ -1,11 +1,12 @@
-//! Serves the control stream: exchanges hello frames, answers pings, and sends a go-away frame.
+//! Serves the control stream: exchanges hello frames, answers pings, lends slots, and sends a go-away frame.
 
 use std::{future::pending, sync::atomic::Ordering};
 
 use bytes::BytesMut;
+use futures::future::OptionFuture;
 use tokio::time::{Instant, sleep_until};
 
-use super::Session;
+use super::{Session, lender::Lender};
 use crate::{
     RpcError,
     carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
@@ -18,10 +19,12 @@ use crate::{
 pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
     let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
     let (host, limits) = (&session.host, session.share.limits());
+    let lends_slots = hello.has_slots() && !host.router.pools().is_empty();
     let mut out = BytesMut::new();
     Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
         .with_duplex(hello.is_duplex() && session.duplex.is_some())
+        .with_slots(lends_slots)
         .with_compression(host.compression)
         .with_node(host.node.load(Ordering::Relaxed))
         .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
@@ -39,6 +42,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     if let Some(duplex) = &session.duplex {
         let _ = duplex.greeted.set(());
     }
+    let mut lender = lends_slots.then(|| Lender::start(host.router.pools(), session.gate.holder, &mut out));
     let (mut told, mut ended) = (false, false);
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {
@@ -54,15 +58,20 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
                         session.share.log("client throttled: it sends more than 10 pings per second", "");
                     }
                 }
+                Some(Frame { kind: FrameKind::Demand, payload }) => {
+                    lender.as_mut().ok_or_else(|| FrameKind::Demand.unexpected())?.on_demand(&payload)?;
+                }
                 Some(Frame { kind, .. }) => return Err(kind.unexpected()),
                 // The client has finished its half of the stream, but still reads.
                 None => {
                     ended = true;
+                    lender = None;
                     if let Some(duplex) = session.duplex() {
                         let _ = duplex.confirmed.set(());
                     }
                 }
             },
+            Some(()) = OptionFuture::from(lender.as_mut().map(|lender| lender.put_offers(&mut out))) => {}
             until = go_away_due(session), if !told => {
                 told = true;
                 GoAway::new(until.map(|until| until.saturating_duration_since(Instant::now()))).put(&mut out);

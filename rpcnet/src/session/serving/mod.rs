@@ -9,6 +9,7 @@ mod drain;
 mod duplex;
 mod future_set;
 mod lane;
+mod lender;
 mod message_bytes;
 mod outlet;
 mod own_stream;

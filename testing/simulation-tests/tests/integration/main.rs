@@ -8,5 +8,6 @@ mod restarts;
 mod resume;
 mod seeds;
 mod shutdown;
+mod slots;
 mod test_cluster;
 mod tokens;

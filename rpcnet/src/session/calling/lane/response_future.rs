@@ -10,7 +10,12 @@ use std::{
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{PendingCall, Timers};
-use crate::{RpcError, call::Response, interceptors::Attempt, session::calling::Health};
+use crate::{
+    RpcError,
+    call::Response,
+    interceptors::Attempt,
+    session::calling::{Health, queue::Lease},
+};
 
 /// The future of a response. Dropping it cancels the call.
 #[doc(hidden)]
@@ -30,6 +35,8 @@ enum State<'a> {
     Large(Pin<Box<dyn Future<Output = Result<Response, RpcError>> + Send + 'a>>),
     /// A response that passes through interceptors.
     Intercepted(Box<Self>, Box<Attempt>),
+    /// A call that holds a slot until its response arrives.
+    InSlot(Box<Self>, Option<Box<Lease>>),
 }
 
 /// A call with its own timer, because the connection's runtime may be busy, or may not be running.
@@ -64,6 +71,13 @@ impl<'a> ResponseFuture<'a> {
     /// Passes the response through the interceptors of the attempt.
     pub(crate) fn intercepted(self, attempt: Box<Attempt>) -> Self {
         Self(State::Intercepted(Box::new(self.0), attempt))
+    }
+
+    /// Keeps a slot until the response arrives.
+    pub(crate) fn hold(&mut self, mut lease: Lease) {
+        lease.on_sent();
+        let call = mem::replace(&mut self.0, State::Taken);
+        self.0 = State::InSlot(Box::new(call), Some(Box::new(lease)));
     }
 
     /// Waits for the response. Returns `None` if the peer is overdue first, or `wake_at` passes. The call continues.
@@ -124,7 +138,7 @@ impl State<'_> {
     fn is_large(&self) -> bool {
         match self {
             Self::Large(_) => true,
-            Self::Intercepted(call, _) => call.is_large(),
+            Self::Intercepted(call, _) | Self::InSlot(call, _) => call.is_large(),
             _ => false,
         }
     }
@@ -135,6 +149,12 @@ impl State<'_> {
             Self::WithTimer(call) => call.poll(cx),
             Self::Large(call) => call.as_mut().poll(cx),
             Self::Intercepted(call, attempt) => attempt.poll_with(cx, |cx| call.poll(cx)),
+            Self::InSlot(call, lease) => call.poll(cx).map(|result| {
+                if let (Some(lease), Ok(response)) = (lease.take(), &result) {
+                    lease.end(response.status);
+                }
+                result
+            }),
             submitted => {
                 if let Self::Submitted(pending) = mem::replace(submitted, Self::Taken) {
                     *submitted = Self::OnLane(pending);

@@ -113,7 +113,8 @@ impl<'a> Calls<'a> {
         let request_bytes = message.len() + metadata.memory_bytes();
         session.count_call(route, head, start);
         self.context.reset(start, route.name, session.deadline(route, head, start), route.cancellable, metadata);
-        if !route.offload.runs_inline() || session.response_sizes.exceed(route.id, LANE_MESSAGE_BYTES_MAX) {
+        let runs_inline = route.offload.runs_inline() && route.pool.get().is_none();
+        if !runs_inline || session.response_sizes.exceed(route.id, LANE_MESSAGE_BYTES_MAX) {
             // The call may wait for a long time, so it must not keep a whole packet buffer alive.
             let call = EncodedCall::new(head.method_id, copy_if_small(message), head.fields.encoding);
             let handler = session.gate.prepare(route, call, self.context.share(), start);

@@ -1,0 +1,51 @@
+//! The order of waiting calls.
+
+use std::{cmp::Reverse, time::Duration};
+
+use tokio::time::Instant;
+
+use crate::proto::Transfer;
+
+/// The position of a waiting call. The smallest rank goes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) priority: Reverse<i16>,
+    since: Instant,
+}
+
+impl Rank {
+    pub(crate) fn new(priority: i16, since: Instant) -> Self {
+        Self { priority: Reverse(priority), since }
+    }
+}
+
+/// A number of waiting calls, and the rank of the first one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Claim {
+    pub(crate) calls: u32,
+    pub(crate) rank: Rank,
+}
+
+impl Claim {
+    /// Returns the claim in a frame that has arrived at `now`.
+    ///
+    /// The time in transit does not count as waiting. So the holder of a slot wins a tie, and two callers cannot pass
+    /// it back and forth.
+    pub(crate) fn of(transfer: &Transfer, now: Instant) -> Option<Self> {
+        let since = now.checked_sub(Duration::from_millis(transfer.waited_ms.into())).unwrap_or(now);
+        let claim = Self { calls: transfer.waiting_calls, rank: Rank::new(transfer.priority, since) };
+        (claim.calls > 0).then_some(claim)
+    }
+
+    /// Returns the frame that passes `slots` to the peer, with a claim.
+    pub(crate) fn transfer(claim: Option<Self>, pool: u8, slots: u32, now: Instant) -> Transfer {
+        let Some(Self { calls, rank }) = claim else { return Transfer { pool, slots, ..Transfer::default() } };
+        let waited_ms = u32::try_from(now.saturating_duration_since(rank.since).as_millis()).unwrap_or(u32::MAX);
+        Transfer { pool, slots, waiting_calls: calls, priority: rank.priority.0, waited_ms }
+    }
+
+    /// Returns the claim of the calls of both.
+    pub(crate) fn merge(self, other: Self) -> Self {
+        Self { calls: self.calls.saturating_add(other.calls), rank: self.rank.min(other.rank) }
+    }
+}
