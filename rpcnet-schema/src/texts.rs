@@ -47,6 +47,7 @@ const OTHERS: &[Known] = &[
     known("jiff", "SignedDuration", Some(Native::IsoDuration), "PT1S"),
     known("jiff", "Span", None, "PT1S"),
     known("jiff", "Zoned", None, "1970-01-01T00:00:00+00:00[UTC]"),
+    Known { qualifier: IN_UTC, ..known("chrono", "DateTime", Some(Native::DateTime), "1970-01-01T00:00:00Z") },
     Known { qualifier: " (civil)", ..known("jiff", "DateTime", Some(Native::NaiveDateTime), "1970-01-01T00:00:00") },
     known("time", "OffsetDateTime", Some(Native::DateTime), "1970-01-01T00:00:00Z"),
     Known { qualifier: " (with spaces)", ..known("time", "OffsetDateTime", None, "1970-01-01 00:00:00.0 +00:00:00") },
@@ -58,6 +59,9 @@ const OTHERS: &[Known] = &[
 
 /// The qualifier of a type that has the name of a known one, but not its format.
 const CUSTOM: &str = " (custom format)";
+
+/// The qualifier of chrono's `DateTime<Utc>`, whose visitor is that of a time with an offset.
+pub(crate) const IN_UTC: &str = " (in UTC)";
 
 /// The qualifier of a decimal that also reads numbers.
 pub(crate) const OR_NUMBER: &str = " (or number)";

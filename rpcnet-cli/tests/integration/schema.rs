@@ -51,7 +51,8 @@ async fn finds_changes_that_break_clients() -> TestResult {
     let change = "breaking changes:\n  Greeting: `greet.language` is required, but not sent\n";
     check(&["schema", "check", &new, "--against", file, "--format", "text"], 1, change)?;
     check(&["schema", "check", &new, "--against", &old, "--format", "text"], 1, change)?;
-    check(&["schema", "check", file, "--against", &new], 0, r#"{"breaking_changes":[]}"#)?;
+    let ignored = r#"{"breaking_changes":[],"uncertain_changes":["Greeting: `greet.language` is sent, but"#;
+    check(&["schema", "check", file, "--against", &new], 0, ignored)?;
 
     check(&["schema", "diff", &old, "--against", file, "--format", "text"], 0, "no differences\n")?;
     let diff = "

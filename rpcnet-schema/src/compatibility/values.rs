@@ -72,8 +72,10 @@ enum Decoding {
     Error,
 }
 
-/// The points in time that are always written with the offset 0.
-const UTC_TYPES: [&str; 2] = ["DateTime<Utc>", "Timestamp"];
+/// Returns whether a point in time is always written with the offset 0.
+fn is_in_utc(name: &str) -> bool {
+    matches!(name, "DateTime<Utc>" | "Timestamp") || name.ends_with(texts::IN_UTC)
+}
 
 /// Returns how values of the type `writer` are decoded as the type `reader`. Does not compare nested types.
 fn decoding(writer: &Type, reader: &Type) -> Decoding {
@@ -86,7 +88,7 @@ fn decoding(writer: &Type, reader: &Type) -> Decoding {
             // The versions of an address have the same format.
             Some((Native::Ip, Native::Ip)) if to != "IpAddr" => Decoding::ExactOrError,
             // The reader may drop the offset.
-            Some((Native::DateTime, Native::DateTime)) if !UTC_TYPES.contains(&from.as_str()) => Decoding::Unknown,
+            Some((Native::DateTime, Native::DateTime)) if !is_in_utc(from) => Decoding::Unknown,
             Some((from, to)) if from == to => Decoding::Exact,
             Some(_) if texts::without_qualifier(from) != texts::without_qualifier(to) => Decoding::ExactOrError,
             _ => Decoding::Unknown,

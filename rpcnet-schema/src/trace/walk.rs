@@ -108,6 +108,9 @@ impl Walk<'_> {
         let name = short_name(found.type_name);
         let mut formats = texts::formats(found.type_name, &name);
         let known = formats.find(|known| self.refusal(Offer::Text(known.sample)).is_none())?;
+        if short_name(found.place) == "DateTime<Utc>" {
+            return Some(Type::Text(format!("{name}{}", texts::IN_UTC)));
+        }
         let reads_numbers = known.is_decimal() && found.shape == Shape::Any;
         Some(if reads_numbers { Type::Text(format!("{name}{}", texts::OR_NUMBER)) } else { known.ty(&name) })
     }

@@ -197,8 +197,8 @@ changes! {
     float_to_decimal: Breaking, { pub(super) struct T(f64); } ["1.5"] => { pub(super) struct T(Decimal); } ["1.5"];
     text_to_uuid: Breaking, { pub(super) struct T(String); } [r#""a""#]
         => { pub(super) struct T(Uuid); } [r#""00000000-0000-0000-0000-000000000001""#];
-    drop_offset: Uncertain, { pub(super) struct T(DateTime<FixedOffset>); } [r#""2001-02-03T04:05:06+02:00""#]
-        => { pub(super) struct T(DateTime<Utc>); } [r#""2001-02-03T04:05:06Z""#];
+    drop_offset: Uncertain, { pub(super) struct T { a: DateTime<FixedOffset> } } [r#"{"a":"2001-02-03T04:05:06+02:00"}"#]
+        => { pub(super) struct T { a: DateTime<Utc> } } [r#"{"a":"2001-02-03T04:05:06Z"}"#];
     drop_time_zone: Breaking, { pub(super) struct T(DateTime<Utc>); } [r#""2001-02-03T04:05:06Z""#]
         => { pub(super) struct T(NaiveDateTime); } [r#""2001-02-03T04:05:06""#];
     date_to_date_and_time: Breaking, { pub(super) struct T(NaiveDate); } [r#""2001-02-03""#]
@@ -209,7 +209,10 @@ changes! {
         => { pub(super) struct T(SystemTime); } [r#"{"secs_since_epoch":1,"nanos_since_epoch":0}"#];
     add_after_decimal: Breaking, { pub(super) struct T { a: Decimal } } [r#"{"a":"1"}"#]
         => { pub(super) struct T { a: Decimal, b: u8 } } [r#"{"a":"1","b":1}"#];
-    keep_any_value: Compatible, { pub(super) struct T(Value); } ["[1]"] => { pub(super) struct T(Value); } ["{}"];
+    keep_any_value: Compatible, { pub(super) struct T { a: Value } } [r#"{"a":[1]}"#]
+        => { pub(super) struct T { a: Value } } [r#"{"a":{}}"#];
+    // A newtype looks like a type that buffers its input in a `Value`.
+    keep_wrapped_value: Uncertain, { pub(super) struct T(Value); } ["[1]"] => { pub(super) struct T(Value); } ["{}"];
     restrict_any_value: Uncertain, { pub(super) struct T(Value); } ["[1]"] => { pub(super) struct T(u8); } ["1"];
 
     // Containers
@@ -296,7 +299,7 @@ changes! {
         => { #[serde(tag = "u")] pub(super) enum T { A } } [r#"{"u":"A"}"#];
     reorder_distinct_untagged: Compatible, { #[serde(untagged)] pub(super) enum T { A(u8), B(String) } } ["1", r#""b""#]
         => { #[serde(untagged)] pub(super) enum T { B(String), A(u8) } } ["1"];
-    reorder_overlapping_untagged: Uncertain,
+    reorder_overlapping_untagged: Breaking,
         { #[serde(untagged)] pub(super) enum T { A { x: u8, y: u8 }, B { x: u8 } } } [r#"{"x":1,"y":2}"#]
         => { #[serde(untagged)] pub(super) enum T { B { x: u8 }, A { x: u8, y: u8 } } } [r#"{"x":1}"#];
     loosen_earlier_untagged: Breaking,

@@ -19,8 +19,8 @@ fn entries_that_only_the_type_knows_get_a_flattened_map() {
         #[serde(tag = "type")]
         enum Event { Empty, Custom(Value), Labelled { id: u8, #[serde(flatten)] rest: Value } }
     }
-    let extra = "#[serde(flatten)] extra: Option<Map<String, Value /* it accepts any value */>>";
-    let variants = format!("Empty, Custom {{ {extra} }}, Labelled {{ id: u8, {extra} }}");
+    let (extra, map) = ("#[serde(flatten)] extra", "Map<String, Value /* it accepts any value */>");
+    let variants = format!("Empty, Custom {{ {extra}: Option<{map}> }}, Labelled {{ id: u8, {extra}: {map} }}");
     let service = described!(Event);
     check(&service, &format!(r#"#[serde(tag = "type")] enum Event {{ {variants} }}"#));
     assert_eq!(service.warnings(), [""; 0]);
