@@ -290,7 +290,10 @@ mod tests {
         update(&complete, &[], &path, false, true)?;
         assert_eq!(std::fs::read_to_string(&path)?, earlier);
         update(&complete, &[], &path, false, false)?;
-        assert_eq!(std::fs::read_to_string(&path)?, format(&[Entry { revision: REVISION, service: complete.clone() }])?);
+        assert_eq!(
+            std::fs::read_to_string(&path)?,
+            format(&[Entry { revision: REVISION, service: complete.clone() }])?
+        );
         update(&complete, &[], &path, false, true)?;
 
         complete.methods[0].timeout = None;

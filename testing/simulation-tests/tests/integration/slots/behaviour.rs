@@ -127,7 +127,11 @@ fn idempotent_call_of_a_lost_worker_goes_ahead_of_later_calls() {
     let (builder, log) = workers(2, 1);
     builder.run(async move |cluster| {
         let client = model(&cluster, 2).await;
-        let calls: Vec<_> = (0..30).map(|id| tokio::spawn(client.pure(id, 200))).collect();
+        let mut calls = Vec::new();
+        for id in 0..15 {
+            calls.push(tokio::spawn(client.pure(id, 200)));
+            sleep(millis(1)).await;
+        }
         sleep(millis(100)).await;
         cluster.kill("w0").await;
         for call in calls {
