@@ -12,8 +12,8 @@ from ._places import place_of
 from ._slots import Pool
 
 log = logging.getLogger("rpcnet")
-# The keys of a mapping are invariant, so each kind of key is listed.
-Slots = int | Mapping[str, int] | Mapping[tuple[str, ...], int] | Mapping[str | tuple[str, ...], int]
+# A key is a name or a tuple of names. Key types are invariant, so that union would refuse a `dict[str, int]`.
+Slots = int | Mapping[Any, int]
 _THREADS_MAX = 64
 _SLOTS_MAX = 1 << 20
 # These limits keep the list of the pools within one frame.
