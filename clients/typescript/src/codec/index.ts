@@ -4,6 +4,7 @@ import type { Entries, Wire } from "./msgpack.js";
 import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
 
 export * from "./native.js";
+export * from "./tensor.js";
 export * from "./values.js";
 
 /** A variant or a field. `name` is the name in TypeScript, and the one that Rust reads. */

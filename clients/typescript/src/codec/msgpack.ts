@@ -9,10 +9,18 @@ export class Float32 extends Float {}
 /** Rust's `Some(None)` or `Some(())`, in values of type `unknown`. */
 export const SOME_NULL = Symbol("Some(null)");
 
+/** An array whose items are all floats of one size. It needs no object for each item. */
+export type Floats = Float32Array | Float64Array;
+export const isFloats = (value: unknown): value is Floats =>
+  value instanceof Float32Array || value instanceof Float64Array;
+
 /** A MessagePack value. A `number` is an integer of up to 32 bits. */
-export type Wire = null | boolean | number | bigint | string | Uint8Array | Float | typeof SOME_NULL | Wire[] | Entries;
+export type Wire = Scalar | Floats | Wire[] | Entries;
+type Scalar = null | boolean | number | bigint | string | Uint8Array | Float | typeof SOME_NULL;
 export type Entries = Map<Wire, Wire>;
 
+/** Shorter arrays are not worth the allocation of a typed array. */
+export const BULK_ITEMS_MIN = 32;
 const DEPTH_MAX = 128;
 /** @internal */
 export const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -84,6 +92,7 @@ class Packer {
     else if (value instanceof Float) this.#float(value);
     else if (value instanceof Map) this.#map(value, depth);
     else if (Array.isArray(value)) this.#array(value, depth);
+    else if (isFloats(value)) this.#floats(value, depth);
     else if (ArrayBuffer.isView(value)) this.#sized(Type.binary8, value);
     else throw new Error("a value has no form in MessagePack");
   }
@@ -143,6 +152,20 @@ class Packer {
     const start = this.#reserve(isSingle ? 4 : 8);
     if (isSingle) this.#view.setFloat32(start, value.valueOf());
     else this.#view.setFloat64(start, value.valueOf());
+  }
+
+  #floats(items: Floats, depth: number): void {
+    if (depth === DEPTH_MAX) throw tooDeep();
+    this.#count(Type.fixArray, Type.array16, items.length);
+    const isSingle = items instanceof Float32Array;
+    const step = 1 + items.BYTES_PER_ELEMENT;
+    const start = this.#reserve(step * items.length);
+    for (let index = 0; index < items.length; index++) {
+      const position = start + step * index;
+      this.#bytes[position] = isSingle ? Type.float32 : Type.float64;
+      if (isSingle) this.#view.setFloat32(position + 1, items[index]);
+      else this.#view.setFloat64(position + 1, items[index]);
+    }
   }
 
   #array(items: Wire[], depth: number): void {
@@ -275,7 +298,29 @@ class Unpacker {
     }
   }
 
-  #array(count: number, depth: number): Wire[] {
+  /** Reads the items of an array if they are all floats of one size. */
+  #floats(count: number): Floats | undefined {
+    const start = this.#position;
+    const type = this.#bytes[start];
+    if (type !== Type.float32 && type !== Type.float64) return undefined;
+    const isSingle = type === Type.float32;
+    const Class = isSingle ? Float32Array : Float64Array;
+    const step = 1 + Class.BYTES_PER_ELEMENT;
+    for (let index = 1; index < count; index++) {
+      if (this.#bytes[start + step * index] !== type) return undefined;
+    }
+    this.#advance(step * count);
+    const view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset + start + 1);
+    const items = new Class(count);
+    for (let index = 0; index < count; index++) {
+      items[index] = isSingle ? view.getFloat32(step * index) : view.getFloat64(step * index);
+    }
+    return items;
+  }
+
+  #array(count: number, depth: number): Wire[] | Floats {
+    const floats = count >= BULK_ITEMS_MIN && depth < DEPTH_MAX && this.#floats(count);
+    if (floats) return floats;
     const items = [];
     while (items.length < count) items.push(this.#value(depth + 1));
     return items;

@@ -1,6 +1,21 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
-import { type Entries, Float, Float32, SOME_NULL, strictUtf8, type Wire } from "./msgpack.js";
+import { BULK_ITEMS_MIN, Float, Float32, isFloats, SOME_NULL, strictUtf8 } from "./msgpack.js";
+import type { Entries, Floats, Wire } from "./msgpack.js";
+
+/** A typed array that can be sent in place of a `number[]`. */
+export type NumberArray =
+  | Int8Array
+  | Int16Array
+  | Int32Array
+  | Uint8Array
+  | Uint8ClampedArray
+  | Uint16Array
+  | Uint32Array
+  | Float32Array
+  | Float64Array;
+/** A typed array that can be sent in place of a `bigint[]`. */
+export type BigIntArray = BigInt64Array | BigUint64Array;
 
 /** Converts between the values of a type and wire values. Both directions throw if a value does not fit. */
 export interface Codec<T> {
@@ -129,13 +144,23 @@ export const nestedOption = <T>(content: Codec<T>): Codec<{ some: T } | null> =>
     decode: (wire, taken) => ({ some: content.decode(wire === SOME_NULL ? null : wire, taken) }),
   });
 
+const isList = (value: unknown): value is ArrayLike<unknown> & Iterable<unknown> =>
+  Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
+
+/** Gives each item of `Floats` the form that it has on its own. */
+function withSingleItems(wire: Wire): Wire {
+  if (!isFloats(wire)) return wire;
+  const Item = wire instanceof Float32Array ? Float32 : Float;
+  return Array.from(wire, (item) => new Item(item));
+}
+
 function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, length?: number): Codec<T> {
   function convert(items: unknown, direction: "encode" | "decode"): unknown[] {
-    if (!Array.isArray(items) || items.length !== (length ?? items.length))
+    if (!isList(items) || items.length !== (length ?? items.length))
       expected(`an array of ${length ?? "any"} items`);
     const converted: unknown[] = [];
     try {
-      for (const item of items) converted.push(at(converted.length)[direction](item));
+      for (const item of items) converted.push(at(converted.length)[direction](item as Wire));
     } catch (error) {
       within(converted.length, error);
     }
@@ -143,12 +168,49 @@ function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, le
   }
   return {
     encode: (value) => convert(value, "encode") as Wire[],
-    decode: (wire) => convert(wire instanceof Uint8Array ? [...wire] : wire, "decode") as T,
+    decode: (wire) => convert(withSingleItems(wire), "decode") as T,
   };
 }
 
-/** Returns the codec of a sequence, or of an array with a fixed `length`. */
-export const list = <T>(element: Codec<T>, length?: number): Codec<T[]> => sequence(() => element, length);
+/** Copies `items` into `floats`. Returns `undefined` if one is not a number, or becomes infinite. */
+function toFloats(items: ArrayLike<unknown>, floats: Floats): Floats | undefined {
+  for (let index = 0; index < floats.length; index++) {
+    const item = items[index];
+    if (typeof item !== "number") return undefined;
+    floats[index] = item;
+    if (Number.isFinite(item) && !Number.isFinite(floats[index])) return undefined;
+  }
+  return floats;
+}
+
+/** Copies floats with a loop, which is faster than the iterator of `Array.from`. */
+function toNumbers(floats: Floats): number[] {
+  const numbers = new Array<number>(floats.length);
+  for (let index = 0; index < floats.length; index++) numbers[index] = floats[index];
+  return numbers;
+}
+
+/** Converts long lists of floats in bulk. `single` converts all others, and reports the errors. */
+function inBulk<T>(single: Codec<T[]>, Class: new (length: number) => Floats, length?: number): Codec<T[]> {
+  const fits = (items: ArrayLike<unknown>) =>
+    items.length >= BULK_ITEMS_MIN && items.length === (length ?? items.length);
+  return {
+    encode(value) {
+      const floats = isList(value) && fits(value) ? toFloats(value, new Class(value.length)) : undefined;
+      return floats ?? single.encode(value);
+    },
+    decode: (wire) => (isFloats(wire) && fits(wire) ? (toNumbers(wire) as T[]) : single.decode(wire)),
+  };
+}
+
+/** Returns the codec of a sequence, or of an array with a fixed `length`. It also sends typed arrays. */
+export function list<T>(element: Codec<T>, length?: number): Codec<T[]> {
+  const single = sequence<T[]>(() => element, length);
+  if (Object.is(element, f32)) return inBulk(single, Float32Array, length);
+  if (Object.is(element, f64)) return inBulk(single, Float64Array, length);
+  return single;
+}
+
 export const tuple = <T extends unknown[]>(...elements: { [I in keyof T]: Codec<T[I]> }): Codec<T> =>
   sequence((index) => elements[index], elements.length);
 
@@ -184,7 +246,7 @@ export const opaque: Codec<unknown> = {
     if (wire instanceof Float) return isWhole(Number(wire)) ? wire : Number(wire);
     if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
     if (wire instanceof Uint8Array) return bytes.decode(wire);
-    if (!(wire instanceof Map)) return Array.isArray(wire) ? list(opaque).decode(wire) : wire;
+    if (!(wire instanceof Map)) return isList(wire) ? list(opaque).decode(wire) : wire;
     const entries = map(opaque, opaque).decode(wire);
     return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
   },
