@@ -50,6 +50,7 @@ chapters! {
     errors: "errors.md",
     evolution: "evolution.md",
     descriptions: "descriptions.md",
+    arrays: "arrays.md",
     command_line: "command-line.md",
     typescript: "typescript.md",
     python: "python.md",

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use hdrhistogram::{CreationError, Histogram};
 use parking_lot::Mutex;
 use rpcnet::{__channel, Channel, Client, Metadata, RpcError};
-use rpcnet_schema::Value;
+use rpcnet_schema::{Value, walk};
 use serde::Serialize;
 use tokio::{
     runtime::{Builder, Runtime},
     task::JoinSet,
 };
 
-use crate::{arguments, connection::ConnectionArgs, describe::describe_method, duration};
+use crate::{arguments, connection::ConnectionArgs, describe::describe_method, duration, tensors::TensorForm};
 
 /// Measure the throughput and latency of a method
 ///
@@ -99,6 +99,7 @@ impl Bench {
         let mut arguments: Value = serde_json::from_str(&self.arguments)
             .map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
         arguments::prepare(&mut arguments, &method.arguments, &service)?;
+        walk::arguments(&service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
         let message = Bytes::from(__channel::encode_message(&arguments)?);
 
         let metadata = connection.metadata;

@@ -67,7 +67,7 @@ impl Call {
             (None, false) => client.with_timeout(connection.timeout()).unary(name, text).await.map(Response::Value),
             (None, true) => client.server_streaming(name, text).await.map(|items| Response::Stream(Box::new(items))),
             (Some(ty), streams_responses) => {
-                let requests = fallible_requests(requests::from_stdin(service, ty.clone()));
+                let requests = fallible_requests(requests::from_stdin(service.clone(), ty.clone()));
                 match streams_responses {
                     false => client.client_streaming(name, text, requests).await.map(Response::Value),
                     true => {
@@ -85,7 +85,8 @@ impl Call {
                 Ok(())
             }
             Err(error) if method.requests.is_none() && connection.metadata.is_empty() && refuses_json(&error) => {
-                converted::call(&connection.client, name, &method, &arguments, connection.timeout(), print).await
+                converted::call(&connection.client, name, &service, &method, arguments, connection.timeout(), print)
+                    .await
             }
             Err(error) => Err(error.into()),
         }

@@ -9,30 +9,39 @@ use rpcnet::{
     prelude::StreamExt,
     reflection::MethodDescription,
 };
-use rpcnet_schema::Value;
+use rpcnet_schema::{ServiceDescription, Value, walk};
+
+use crate::tensors::TensorForm;
 
 /// Calls a method that takes no stream of requests, and passes each response to `print` as JSON.
 pub(crate) async fn call(
     client: &Client,
     name: &str,
+    service: &ServiceDescription,
     method: &MethodDescription,
-    arguments: &Value,
+    mut arguments: Value,
     timeout: Duration,
     mut print: impl FnMut(&str) -> Result<(), Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
-    let message = __channel::encode_message(arguments)?;
+    let mut print_response = |message: &[u8]| {
+        let mut response: Value = __channel::decode_message(message)?;
+        walk::value(service, "response", &method.response, &mut response, &mut TensorForm::Json)?;
+        print(&serde_json::to_string(&response)?)
+    };
+    walk::arguments(service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
+    let message = __channel::encode_message(&arguments)?;
     if method.streams_responses {
-        let next_request = next_request(method, arguments.clone());
+        let next_request = next_request(method, arguments);
         let items = __channel::call_encoded_stream(client, name, message, method.idempotent, next_request).await;
         let mut items = items.map_err(explain_stream)?;
         while let Some(item) = items.next().await {
-            print(&json(&item.map_err(explain_stream)?)?)?;
+            print_response(&item.map_err(explain_stream)?)?;
         }
         return Ok(());
     }
     let response = client.unary(&UnaryCall::raw(name, timeout, method.idempotent), Raw(message.into())).await;
     let response = response.and_then(|response| response.into_result());
-    print(&json(&response.map_err(|error| explain(error.in_call(name.to_owned())))?)?)
+    print_response(&response.map_err(|error| explain(error.in_call(name.to_owned())))?)
 }
 
 /// Returns the function that continues the stream of `method`, if it is resumable.
@@ -72,7 +81,7 @@ fn json(message: &[u8]) -> Result<String, Box<dyn Error>> {
 mod tests {
     use std::{collections::BTreeMap, net::IpAddr};
 
-    use rpcnet::{ClientConfig, Server, ServerConfig, prelude::*, reflection, stream};
+    use rpcnet::{ClientConfig, Server, ServerConfig, Tensor, prelude::*, reflection, stream};
 
     use super::*;
     use crate::arguments;
@@ -84,6 +93,7 @@ mod tests {
             names: BTreeMap<u16, IpAddr>,
             data: Vec<u8>,
         ) -> Result<(BTreeMap<u16, IpAddr>, Vec<u8>), u8>;
+        async fn tensor(&self, value: Tensor<f32>) -> Result<Tensor<f32>, ()>;
         async fn fail(&self, error: f32) -> Result<(), f32>;
         async fn count(&self, to: u8) -> Result<impl Stream<Item = Result<u8, String>>, String>;
     }
@@ -97,6 +107,10 @@ mod tests {
             data: Vec<u8>,
         ) -> Result<(BTreeMap<u16, IpAddr>, Vec<u8>), u8> {
             Ok((names, data))
+        }
+
+        async fn tensor(&self, value: Tensor<f32>) -> Result<Tensor<f32>, ()> {
+            Ok(value)
         }
 
         async fn fail(&self, error: f32) -> Result<(), f32> {
@@ -125,7 +139,7 @@ mod tests {
             Ok(())
         };
         let name = format!("Echo.{name}");
-        let result = call(client, &name, method, &arguments, Duration::from_secs(30), print).await;
+        let result = call(client, &name, &service, method, arguments, Duration::from_secs(30), print).await;
         Ok((lines, result.err().map(|error| error.to_string())))
     }
 
@@ -149,6 +163,8 @@ mod tests {
         let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
         let echoed = call_echo(&client, "echo", r#"{"names":{"80":"::1"},"data":[1,200]}"#).await?;
         assert_eq!(echoed, ("[{\"80\":\"::1\"},[1,200]]\n".to_owned(), None));
+        let tensor = call_echo(&client, "tensor", r#"{"value":{"shape":[1,2],"values":[0.1,2]}}"#).await?;
+        assert_eq!(tensor, ("{\"shape\":[1,2],\"values\":[0.1,2.0]}\n".to_owned(), None));
         let failed = call_echo(&client, "fail", r#"{"error":0.1}"#).await?;
         assert_eq!(failed, (String::new(), Some("the handler returned an error: 0.1".to_owned())));
         assert_eq!(call_echo(&client, "count", r#"{"to":2}"#).await?, ("1\n2\n".to_owned(), None));

@@ -18,6 +18,7 @@ mod package_name;
 mod probe;
 mod requests;
 mod schema;
+mod tensors;
 
 use std::{
     error::Error,

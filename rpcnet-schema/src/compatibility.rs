@@ -511,7 +511,15 @@ const TUPLE_LENGTH_MAX: usize = 32;
 
 impl Type {
     fn is_container(&self) -> bool {
-        !matches!(self, Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) | Self::Opaque { .. })
+        !matches!(
+            self,
+            Self::Primitive(_)
+                | Self::Binary
+                | Self::TensorOf(_)
+                | Self::Text(_)
+                | Self::Named(_)
+                | Self::Opaque { .. }
+        )
     }
 }
 

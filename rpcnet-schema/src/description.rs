@@ -144,6 +144,8 @@ pub enum Type {
     },
     /// A sequence without duplicates, whose order has no meaning: a `HashSet` or a `BTreeSet`.
     Set(Box<Type>),
+    /// An `rpcnet::Tensor` with elements of this type.
+    TensorOf(Primitive),
 }
 
 /// A primitive Rust type.
@@ -274,8 +276,8 @@ pub struct Field {
     #[serde(default, skip_serializing_if = "is_default")]
     pub denies_unknown: bool,
     /// Whether the entries of the field's value stand beside the other fields, because of `#[serde(flatten)]`. `name`
-    /// is then not on the wire. The type is a map, an enum, or an `Option` of a map, struct or enum. The fields of
-    /// a flattened struct are listed as fields of its parent.
+    /// is then not on the wire. The type is a map, an enum, a tensor, or an `Option` of these or of a struct. The
+    /// fields of a flattened struct are listed as fields of its parent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub flattened: bool,
     /// The name with which the field is serialized, if it differs from `name`.

@@ -71,6 +71,7 @@ impl Display for Type {
             Self::Optional(ty) => write!(f, "Option<{ty}>"),
             Self::List(ty) => write!(f, "Vec<{ty}>"),
             Self::Set(ty) => write!(f, "Set<{ty}>"),
+            Self::TensorOf(element) => write!(f, "Tensor<{element}>"),
             Self::Array(ty, length) => write!(f, "[{ty}; {length}]"),
             Self::Tuple(elements) => tuple(f, elements),
             Self::Map(key, value) => write!(f, "Map<{key}, {value}>"),

@@ -4,6 +4,7 @@
 //! type, `types` contains an opaque substitute, and `complete_types`, which these versions ignore, the definition.
 //!
 //! They have no sets either. A set is serialized as a newtype around a list, whose name is "set of" and its item.
+//! A tensor is serialized as the struct that it is on the wire, with a reserved name.
 
 use std::{collections::BTreeMap, mem};
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     EnumRepresentation, Fields, MethodDescription, OTHER_VARIANTS, ServiceDescription, Type, TypeDefinition,
-    TypeDetails, Variant, description::is_default,
+    TypeDetails, Variant, description::is_default, tensors,
 };
 
 #[derive(Serialize, Deserialize)]
@@ -32,6 +33,7 @@ pub(crate) struct Encoded {
 
 impl From<ServiceDescription> for Encoded {
     fn from(mut description: ServiceDescription) -> Self {
+        name_tensors(&mut description);
         name_sets(&mut description);
         let ServiceDescription { name, documentation, methods, mut types, type_documentation, type_details } =
             description;
@@ -51,8 +53,30 @@ impl From<Encoded> for ServiceDescription {
         types.extend(complete_types);
         let mut description = Self { name, documentation, methods, types, type_documentation, type_details };
         restore_sets(&mut description);
+        restore_tensors(&mut description);
         description
     }
+}
+
+fn name_tensors(description: &mut ServiceDescription) {
+    let mut definitions = BTreeMap::new();
+    description.change_types(|ty| {
+        let Type::TensorOf(element) = *ty else { return };
+        definitions.entry(tensors::name(element)).or_insert_with(|| tensors::definition(element));
+        *ty = Type::Named(tensors::name(element));
+    });
+    description.types.extend(definitions);
+}
+
+fn restore_tensors(description: &mut ServiceDescription) {
+    description.types.retain(|name, _| tensors::element(name).is_none());
+    description.change_types(|ty| {
+        if let Type::Named(name) = ty
+            && let Some(element) = tensors::element(name)
+        {
+            *ty = Type::TensorOf(element);
+        }
+    });
 }
 
 /// Returns the name of the newtype for a set, unless it would be too long.

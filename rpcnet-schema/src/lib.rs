@@ -17,6 +17,7 @@ mod overlap;
 mod parts;
 mod reduced;
 mod subset;
+mod tensors;
 mod texts;
 #[doc(hidden)]
 pub mod trace;

@@ -3,7 +3,7 @@
 //! A value belongs to the first variant that accepts it. Clients in other languages cannot check the format of a text
 //! or an opaque type, so they would choose such a variant for values that Rust gives to a later one.
 
-use crate::{EnumRepresentation, Field, Fields, Primitive, ServiceDescription, Type, TypeDefinition, Variant};
+use crate::{EnumRepresentation, Field, Fields, Primitive, ServiceDescription, Type, TypeDefinition, Variant, tensors};
 
 impl ServiceDescription {
     /// Returns two variants of an untagged enum that only Rust can tell apart, if there are any.
@@ -83,6 +83,9 @@ impl<'a> Form<'a> {
             (Type::Primitive(Primitive::F32 | Primitive::F64), _) => Self::Float,
             (Type::Primitive(_), _) => Self::Integer,
             (Type::Text(_), _) => Self::Formatted(ty),
+            (Type::TensorOf(element), _) => {
+                Self::Tagged { key: "dtype", value: tensors::dtype(*element), data: &Fields::Unit }
+            }
             (Type::Binary, _) => Self::List(&BYTE),
             (Type::List(item) | Type::Set(item) | Type::Array(item, _), _) => Self::List(item),
             (Type::Tuple(elements), _) => Self::Tuple(elements),

@@ -98,7 +98,12 @@ impl Type {
             Self::Optional(part) | Self::List(part) | Self::Set(part) | Self::Array(part, _) => vec![part],
             Self::Tuple(parts) => parts.iter().collect(),
             Self::Map(key, value) => vec![key, value],
-            Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) | Self::Opaque { .. } => Vec::new(),
+            Self::Primitive(_)
+            | Self::Binary
+            | Self::TensorOf(_)
+            | Self::Text(_)
+            | Self::Named(_)
+            | Self::Opaque { .. } => Vec::new(),
         }
     }
 
@@ -120,7 +125,12 @@ impl Type {
             Self::Optional(part) | Self::List(part) | Self::Set(part) | Self::Array(part, _) => vec![part],
             Self::Tuple(parts) => parts.iter_mut().collect(),
             Self::Map(key, value) => vec![key, value],
-            Self::Primitive(_) | Self::Binary | Self::Text(_) | Self::Named(_) | Self::Opaque { .. } => Vec::new(),
+            Self::Primitive(_)
+            | Self::Binary
+            | Self::TensorOf(_)
+            | Self::Text(_)
+            | Self::Named(_)
+            | Self::Opaque { .. } => Vec::new(),
         }
     }
 }

@@ -85,6 +85,7 @@ mod session;
 mod slots;
 mod sys;
 mod target;
+mod tensor;
 
 pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
@@ -240,6 +241,7 @@ pub use server::{ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLo
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
 pub use slots::Slot;
 pub use target::{Carrier, Target};
+pub use tensor::{ShapeError, Tensor, TensorElement};
 
 /// Functions that create and combine streams, such as `stream::iter` and `stream::unfold`. Re-exported from `futures`.
 pub use futures::stream;

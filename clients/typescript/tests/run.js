@@ -41,6 +41,7 @@ async function start(program, ...args) {
 
 const languages = JSON.parse((await start("languages"))[0]);
 const values = JSON.parse((await start("languages", "values"))[0]);
+const arrays = JSON.parse((await start("languages", "arrays"))[0]);
 const [conformance] = await start("conformance", "server", "127.0.0.1:0");
 const run = (program, ...args) => execFileSync(program, args, { stdio: ["ignore", "inherit", "inherit"] });
 const generate = (name, ...args) =>
@@ -52,12 +53,13 @@ generate("revised", "--input", `${CONFORMANCE}/revised.lock`);
 generate("unusual", "--input", "unusual.lock");
 generate("values", "--input", values.wss, "--ca", values.ca, "--service", "Values");
 generate("values-native", "--input", values.wss, "--ca", values.ca, "--service", "Values", "--native");
+generate("arrays", "--input", arrays.wss, "--ca", arrays.ca, "--service", "Arrays");
 const strict = ["--strict", "--noUnusedLocals", "--noUnusedParameters", "--exactOptionalPropertyTypes"];
-const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "values-native"];
+const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "values-native", "arrays"];
 const modules = names.map((name) => `generated/${name}.ts`);
 // The package's declarations must not need the types of browsers.
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
-run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts");
+run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts");
 console.log("generated code passes tsc --strict");
 
 const list = (role) =>
@@ -66,7 +68,7 @@ const [basicCases, allCases] = [list("host"), list("client")];
 if (!basicCases.every((name) => allCases.includes(name))) throw new Error("the roles have different cases");
 const lifecycle = JSON.parse(readFileSync(`${CONFORMANCE}/lifecycle.json`, "utf8"));
 const [peer, relays] = await Promise.all([startPeer(), startRelays()]);
-const settings = { filters, languages, values, conformance, basicCases, lifecycle, peer, relays };
+const settings = { filters, languages, values, arrays, conformance, basicCases, lifecycle, peer, relays };
 
 /** Returns the self-signed certificate of a conformance server. */
 async function certificateOf(url) {

@@ -1,5 +1,6 @@
 // The entry point of the tests on both platforms.
 
+import * as arrays from "./arrays.js";
 import * as behaviour from "./behaviour.js";
 import * as conformance from "./conformance.js";
 import * as faults from "./faults.js";
@@ -28,6 +29,7 @@ export async function runSuites(settings) {
     patterns,
     values,
     native,
+    arrays,
     behaviour,
     faults,
     links,

@@ -1,5 +1,6 @@
 //! `rpcnet gen`, which writes code for Rust, TypeScript and Python.
 
+mod arrays;
 mod file;
 mod input;
 mod names;

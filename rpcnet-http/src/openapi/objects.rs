@@ -2,10 +2,13 @@
 //!
 //! Generators support `allOf` only for plain objects. So each combination of variants becomes one plain object.
 
-use rpcnet::reflection::{EnumRepresentation, Field, Fields, OTHER_VARIANTS, Type, TypeDefinition, Variant};
+use rpcnet::reflection::{EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant};
 use serde_json::{Map, Value, json};
 
-use super::schemas::{Direction, Schemas, documented};
+use super::{
+    primitives,
+    schemas::{Direction, Schemas, documented},
+};
 
 /// One form that a JSON object can have.
 #[derive(Clone, Default)]
@@ -30,6 +33,16 @@ impl Object {
     /// Returns an object whose property `tag` has the value `name`.
     pub(super) fn tagged(tag: &str, name: &str) -> Self {
         Self::default().with(tag, one_string(name), true)
+    }
+
+    /// Returns the form of a tensor in JSON.
+    pub(super) fn tensor(element: Primitive) -> Self {
+        const RANK_MAX: usize = 32;
+        let shape = json!({"type": "array", "items": {"type": "integer", "minimum": 0}, "maxItems": RANK_MAX});
+        let values = json!({"type": "array", "items": primitives::schema(element)});
+        let shape = documented(shape, "The length of each dimension.");
+        let values = documented(values, "The elements in row-major order. Their number is the product of `shape`.");
+        Self::default().with("shape", shape, true).with("values", values, true)
     }
 
     fn with_others(schema: Value) -> Self {
@@ -110,6 +123,7 @@ impl Schemas<'_> {
     fn entries(&mut self, owner: &str, ty: &Type, way: Direction, depth: usize) -> Vec<Object> {
         match (ty, self.service.definition(ty)) {
             _ if depth > DEPTH_MAX => vec![unknown()],
+            (Type::TensorOf(element), _) => vec![Object::tensor(*element)],
             (Type::Map(_, value), _) => vec![Object::with_others(self.schema(value, way))],
             (Type::Optional(ty), _) if matches!(**ty, Type::Map(..)) => self.entries(owner, ty, way, depth),
             (Type::Optional(ty), _) => [self.entries(owner, ty, way, depth), vec![Object::default()]].concat(),

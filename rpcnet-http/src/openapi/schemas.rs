@@ -31,6 +31,8 @@ impl Direction {
 #[derive(Default)]
 pub(super) struct Components {
     names: Names,
+    /// The references to the schemas of tensors, which all services share, by the type of their elements.
+    tensors: Vec<(Primitive, Value)>,
     pub(super) schemas: Map<String, Value>,
 }
 
@@ -40,6 +42,16 @@ impl Components {
         let name = self.names.component(wanted);
         self.insert(&name, schema);
         reference(&name)
+    }
+
+    /// Returns a reference to the schema of a tensor.
+    fn tensor(&mut self, element: Primitive) -> Value {
+        if let Some((_, reference)) = self.tensors.iter().find(|(known, _)| *known == element) {
+            return reference.clone();
+        }
+        let reference = self.add(&format!("Tensor.{element}"), Object::tensor(element).into_schema());
+        self.tensors.push((element, reference.clone()));
+        reference
     }
 
     fn insert(&mut self, name: &str, mut schema: Value) {
@@ -98,6 +110,7 @@ impl<'a> Schemas<'a> {
         match ty {
             Type::Primitive(primitive) => primitives::schema(*primitive),
             Type::Binary => json!({"type": "array", "items": primitives::schema(Primitive::U8)}),
+            Type::TensorOf(element) => self.components.tensor(*element),
             Type::Text(name) => json!({"type": "string", "description": name}),
             Type::Optional(ty) if matches!(**ty, Type::Optional(_) | Type::Primitive(Primitive::Unit)) => {
                 self.schema(ty, way)

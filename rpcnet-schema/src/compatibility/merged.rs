@@ -35,7 +35,10 @@ impl<'a> Comparison<'a, '_> {
                 }
                 Some(index) => self.types(&unread.remove(index).ty, &field.ty, place),
                 None if field.optional || kind == Kind::Map => {}
-                None => self.breaks(format!("`{place}`: a flattened enum is required, but not sent"), None),
+                None => {
+                    let part = if kind == Kind::Tensor { "tensor" } else { "enum" };
+                    self.breaks(format!("`{place}`: a flattened {part} is required, but not sent"), None);
+                }
             }
             if let Type::Map(_, value) = field.ty.without_options() {
                 for written in ignored.drain(..) {
@@ -56,12 +59,14 @@ enum Kind {
     Map,
     Struct,
     Enum,
+    Tensor,
 }
 
 fn kind(service: &ServiceDescription, ty: &Type) -> Kind {
     match ty.without_options() {
         Type::Named(name) if matches!(service.types.get(name), Some(TypeDefinition::Enum { .. })) => Kind::Enum,
         Type::Named(_) => Kind::Struct,
+        Type::TensorOf(_) => Kind::Tensor,
         _ => Kind::Map,
     }
 }

@@ -104,6 +104,8 @@ fn decoding(writer: &Type, reader: &Type) -> Decoding {
         {
             Decoding::Exact
         }
+        (Type::TensorOf(_), Type::TensorOf(_) | Type::List(_) | Type::Array(..) | Type::Binary)
+        | (Type::List(_) | Type::Array(..) | Type::Binary, Type::TensorOf(_)) => Decoding::Error,
         // Other pairs of types may have the same encoding, such as text and an enum without data.
         _ => Decoding::ExactOrError,
     }

@@ -12,7 +12,7 @@ use std::{
 
 use serde::{
     Deserializer,
-    de::{DeserializeSeed, VariantAccess, Visitor},
+    de::{DeserializeSeed, VariantAccess, Visitor, value::MapDeserializer},
 };
 
 use super::{
@@ -20,7 +20,7 @@ use super::{
     integers,
     probe::Stop,
 };
-use crate::{names::short_name, texts};
+use crate::{names::short_name, tensors, texts};
 
 /// Text in the formats of common types: numbers, addresses, UUIDs, times and URLs.
 pub(super) const TEXTS: &[&str] = &[
@@ -198,10 +198,15 @@ impl<'de> Deserializer<'de> for Sample<'_> {
     /// otherwise see a field twice and fail. If a visitor accepts only named fields, the next attempt passes the names.
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &'static str,
+        name: &'static str,
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Stop> {
+        // A tensor refuses values that do not fit its shape.
+        if tensors::element(name).is_some() {
+            let entries = [("shape", vec![1_u8]), ("values", vec![1])];
+            return visitor.visit_map(MapDeserializer::new(entries.into_iter()));
+        }
         let sample = self.nested()?;
         self.choose::<V>(2, |form| match form {
             0 => visitor.visit_seq(sample.elements(fields.len())),

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, Type, TypeDefinition, Variant,
     names::{is_set, short_name},
-    texts,
+    tensors, texts,
     warnings::UNREACHED,
 };
 
@@ -43,6 +43,11 @@ impl Walk<'_> {
             Ok(found) => found,
             Err(reason) => return Type::Opaque { name: UNREACHED.into(), reason },
         };
+        if let Shape::Struct(name, _) = found.shape
+            && let Some(element) = tensors::element(name)
+        {
+            return Type::TensorOf(element);
+        }
         match found.shape {
             Shape::Primitive(primitive) => self.primitive(&found, primitive),
             Shape::Text if is_string(found.type_name) => Type::Primitive(Primitive::Str),

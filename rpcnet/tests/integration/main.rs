@@ -71,6 +71,7 @@ mod stop;
 mod stream_gaps;
 mod streams;
 mod targets;
+mod tensors;
 #[cfg(feature = "reflection")]
 mod usage;
 #[cfg(feature = "websocket")]

@@ -1,5 +1,6 @@
 //! Serves the types and faults that clients in other languages are tested with. The README describes its output.
 
+mod arrays;
 mod behaviour;
 mod gateway;
 mod libraries;
@@ -18,6 +19,7 @@ use rpcnet::{Identity, prelude::*};
 use rpcnet_cluster::{ClusterClient, DialInWorkers};
 
 use crate::{
+    arrays::{ArraysServer, Echo},
     behaviour::{BehaviourServer, CallbackServer, Faults, Shouter},
     patterns::{Mirror, PatternsServer},
     relay::Relay,
@@ -51,7 +53,8 @@ async fn main() -> Outcome {
             .service(BehaviourServer::new(Faults::new(relay.clone(), cluster)))
             .service(CallbackServer::new(Shouter)),
         Some("values") => server.service(ValuesServer::new(Random)),
-        Some(_) => return Err("usage: languages [values]".into()),
+        Some("arrays") => server.service(ArraysServer::new(Echo)),
+        Some(_) => return Err("usage: languages [values | arrays]".into()),
     };
     let server = server.reflection().start().await?;
 

@@ -71,6 +71,7 @@ impl<'a> Module<'a> {
         if let Some(variant) = variant {
             body.add_tag(&other_than(&attributes, TAG), variant);
         }
+        body.methods = self.comparison(fields.iter().map(|field| &field.ty));
         out.classes += &body.finish(class, documentation);
         Ok(text::call("codec.record", arguments))
     }
@@ -166,6 +167,7 @@ impl<'a> Module<'a> {
             }
         };
         body.add_tag(TAG, &variant.name);
+        body.methods = self.comparison(variant.fields.parts());
         out.classes += &body.finish(class, &variant.documentation);
         Ok(codec)
     }
@@ -178,6 +180,7 @@ const TAG: &str = "variant";
 struct Body {
     decorators: String,
     fields: String,
+    methods: &'static str,
     /// The parameters of the constructor, with all the types that can be sent.
     parameters: Vec<String>,
     accepts_natives: bool,
@@ -188,6 +191,7 @@ impl Body {
         Self {
             decorators: format!("@dataclasses.dataclass{}\n", if is_keyword_only { "(kw_only=True)" } else { "" }),
             fields: String::new(),
+            methods: "",
             parameters: Vec::from_iter(is_keyword_only.then(|| "*".to_owned())),
             accepts_natives: false,
         }
@@ -213,7 +217,7 @@ impl Body {
             let constructor = format!("def __init__(self, {}) -> None: ...", self.parameters.join(", "));
             self.fields += &format!("\nif _typing.TYPE_CHECKING:\n{}", text::indented(&constructor));
         }
-        text::class(&format!("{}class {class}", self.decorators), documentation, &self.fields)
+        text::class(&format!("{}class {class}", self.decorators), documentation, &(self.fields + self.methods))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Generates a Python module for the runtime in `clients/python`.
 
+mod arrays;
 mod definitions;
 mod services;
 mod shapes;
@@ -23,7 +24,8 @@ pub(super) fn generate(input: &Input) -> Result<String, String> {
     let body = module.definitions()? + &module.services()?;
     let is_used = |name: &&str| body.contains(&format!("_{name}."));
     let imports = ALIASED.into_iter().filter(is_used).map(|name| format!("import {name} as _{name}\n"));
-    Ok(format!("{HEADER}{}{IMPORTS}{body}", imports.collect::<String>()))
+    let helpers = module.array_helpers(&body);
+    Ok(format!("{HEADER}{}{IMPORTS}{helpers}{body}", imports.collect::<String>()))
 }
 
 /// The names in a module.
@@ -39,6 +41,7 @@ struct Module<'a> {
     classes: BTreeSet<String>,
     /// The built-in types that a field, a method or a type hides somewhere.
     hidden: BTreeSet<String>,
+    has_tensors: bool,
 }
 
 impl<'a> Module<'a> {
@@ -49,7 +52,8 @@ impl<'a> Module<'a> {
         let mut hidden: BTreeSet<_> = methods.chain(fields).map(|name| identifier(name)).collect();
         hidden.extend(types.keys().find(|name| *name == "set").cloned());
         let aliases = ALIASED.map(|name| format!("_{name}"));
-        let reserved = || KEYWORDS.split(' ').chain(ANNOTATIONS.split(' ')).chain(aliases.iter().map(String::as_str));
+        let private = || aliases.iter().map(String::as_str).chain(arrays::NAMES);
+        let reserved = || KEYWORDS.split(' ').chain(ANNOTATIONS.split(' ')).chain(private());
         let mut module = Self {
             input,
             shapes: Shapes(&input.types),
@@ -58,6 +62,7 @@ impl<'a> Module<'a> {
             names: BTreeMap::new(),
             classes: BTreeSet::new(),
             hidden,
+            has_tensors: arrays::has_tensors(input),
         };
         for name in types.keys() {
             let class = module.scope.add(name, input);

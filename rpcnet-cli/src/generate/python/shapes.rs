@@ -1,5 +1,7 @@
 //! The properties of types that decide how Python represents them.
 
+use std::sync::LazyLock;
+
 use rpcnet_schema::{
     EnumRepresentation, Field, Fields, OTHER_VARIANTS, Primitive, ServiceDescription, Type, TypeDefinition, Variant,
 };
@@ -48,7 +50,12 @@ impl<'a> Shapes<'a> {
 
     /// Returns the keys that a flattened value takes from its parent, or `None` if it sees all remaining entries.
     pub(super) fn claims(&self, ty: &'a Type) -> Option<Vec<&'a String>> {
-        match self.0.resolved_definition(if let Type::Optional(inner) = ty { inner } else { ty })? {
+        static TENSOR_KEYS: LazyLock<[String; 3]> = LazyLock::new(|| ["dtype", "shape", "data"].map(String::from));
+        let ty = self.0.resolve(if let Type::Optional(inner) = ty { inner } else { ty });
+        if let Type::TensorOf(_) = ty {
+            return Some(TENSOR_KEYS.iter().collect());
+        }
+        match self.0.definition(ty)? {
             TypeDefinition::Struct(Fields::Named(fields)) if fields.iter().all(|field| !field.flattened) => {
                 Some(fields.iter().flat_map(Field::names).collect())
             }

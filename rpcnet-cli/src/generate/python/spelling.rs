@@ -2,7 +2,7 @@
 
 use rpcnet_schema::{Field, Native, Primitive, Type};
 
-use super::{Module, has_default, shapes, text};
+use super::{Module, arrays, has_default, shapes, text};
 use crate::generate::input::Style;
 
 /// A type in Python: its annotation, and the expression for its codec.
@@ -45,7 +45,12 @@ impl<'a> Module<'a> {
     /// Returns the annotation of the native values that can be sent as `ty`, if they are not those that are received.
     pub(super) fn native_annotation(&self, ty: &Type) -> Result<Option<String>, String> {
         let native = self.spell_as(ty, Style::Native)?.annotation;
-        Ok((native != self.spell(ty)?.annotation).then_some(native))
+        Ok(self.or_arrays((native != self.spell(ty)?.annotation).then_some(native), ty))
+    }
+
+    /// Adds the arrays that can be sent as `ty` to the annotation of its native values.
+    fn or_arrays(&self, native: Option<String>, ty: &Type) -> Option<String> {
+        native.into_iter().chain(self.array_annotation(ty)).reduce(|native, arrays| format!("{native} | {arrays}"))
     }
 
     fn spell_as(&self, ty: &Type, style: Style) -> Result<Spelling, String> {
@@ -96,6 +101,9 @@ impl<'a> Module<'a> {
                 let length = if let Type::Array(_, length) = ty { format!(", {length}") } else { String::new() };
                 let list = self.builtin("list");
                 Spelling::new(format!("{list}[{annotation}]"), format!("codec.list_of({codec}{length})"))
+            }
+            Type::TensorOf(element) => {
+                Spelling::new(arrays::tensor_annotation(*element)?, format!("codec.tensor(\"{element}\")"))
             }
             Type::Set(item) => self.spell_set(item, style)?,
             Type::Tuple(parts) => {
@@ -170,6 +178,7 @@ impl<'a> Module<'a> {
     pub(super) fn spell_field(&self, attribute: &str, field: &'a Field) -> Result<Member, String> {
         let (Spelling { annotation, codec }, absent_as_none) = self.spell_value(field, self.input.style)?;
         let native = Some(self.spell_value(field, Style::Native)?.0.annotation).filter(|native| *native != annotation);
+        let native = self.or_arrays(native, &field.ty);
         let is_single_option = matches!(&field.ty, Type::Optional(inner) if !self.shapes.is_nullable(inner));
         let mut arguments = vec![text::literal(attribute), text::literal(&field.name), codec];
         arguments.extend(text::flags([

@@ -91,3 +91,12 @@ fn exception_for_an_integer_enum_keeps_the_name_of_its_method() {
     let code = generate(&input.expect("valid")).expect("code");
     assert!(code.contains("class GetException("), "{code}");
 }
+
+#[test]
+fn only_a_module_with_a_tensor_imports_numpy() {
+    let documented = json!({"documentation": "Call to_numpy."});
+    let code = module(with_field("field", json!({"list": primitive("f32")})), documented).expect("code");
+    assert!(code.contains("field: _NumpyArray | list[float]") && !code.contains("import numpy"), "{code}");
+    let code = module(with_field("field", json!({"named": "rpcnet::Tensor<u16>"})), Value::Null).expect("code");
+    assert!(code.contains("field: _NDArray[_numpy.uint16]\n") && code.contains("import numpy"), "{code}");
+}

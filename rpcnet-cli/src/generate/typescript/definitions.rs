@@ -8,6 +8,7 @@ use rpcnet_schema::{
 
 use super::syntax::{block, comment, indent, literal, property};
 use crate::generate::{
+    arrays::{NumberLists, element_name},
     input::{Input, Style},
     names::Scope,
 };
@@ -114,6 +115,11 @@ impl<'a> Types<'a> {
                 Typed::new("string | number", "codec.stringOrNumber")
             }
             Type::Text(_) => of_primitive(Primitive::Str)?,
+            Type::TensorOf(element) => {
+                let big = if is_bigint(*element) { "Big" } else { "" };
+                let array = format!("globalThis.{big}{}Array", element_name(*element).ok_or(UNSUPPORTED)?);
+                Typed::new(format!("rpcnet.Tensor<{array}>"), format!("codec.tensor(\"{element}\")"))
+            }
             Type::Binary => Typed::new("Uint8Array", "codec.bytes"),
             Type::List(element) if **element == BYTE => self.of(&Type::Binary)?,
             Type::Set(element) => {
@@ -163,9 +169,7 @@ impl<'a> Types<'a> {
             let is_clearable = field.distinguishes_null && is_single_option;
             let codec = if is_clearable { format!("codec.clearable({codec})") } else { codec };
             let optional = field.optional || field.uncertain;
-            let name = property(&field.name);
-            let mark = if optional || field.omitted { "?" } else { "" };
-            properties.push(format!("{}{name}{mark}: {ty};", comment(&field.documentation)));
+            properties.push(declaration(field, &ty));
             let flags = [("optional", optional), ("omitted", field.omitted), ("flattened", field.flattened)];
             let mut flags: Vec<_> =
                 flags.iter().filter(|flag| flag.1).map(|flag| format!(", {}: true", flag.0)).collect();
@@ -186,6 +190,27 @@ impl<'a> Types<'a> {
         let members = block("[", members.into_iter().map(|(_, member)| member), "]");
         let ty = if fields.is_empty() { "object".to_owned() } else { block("{", properties, "}") };
         Ok(Typed::new(ty, format!("codec.struct({members}{unknown})")))
+    }
+
+    /// Returns the type of a client's arguments, if typed arrays can stand for some of them.
+    pub(super) fn arguments_with_arrays(&self, arguments: &'a [Field]) -> Result<Option<String>, String> {
+        if arguments.iter().all(|argument| self.typed_arrays(&argument.ty).is_none()) {
+            return Ok(None);
+        }
+        let mut properties = Vec::new();
+        for argument in arguments {
+            let mut alternatives = vec![self.of(&argument.ty)?.ty];
+            alternatives.extend(self.typed_arrays(&argument.ty));
+            properties.push(declaration(argument, &alternatives.join(" | ")));
+        }
+        Ok(Some(block("{", properties, "}")))
+    }
+
+    /// Returns the type of the typed arrays that can be sent as a list of numbers.
+    fn typed_arrays(&self, ty: &Type) -> Option<String> {
+        let NumberLists { element, rank } = NumberLists::of(&self.input.types, ty)?;
+        let array = if is_bigint(element) { "BigIntArray" } else { "NumberArray" };
+        Some(format!("rpcnet.{array}{}", "[]".repeat(rank - 1)))
     }
 
     /// Returns `None` if there are no fields.
@@ -280,6 +305,16 @@ fn is_hidden(definition: &TypeDefinition) -> bool {
         TypeDefinition::Enum { variants, .. } => variants.iter().any(|variant| variant.fields == Fields::Opaque),
         other => *other == TypeDefinition::Struct(Fields::Opaque),
     }
+}
+
+fn is_bigint(element: Primitive) -> bool {
+    matches!(element, Primitive::I64 | Primitive::U64)
+}
+
+/// Returns the property for a field in the type of an object.
+fn declaration(field: &Field, ty: &str) -> String {
+    let mark = if field.optional || field.uncertain || field.omitted { "?" } else { "" };
+    format!("{}{}{mark}: {ty};", comment(&field.documentation), property(&field.name))
 }
 
 /// Returns the description of a field or variant for a codec.

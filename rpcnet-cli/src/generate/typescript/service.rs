@@ -114,9 +114,14 @@ fn parts<'a>(
     let is_optional = requests.is_none() && method.arguments.iter().all(|argument| argument.optional);
     let default = if is_optional { " = {}" } else { "" };
     let documentation = comment(&method.documentation);
+    // The codec also accepts typed arrays, although it has the type of the arguments that a handler receives.
+    let (accepted, cast) = match types.arguments_with_arrays(&method.arguments)? {
+        Some(accepted) => (accepted, " as never"),
+        None => (arguments.clone(), ""),
+    };
     let client = format!(
-        "\n{documentation}{name}(args: {arguments}{default}{}, options?: rpcnet.CallOptions): {returned} {{\n  \
-         return this.#client.{function}({methods}.{name}, args, options{passed});\n}}",
+        "\n{documentation}{name}(args: {accepted}{default}{}, options?: rpcnet.CallOptions): {returned} {{\n  \
+         return this.#client.{function}({methods}.{name}, args{cast}, options{passed});\n}}",
         if_requests(format!(", requests: rpcnet.Items<{request}>")),
     );
     // Without quotes, `new` would declare a constructor.

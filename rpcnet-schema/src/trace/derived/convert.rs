@@ -45,8 +45,8 @@ impl<'a> Converter<'a> {
 
     pub(super) fn ty(&mut self, schema: &Value, place: &str) -> Type {
         if let Some(name) = keywords::reference(schema) {
-            let is_binary = self.definitions.get(&name).and_then(keywords::scalar) == Some(Type::Binary);
-            return if is_binary { Type::Binary } else { Type::Named(name) };
+            let scalar = self.definitions.get(&name).and_then(keywords::scalar);
+            return scalar.filter(|ty| matches!(ty, Type::Binary | Type::TensorOf(_))).unwrap_or(Type::Named(name));
         }
         if let Some(value) = keywords::optional(schema) {
             return Type::Optional(Box::new(self.ty(&value, place)));
@@ -153,7 +153,8 @@ impl<'a> Converter<'a> {
             if keywords::is_struct(target) && fields.is_empty() {
                 return Fields::Newtype(Type::Named(name));
             }
-            let ty = if keywords::map(target).is_some() { self.ty(target, place) } else { Type::Named(name) };
+            let is_unnamed = keywords::map(target).is_some() || keywords::tensor(target).is_some();
+            let ty = if is_unnamed { self.ty(target, place) } else { Type::Named(name) };
             add_flattened(&mut fields, "value", ty);
         }
         if fields.is_empty() { Fields::Unit } else { Fields::Named(fields) }
@@ -191,7 +192,10 @@ impl<'a> Converter<'a> {
 
     /// Converts the properties of an object other than `tag`, and the parts that are flattened into it.
     fn fields(&mut self, schema: &Value, tag: Option<&str>, owner: &str) -> Vec<Field> {
-        let properties = keywords::properties(schema).into_iter().filter(|(name, _)| Some(*name) != tag);
+        let tensor = keywords::tensor_within(schema);
+        let is_own =
+            |name: &str| Some(name) != tag && !(tensor.is_some() && keywords::TENSOR_PROPERTIES.contains(&name));
+        let properties = keywords::properties(schema).into_iter().filter(|(name, _)| is_own(name));
         let field = |(name, property): (&str, &Value)| Field {
             optional: !list(schema, "required").iter().any(|required| required == name),
             denies_unknown: keywords::denies_unknown(schema),
@@ -200,6 +204,10 @@ impl<'a> Converter<'a> {
             ..Field::new(name, self.ty(property, &format!("{owner}{}", capitalized(name))))
         };
         let mut fields = properties.map(field).collect();
+        if let Some(tensor) = tensor {
+            let is_required = list(schema, "required").iter().any(|required| required == "values");
+            add_flattened(&mut fields, "tensor", if is_required { tensor } else { Type::Optional(Box::new(tensor)) });
+        }
         self.flattened_enums(schema, owner, &mut fields);
         if let Some((key, value)) = keywords::other_entries(schema) {
             let value = self.ty(value, &format!("{owner}Extra"));

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::{
     description::{EnumRepresentation, Primitive, Type},
-    texts,
+    tensors, texts,
 };
 
 /// Returns the items of a keyword whose value is a list.
@@ -56,6 +56,7 @@ pub(super) fn scalar(schema: &Value) -> Option<Type> {
         None if list(schema, "type") == ["string", "number"] && schema["pattern"].is_string() => {
             return Some(Type::Text(format!("Decimal{}", texts::OR_NUMBER)));
         }
+        Some("object") => return tensor(schema),
         Some("null") => Primitive::Unit,
         Some("boolean") => Primitive::Bool,
         Some("integer") => integer(format, schema["minimum"].is_u64()),
@@ -67,6 +68,22 @@ pub(super) fn scalar(schema: &Value) -> Option<Type> {
         _ => return None,
     };
     Some(Type::Primitive(primitive))
+}
+
+/// The properties of a tensor in JSON.
+pub(super) const TENSOR_PROPERTIES: [&str; 2] = ["shape", "values"];
+
+/// Returns the type of the tensor whose properties an object has, possibly among others.
+pub(super) fn tensor_within(schema: &Value) -> Option<Type> {
+    tensors::element(schema["properties"]["values"]["x-rpcnet-type"].as_str()?).map(Type::TensorOf)
+}
+
+/// Returns the type of an object that is only a tensor.
+pub(super) fn tensor(schema: &Value) -> Option<Type> {
+    let ty = tensor_within(schema)?;
+    let is_plain = !is_composed(schema) && other_entries(schema).is_none();
+    let is_required = list(schema, "required").len() == TENSOR_PROPERTIES.len();
+    (is_plain && is_required && properties(schema).len() == TENSOR_PROPERTIES.len()).then_some(ty)
 }
 
 fn integer(format: &str, is_unsigned: bool) -> Primitive {
@@ -135,7 +152,7 @@ pub(super) fn map(schema: &Value) -> Option<(Type, &Value)> {
 }
 
 pub(super) fn is_struct(schema: &Value) -> bool {
-    schema["type"] == "object" && map(schema).is_none()
+    schema["type"] == "object" && map(schema).is_none() && tensor(schema).is_none()
 }
 
 /// Returns whether `schema` includes other schemas for the same value.

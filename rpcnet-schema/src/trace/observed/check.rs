@@ -10,7 +10,7 @@ use super::{
     subject::Subject,
     written::Written,
 };
-use crate::{EnumRepresentation, Field, Fields, Primitive, Type, TypeDefinition, texts, warnings::Flaw};
+use crate::{EnumRepresentation, Field, Fields, Primitive, Type, TypeDefinition, tensors, texts, warnings::Flaw};
 
 /// Returns the type that describes `written` in place of `ty`, or `None` if `ty` fits. `part` names the place.
 pub(super) fn corrected(ty: &Type, written: &Written, types: &Types, part: &str) -> Option<Type> {
@@ -25,6 +25,7 @@ fn correct(ty: &mut Type, written: &Written, types: &Types, part: &str) {
         (Type::Opaque { .. }, _) | (Type::Optional(_), Written::Nothing) => true,
         (Type::Optional(value), _) => return correct(value, written, types, part),
         (Type::Named(name), _) => types.get(name).is_none_or(|definition| fits_definition(definition, written)),
+        (Type::TensorOf(element), _) => written.get("dtype").and_then(Written::name) == tensors::dtype(*element),
         (Type::Text(name), Written::Scalar(Type::Text(_), text)) => {
             let name = name.clone();
             if !texts::has_layout(ty, text) {

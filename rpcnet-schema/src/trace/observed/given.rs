@@ -29,6 +29,15 @@ impl Given {
         Self::Text(text.to_owned())
     }
 
+    /// Creates a tensor with one dimension.
+    fn tensor(element: Primitive, length: u8) -> Self {
+        Self::Map(vec![
+            (Self::text("dtype"), Self::Text(element.to_string())),
+            (Self::text("shape"), Self::List(vec![Self::Number(length.into())])),
+            (Self::text("values"), Self::List(vec![Self::Number(1); length.into()])),
+        ])
+    }
+
     /// Returns the entries that the value adds to its parent within `flatten` or `tag`.
     pub(super) fn into_entries(self) -> Vec<(Self, Self)> {
         match self {
@@ -103,6 +112,7 @@ impl<'a> Builder<'a> {
             Type::Array(ty, length) => Given::List((0..*length).map(|_| self.value(ty, style)).collect::<Option<_>>()?),
             Type::Tuple(types) => self.elements(types, style, None)?,
             Type::Named(name) => self.named(name, style)?,
+            Type::TensorOf(element) => Given::tensor(*element, style.number),
             Type::Binary => Given::Binary(vec![1; style.number.into()].into()),
             Type::Primitive(Primitive::Unit) => Given::Null,
             Type::Primitive(Primitive::Bool) => Given::Bool(style.number == 1),
