@@ -360,8 +360,8 @@ impl ClientConfigBuilder {
         /// Sets how many calls may wait for a [slot](crate::ServerBuilder::slots) (default: 10,000). Further calls fail
         /// at once with [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded).
         ///
-        /// In a `ClusterClient`, a limit that is set also applies to calls that wait for a worker, or at a worker's
-        /// limit of calls per connection.
+        /// If this or the size is set, a `ClusterClient` also limits the calls that wait for a worker, or at a
+        /// worker's limit of calls per connection.
         pub fn with_max_queued_calls(calls: usize) => queued_calls_max = Some(calls);
 
         /// Limits the encoded size of the [waiting calls](Self::with_max_queued_calls), in bytes (default: 256 MiB).

@@ -115,6 +115,12 @@ impl Gate {
         Ok((route, metadata))
     }
 
+    /// Returns whether the caller may call a method that has slots.
+    pub(crate) fn may_use_slots(&self) -> bool {
+        let mut pooled = self.router.routes().filter(|route| route.pool.get().is_some());
+        pooled.any(|route| PeerIdentity::is_allowed(self.identity.as_ref(), route.allowed_peers))
+    }
+
     /// Counts a refusal, and returns its reply. It also counts for `route`, if one is given.
     #[cold]
     fn refuse(&self, route: Option<&Route>, status: Status) -> Reply {

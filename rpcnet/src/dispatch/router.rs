@@ -218,7 +218,6 @@ impl Router {
         self.routes.get(&method_id)
     }
 
-    #[cfg(feature = "metrics")]
     pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
         self.routes.values()
     }

@@ -44,17 +44,13 @@ enum Activity {
     Active,
     /// The connection had an idle slot at the last check, and has done nothing since.
     Idle,
-    /// The connection has not returned an idle slot. Neither its slots nor its claim count.
+    /// The connection has not returned an idle slot. Its slots do not count as held.
     Silent,
 }
 
 impl Account {
     fn counted_held(&self) -> u32 {
         if self.activity == Activity::Silent { 0 } else { self.held }
-    }
-
-    fn counted_claim(&self) -> Option<Claim> {
-        self.claim.filter(|_| self.activity != Activity::Silent)
     }
 }
 
@@ -77,7 +73,7 @@ impl Ledger {
     }
 
     pub(super) fn on_demand(&mut self, holder: Holder, returned: u32, claim: Option<Claim>) {
-        let account = self.active(holder);
+        let account = if returned > 0 { self.active(holder) } else { self.accounts.entry(holder).or_default() };
         // A client cannot return slots of which it has not been told.
         account.held = account.held.saturating_sub(returned).max(account.granted);
         account.claim = claim;
@@ -120,7 +116,7 @@ impl Ledger {
     /// Grants the free slots, and returns the connections for which an offer is due.
     pub(super) fn settle(&mut self) -> impl Iterator<Item = Holder> {
         self.accounts.retain(|_, account| account.held > 0 || account.running > 0 || account.claim.is_some());
-        let claims = self.accounts.iter().filter_map(|(holder, account)| Some((*holder, account.counted_claim()?)));
+        let claims = self.accounts.iter().filter_map(|(holder, account)| Some((*holder, account.claim?)));
         let mut claims: Vec<_> = claims.collect();
         claims.sort_by_key(|(_, claim)| claim.rank);
         let served = self.grant(&claims);
@@ -157,7 +153,7 @@ impl Ledger {
         let surplus = (promised > self.size).then(|| Claim { calls: promised - self.size, rank: self.recall });
         let calls = claims.iter().map(|(_, claim)| claim.calls).fold(0, u32::saturating_add);
         for (holder, account) in self.accounts.iter_mut().filter(|(_, account)| account.held > 0) {
-            let calls = calls - account.counted_claim().map_or(0, |own| own.calls);
+            let calls = calls - account.claim.map_or(0, |own| own.calls);
             let first = claims.iter().find(|(other, _)| other != holder);
             let rivals = surplus.or(first.map(|(_, claim)| Claim { calls, rank: claim.rank }));
             account.is_offer_due |= account.rivals != rivals;

@@ -19,7 +19,7 @@ use crate::{
 pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
     let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
     let (host, limits) = (&session.host, session.share.limits());
-    let lends_slots = hello.has_slots() && !host.router.pools().is_empty();
+    let lends_slots = hello.has_slots() && session.gate.may_use_slots();
     let mut out = BytesMut::new();
     Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())

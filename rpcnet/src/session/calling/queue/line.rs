@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    mem,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -47,12 +48,17 @@ pub struct Line<S> {
     supplies: Mutex<Supplies>,
 }
 
-#[derive(Default)]
-struct Supplies {
-    takers: Vec<Arc<dyn Taker>>,
-    /// The tasks that wait for the permits of connections without slots.
-    tasks: JoinSet<()>,
+/// The suppliers of a line, by the addresses of their connections in memory.
+type Supplies = BTreeMap<usize, Subscription>;
+
+struct Subscription {
+    taker: Arc<dyn Taker>,
+    /// The task that waits for the permits of a connection without slots. Dropping the set aborts it.
+    task: JoinSet<()>,
 }
+
+/// How many calls are checked for enough time. It bounds the work for each free slot.
+const CHECKED_CALLS_MAX: usize = 64;
 
 /// The rank of a call, and a number that orders equal ranks.
 type Key = (Rank, u64);
@@ -71,14 +77,14 @@ impl<S> Calls<S> {
     /// Returns the call to start next, if calls take `duration`.
     ///
     /// Under lasting overload, the oldest call would start just before its deadline, and waste the slot. So it yields
-    /// to a call of its priority that has enough time, or else to the one with the most time.
+    /// to a call of its priority that has enough time, or else to the newest one.
     fn next(&self, duration: Duration) -> Option<Key> {
         let (first, _) = self.waiting.keys().next()?;
-        let mut equals = self.waiting.iter().take_while(|((rank, _), _)| rank.priority == first.priority);
-        let all = equals.clone();
-        let end = Instant::now() + duration;
-        let in_time = equals.find(|(_, call)| call.ends_by.is_none_or(|deadline| end <= deadline));
-        in_time.or_else(|| all.max_by_key(|(_, call)| call.ends_by)).map(|(key, _)| *key)
+        let now = Instant::now();
+        let mut equals = self.waiting.range(..=(Rank::new(first.priority.0, now).max(*first), u64::MAX));
+        let has_time = |call: &Waiter<S>| call.ends_by.is_none_or(|deadline| now + duration <= deadline);
+        let in_time = equals.clone().take(CHECKED_CALLS_MAX).find(|(_, call)| has_time(call));
+        in_time.or_else(|| equals.next_back()).map(|(key, _)| *key)
     }
 }
 
@@ -106,6 +112,8 @@ impl<S: Supplier> Line<S> {
         let (room, received) = oneshot::channel();
         let (_entry, is_first) = self.insert(need.rank, Waiter { ends_by: need.ends_by, room });
         if is_first {
+            // A task that has found the line empty may be about to end.
+            self.supplies.lock().clear();
             self.set_suppliers(suppliers);
         }
         let wait = async {
@@ -128,20 +136,23 @@ impl<S: Supplier> Line<S> {
     /// Replaces the connections that give room to the line. If there are none, all calls leave it.
     pub fn set_suppliers(self: &Arc<Self>, suppliers: impl FnOnce() -> Vec<S>) {
         let mut supplies = self.supplies.lock();
-        *supplies = Supplies::default();
+        // A task that continues keeps its place among the other lines that wait for the connection's permits.
+        let mut tasks: BTreeMap<_, _> = mem::take(&mut *supplies).into_iter().map(|(id, old)| (id, old.task)).collect();
         for supplier in suppliers() {
             let connection = Arc::clone(supplier.connection());
             let method_id = self.need.method_id;
             let taker: Arc<dyn Taker> = Arc::new(Supply { line: Arc::downgrade(self), method_id, supplier });
+            let id = Arc::as_ptr(&connection).addr();
+            let mut task = tasks.remove(&id).unwrap_or_default();
             if let Some(pool) = connection.pool_of(method_id) {
                 pool.supply(Arc::downgrade(&taker));
-            } else {
+            } else if task.is_empty() || task.try_join_next().is_some() {
                 let runtime = connection.runtime.clone();
-                supplies.tasks.spawn_on(supply_permits(connection, self.need, Arc::clone(&taker)), &runtime);
+                task.spawn_on(supply_permits(connection, self.need, Arc::downgrade(self)), &runtime);
             }
-            supplies.takers.push(taker);
+            supplies.insert(id, Subscription { taker, task });
         }
-        if supplies.takers.is_empty() {
+        if supplies.is_empty() {
             self.calls.lock().waiting.clear();
         }
     }
@@ -153,10 +164,11 @@ impl<S: Supplier> Line<S> {
 }
 
 /// Hands the permits of a connection to a line until it is empty.
-async fn supply_permits(connection: Arc<Connection>, need: Need, line: Arc<dyn Taker>) {
+async fn supply_permits<S: Supplier>(connection: Arc<Connection>, need: Need, line: Weak<Line<S>>) {
+    let id = Arc::as_ptr(&connection).addr();
+    let taker = || Some(Arc::clone(&line.upgrade()?.supplies.lock().get(&id)?.taker));
     while let Some(room) = connection.with_permit(Room::default(), &need).await
-        && line.is_usable()
-        && let Some(deliver) = line.take(Duration::ZERO)
+        && let Some(deliver) = taker().filter(|line| line.is_usable()).and_then(|line| line.take(Duration::ZERO))
     {
         deliver(room);
     }

@@ -28,7 +28,8 @@ struct Used {
 /// Counts a call as waiting until it is dropped.
 pub struct Place<'a> {
     queue: &'a CallQueue,
-    bytes: usize,
+    /// The size of the request, if the call counts towards the limits.
+    bytes: Option<usize>,
     #[cfg(feature = "metrics")]
     measured: (&'static str, Instant, Counted),
 }
@@ -43,31 +44,37 @@ impl CallQueue {
         Self { limits, used: Mutex::default() }
     }
 
-    /// Adds a call whose request has `bytes`. The default limits apply only if it waits for a slot.
+    /// Adds a call whose request has `bytes`. Unless the user has set a limit, only waits for a slot are limited.
     ///
     /// # Errors
     ///
     /// Returns an error if the queue is full.
     #[cfg_attr(not(feature = "metrics"), expect(unused_variables))]
     pub fn enter(&self, need: &Need, bytes: usize, waits_for_slot: bool) -> Result<Place<'_>, RpcError> {
-        let limit = |given: Option<usize>, default| given.unwrap_or(if waits_for_slot { default } else { usize::MAX });
+        let is_limited = waits_for_slot || self.limits.calls_max.is_some() || self.limits.bytes_max.is_some();
+        if is_limited {
+            self.reserve(bytes)?;
+        }
+        Ok(Place {
+            queue: self,
+            bytes: is_limited.then_some(bytes),
+            #[cfg(feature = "metrics")]
+            measured: (need.method, Instant::now(), CLIENT_QUEUED_CALLS.count(&[need.method.into()])),
+        })
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<(), RpcError> {
         let mut used = self.used.lock();
-        if used.calls >= limit(self.limits.calls_max, DEFAULT_CALLS_MAX) {
+        if used.calls >= self.limits.calls_max.unwrap_or(DEFAULT_CALLS_MAX) {
             return Err(full(used.calls, "calls"));
         }
         // A single request may exceed the limit, because it could otherwise never wait.
-        if used.calls > 0 && used.bytes + bytes > limit(self.limits.bytes_max, DEFAULT_BYTES_MAX) {
+        if used.calls > 0 && used.bytes + bytes > self.limits.bytes_max.unwrap_or(DEFAULT_BYTES_MAX) {
             return Err(full(used.bytes, "bytes"));
         }
         used.calls += 1;
         used.bytes += bytes;
-        drop(used);
-        Ok(Place {
-            queue: self,
-            bytes,
-            #[cfg(feature = "metrics")]
-            measured: (need.method, Instant::now(), CLIENT_QUEUED_CALLS.count(&[need.method.into()])),
-        })
+        Ok(())
     }
 }
 
@@ -85,8 +92,10 @@ impl Drop for Place<'_> {
             let (method, since, _) = self.measured;
             CLIENT_QUEUE_DURATION.to_histogram(&[method.into()]).record(since.elapsed());
         }
-        let mut used = self.queue.used.lock();
-        used.calls -= 1;
-        used.bytes -= self.bytes;
+        if let Some(bytes) = self.bytes {
+            let mut used = self.queue.used.lock();
+            used.calls -= 1;
+            used.bytes -= bytes;
+        }
     }
 }

@@ -56,8 +56,11 @@ impl Need {
     }
 
     pub(super) fn expired(&self) -> RpcError {
-        let kind = if self.is_stream { "streaming calls" } else { "calls" };
-        let message = format!("deadline exceeded in the queue: no server had a free slot for more {kind}");
+        let kind = if self.is_stream { "streaming" } else { "unary" };
+        let message = format!(
+            "deadline exceeded in the queue: all servers were at their limit of slots, or at \
+             `with_max_{kind}_calls_per_connection`; add workers, or increase that limit"
+        );
         RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message)
     }
 }
@@ -161,6 +164,8 @@ impl Connection {
     /// Waits for a permit, unless `room` has one. Returns `None` if the connection accepts no more calls.
     pub(super) async fn with_permit(&self, mut room: Room, need: &Need) -> Option<Room> {
         let permits = &self.shared.permits;
+        // This can also take a callback's permit from the reserve.
+        room.0.permit = room.0.permit.take().or_else(|| self.try_permit(need));
         if room.0.permit.is_none() {
             room.0.permit = Some(match need.is_stream {
                 true => Permit::Stream(self.next_stream_permit().await?),

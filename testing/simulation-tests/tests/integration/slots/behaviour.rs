@@ -123,6 +123,36 @@ fn silent_caller_loses_its_slots() {
 }
 
 #[test]
+fn caller_with_an_unread_stream_keeps_its_claim() {
+    workers(1, 2).0.run(async |cluster| {
+        let (first, second) = (model(&cluster, 1).await, model(&cluster, 1).await);
+        let _unread = first.tokens(0, 1).await?;
+        let long = tokio::spawn(second.work(1, 3000));
+        sleep(millis(100)).await;
+        first.with_timeout(millis(4000)).work(2, 1).await?;
+        long.await??;
+        Ok(())
+    });
+}
+
+#[test]
+fn methods_take_turns_at_the_limit_of_a_connection() {
+    let log = Log::default();
+    let worker = Worker { name: String::new(), log: log.clone(), free: std::sync::Arc::new(1.into()) };
+    let builder = TestCluster::builder().with_node("w0", async move |node| {
+        let config = node.server_config().with_max_unary_calls_per_connection(1).build()?;
+        node.serve(&Server::builder(config).service(ModelServer::new(worker.clone())).start().await?).await
+    });
+    builder.run(async move |cluster| {
+        let client = model(&cluster, 1).await;
+        let work = try_join_all((0..3).map(|_| client.work(0, 1500)));
+        tokio::try_join!(biased; work, try_join_all((0..3).map(|_| client.pure(1, 1500))))?;
+        assert_eq!(log.ids(), [0, 0, 1, 0, 1, 1]);
+        Ok(())
+    });
+}
+
+#[test]
 fn idempotent_call_of_a_lost_worker_goes_ahead_of_later_calls() {
     let (builder, log) = workers(2, 1);
     builder.run(async move |cluster| {
