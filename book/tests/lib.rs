@@ -47,6 +47,7 @@ chapters! {
     carriers: "carriers.md",
     both_directions: "both-directions.md",
     streaming: "streaming.md",
+    batching: "batching.md",
     errors: "errors.md",
     evolution: "evolution.md",
     descriptions: "descriptions.md",

@@ -46,6 +46,7 @@ pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
 mod backoff;
+mod batcher;
 mod blocking;
 mod call;
 mod carrier;
@@ -87,6 +88,7 @@ mod sys;
 mod target;
 mod tensor;
 
+pub use batcher::{BatchError, Batcher};
 pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
 pub use call::{

@@ -9,6 +9,7 @@ mod common;
 mod testing;
 
 mod addresses;
+mod batcher;
 mod black_hole;
 mod blocked_thread;
 mod blocking;
