@@ -18,9 +18,10 @@ pub use crate::reflection::detect::WithoutJsonSchema;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
-    __describe as describe, __lock as lock, __register_errors as register_errors, BlockingCallResult, BlockingRequests,
-    BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,
-    Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
+    __describe as describe, __forward as forward, __lock as lock, __register_errors as register_errors,
+    BlockingCallResult, BlockingRequests, BlockingResponses, CallError, CallResult, CapturedMetadata, Client,
+    ClientConfig, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor,
+    StreamingCallResult, Target,
     blocking::Blocking,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
@@ -31,6 +32,7 @@ pub use crate::{
         resume::{ResumeCursor, ResumePosition},
     },
     codec::{Wire, advice},
+    forward::{Forward, ForwardedCall, ForwardedReply, forward_to},
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},
 };

@@ -58,6 +58,7 @@ mod conversions;
 mod deprecated;
 mod dispatch;
 mod error;
+mod forward;
 pub mod health;
 mod in_process;
 mod input_file;
@@ -124,6 +125,7 @@ pub use proto::ErrorClass;
 ///   alias.
 /// - `GreetingServer`, which dispatches calls to an implementation. Pass it to [`ServerBuilder::service`] or to
 ///   [`InProcess::new`], or call its `serve(config)` to run a server with this service only.
+///   `GreetingServer::forward(channel)` passes all calls on to a [`Channel`] instead.
 /// - `GreetingClient`, the typed client. `GreetingClient::connect(target, config)` opens a connection, and
 ///   `GreetingClient::new(channel)` uses an existing [`Client`] or an [`InProcess`] channel. It can be cloned, and its
 ///   futures are `'static`.

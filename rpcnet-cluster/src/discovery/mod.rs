@@ -2,6 +2,7 @@
 
 mod dns;
 mod gossip;
+mod later_node;
 mod sink;
 mod static_workers;
 

@@ -183,7 +183,7 @@ fn invocation(context: &Context<'_>, place: &Literal, method: &Method, style: St
 
 /// Generates the function that updates the arguments of a resumable stream for an item. If the argument's type does not
 /// fit, rustc reports it there.
-fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStream> {
+pub(super) fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStream> {
     let (index, argument) = method.resumed_argument()?;
     let span = generated_at(argument.original.ty.span());
     let (private, ty) = (located(&context.private, span), &argument.original.ty);
@@ -237,7 +237,7 @@ fn output(context: &Context<'_>, place: &Literal, output: &Output, style: Style)
 }
 
 /// Returns the function of rpcnet's `Caller` for methods of this shape.
-fn entry(shape: Shape) -> TokenStream {
+pub(super) fn entry(shape: Shape) -> TokenStream {
     match shape {
         Shape::Unary => quote!(unary),
         Shape::ServerStreaming => quote!(server_streaming),

@@ -4,8 +4,8 @@ use proc_macro2::{Literal, Span, TokenStream};
 use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 
-use super::Context;
 use super::modules::ItemModule;
+use super::{Context, client};
 use crate::model::{Method, Output, Shape};
 use crate::names::{Names, generated, generated_at, located};
 
@@ -24,12 +24,15 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let server = place.path();
     let constructors = constructors(context, &server);
     let dispatch = dispatch(context, &server);
+    let forward = forward(context, &server);
     quote! {
         #item
 
         #constructors
 
         #dispatch
+
+        #forward
     }
 }
 
@@ -75,6 +78,34 @@ fn constructors(context: &Context<'_>, server: &TokenStream) -> TokenStream {
                 Self { handler: #private::Arc::clone(&self.handler) }
             }
         }
+    }
+}
+
+/// Generates the constructor of a service without a handler, and the table of its methods.
+fn forward(context: &Context<'_>, server: &TokenStream) -> TokenStream {
+    let Context { service, names, private, names_trait, names_methods, .. } = context;
+    let (visibility, table, types) = (&service.original.vis, &names.methods, &names.types);
+    let methods = service.methods.iter().enumerate().map(|(place, method)| {
+        let (cfgs, allows) = (&method.attributes.cfgs, &method.attributes.allows);
+        let place = Literal::usize_unsuffixed(place);
+        let kind = match client::advance(context, method) {
+            Some(advance) => quote!(resumable(#advance)),
+            None => client::entry(method.shape()),
+        };
+        quote!(#(#cfgs)* #(#allows)* #place #kind)
+    });
+    quote! {
+        #[allow(dead_code)]
+        #names_trait
+        impl #server<()> {
+            /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+            #[must_use]
+            #visibility fn forward(channel: impl #private::Channel) -> impl #private::Service {
+                #private::forward_to::<#types>(channel)
+            }
+        }
+
+        #private::forward!(#names_methods #types, #table: #(#methods),*);
     }
 }
 

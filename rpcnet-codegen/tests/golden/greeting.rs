@@ -202,3 +202,14 @@ impl<H: Greeting> ::rpcnet::__private::Service for __GreetingServer::GreetingSer
         call.unknown_method()
     }
 }
+#[allow(dead_code)]
+impl __GreetingServer::GreetingServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    pub fn forward(
+        channel: impl ::rpcnet::__private::Channel,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_to::<__GreetingTypes>(channel)
+    }
+}
+::rpcnet::__private::forward!(__GreetingTypes, GreetingMethods : 0 unary);

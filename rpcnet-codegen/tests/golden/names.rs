@@ -207,3 +207,14 @@ impl<H_: r#Match> ::rpcnet::__private::Service for __MatchServer::MatchServer<H_
         call.unknown_method()
     }
 }
+#[allow(dead_code)]
+impl __MatchServer::MatchServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    pub fn forward(
+        channel: impl ::rpcnet::__private::Channel,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_to::<__MatchTypes>(channel)
+    }
+}
+::rpcnet::__private::forward!(__MatchTypes, MatchMethods : 0 unary);

@@ -371,3 +371,17 @@ impl<H: Orders> ::rpcnet::__private::Service for __OrdersServer::OrdersServer<H>
         call.unknown_method()
     }
 }
+#[allow(dead_code)]
+impl __OrdersServer::OrdersServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    pub(crate) fn forward(
+        channel: impl ::rpcnet::__private::Channel,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_to::<__OrdersTypes>(channel)
+    }
+}
+::rpcnet::__private::forward!(
+    #[allow(deprecated)] __OrdersTypes, OrdersMethods : 0 unary, 1 unary,
+    #[allow(clippy::too_many_arguments)] 2 unary, #[cfg(feature = "returns")] 3 unary
+);

@@ -218,3 +218,14 @@ for __PingServer::PingServer<H> {
         call.unknown_method()
     }
 }
+#[allow(dead_code)]
+impl __PingServer::PingServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    fn forward(
+        channel: impl crate::vendored::network::__private::Channel,
+    ) -> impl crate::vendored::network::__private::Service {
+        crate::vendored::network::__private::forward_to::<__PingTypes>(channel)
+    }
+}
+crate::vendored::network::__private::forward!(__PingTypes, PingMethods : 0 unary);

@@ -346,3 +346,17 @@ impl<H: Chat> ::rpcnet::__private::Service for __ChatServer::ChatServer<H> {
         call.unknown_method()
     }
 }
+#[allow(dead_code)]
+impl __ChatServer::ChatServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    pub fn forward(
+        channel: impl ::rpcnet::__private::Channel,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_to::<__ChatTypes>(channel)
+    }
+}
+::rpcnet::__private::forward!(
+    __ChatTypes, ChatMethods : 0 unary, 1 server_streaming, 2 client_streaming, 3
+    bidirectional
+);

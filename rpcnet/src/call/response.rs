@@ -100,7 +100,8 @@ impl Response {
         }
         if head.status == Status::Stopped {
             // The call is treated as if its connection was lost, so that calls of idempotent methods are retried.
-            return Err(RpcError::from_status(Status::Stopped, Bytes::new()).with_executed(Executed::Maybe));
+            let detail = message.into().into_bytes();
+            return Err(RpcError::from_status(Status::Stopped, detail).with_executed(Executed::Maybe));
         }
         Ok(Self::new(head, message))
     }

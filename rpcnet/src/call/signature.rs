@@ -112,6 +112,9 @@ pub(crate) type EncodeItem<R> = fn(R, &mut SentLists, &mut Vec<u8>) -> Result<()
 
 /// A `Result` whose types can be sent over the network.
 pub trait WireOutcome: MethodResult {
+    /// Creates a successful result.
+    fn from_value(value: Self::Ok) -> Self;
+
     /// Encodes the result of a handler.
     fn into_reply(self, encoding: Encoding) -> Reply;
 
@@ -136,6 +139,10 @@ pub trait WireOutcome: MethodResult {
 }
 
 impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
+    fn from_value(value: T) -> Self {
+        Ok(value)
+    }
+
     fn into_reply(self, encoding: Encoding) -> Reply {
         match self {
             Ok(value) => Reply::encode(Status::Ok, &value, encoding),

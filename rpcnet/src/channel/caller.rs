@@ -11,7 +11,7 @@ use super::{
 use crate::{
     CallError, CallResult, CapturedMetadata, ErrorKind, Metadata, MethodResult, Requests, ResponseStream, RpcError,
     call::{
-        Callee, Encode, StreamingCall, UnaryCall,
+        Callee, Encode, Response, StreamingCall, UnaryCall,
         signature::{ArgumentsOf, ErrorOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
         time_spent::WaitingCall,
     },
@@ -26,12 +26,37 @@ pub struct Caller<C> {
     pub(super) timeout: Option<Duration>,
     pub(super) metadata: Option<Metadata>,
     pub(super) response_metadata: Option<CapturedMetadata>,
+    errors: ApplicationErrors,
+}
+
+/// The form in which typed calls return the errors of handlers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ApplicationErrors {
+    /// As [`CallError::Application`].
+    Decoded,
+    /// As [`CallError::Rpc`], which keeps the class that the server has sent.
+    Encoded,
+}
+
+impl ApplicationErrors {
+    /// Returns the function that converts the error of a raw call.
+    fn converter<S: Signature<METHOD>, const METHOD: usize>(self) -> fn(RpcError) -> CallError<ErrorOf<S, METHOD>> {
+        match self {
+            Self::Decoded => typed_error::<S, METHOD>,
+            Self::Encoded => CallError::Rpc,
+        }
+    }
 }
 
 impl<C: Channel> Caller<C> {
     /// Creates a caller with the default settings.
     pub fn new(channel: C) -> Self {
-        Self { channel, timeout: None, metadata: None, response_metadata: None }
+        Self { channel, timeout: None, metadata: None, response_metadata: None, errors: ApplicationErrors::Decoded }
+    }
+
+    /// Creates the caller for a forwarded call, which leaves the errors of handlers encoded.
+    pub(crate) fn forwarding(channel: C, timeout: Option<Duration>, metadata: CapturedMetadata) -> Self {
+        Self { timeout, response_metadata: Some(metadata), errors: ApplicationErrors::Encoded, ..Self::new(channel) }
     }
 
     /// Sets the timeout of each call.
@@ -61,7 +86,7 @@ impl<C: Channel> Caller<C> {
         S: Signature<METHOD>,
     {
         let method = S::DESCRIPTOR;
-        let Self { channel, timeout, metadata, response_metadata } = self.clone();
+        let Self { channel, timeout, metadata, response_metadata, errors } = self.clone();
         async move {
             CapturedMetadata::store(&response_metadata, None);
             let timeout = timeout.or(method.default_timeout()).unwrap_or_else(|| channel.default_timeout());
@@ -72,7 +97,12 @@ impl<C: Channel> Caller<C> {
             if let Ok(response) = &response {
                 CapturedMetadata::store(&response_metadata, response.metadata.as_deref());
             }
-            let decode = |response| OutputOf::<S, METHOD>::from_response(response, channel.response_bytes_max());
+            let decode = |response: Response| {
+                if !response.is_ok() && errors == ApplicationErrors::Encoded {
+                    return Err(RpcError::from_status(response.status, response.message.into_bytes()));
+                }
+                OutputOf::<S, METHOD>::from_response(response, channel.response_bytes_max())
+            };
             let error = match response.and_then(decode) {
                 Ok(result) => {
                     waiting.end();
@@ -85,7 +115,7 @@ impl<C: Channel> Caller<C> {
             }
             waiting.end();
             // A channel that retries calls may return the error of an earlier attempt.
-            Err(typed_error::<S, METHOD>(error))
+            Err(errors.converter::<S, METHOD>()(error))
         }
     }
 
@@ -154,7 +184,7 @@ impl<C: Channel> Caller<C> {
                 let (lists, bytes_max) = (&mut ReceivedLists::default(), caller.channel.response_bytes_max());
                 OutputOf::<S, METHOD>::decode_value((&*response).into(), lists, bytes_max)
             });
-            response.map_err(|error| typed_error::<S, METHOD>(error.in_call(S::DESCRIPTOR.full_name())))
+            response.map_err(|error| caller.errors.converter::<S, METHOD>()(error.in_call(S::DESCRIPTOR.full_name())))
         }
     }
 
@@ -207,7 +237,7 @@ impl<C: Channel> Caller<C> {
         responses: Result<RawResponseStream, RpcError>,
     ) -> StreamingCallResult<OutputOf<S, METHOD>> {
         let (decode, bytes_max) = (OutputOf::<S, METHOD>::decode_value, self.channel.response_bytes_max());
-        ResponseStream::new(responses, decode, bytes_max, typed_error::<S, METHOD>)
+        ResponseStream::new(responses, decode, bytes_max, self.errors.converter::<S, METHOD>())
     }
 }
 

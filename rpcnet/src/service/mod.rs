@@ -205,7 +205,9 @@ impl EncodedCall {
     }
 
     /// Returns the arguments and queues of a streaming call, or the reply that rejects it.
-    fn open<S, const METHOD: usize>(self) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory, CallStreams), Reply>
+    pub(crate) fn open<S, const METHOD: usize>(
+        self,
+    ) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory, CallStreams), Reply>
     where
         S: Signature<METHOD>,
     {
@@ -219,7 +221,7 @@ impl EncodedCall {
     }
 
     /// Decodes the arguments, or returns the reply that rejects the call.
-    fn arguments<S, const METHOD: usize>(&self) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory), Reply>
+    pub(crate) fn arguments<S, const METHOD: usize>(&self) -> Result<(ArgumentsOf<S, METHOD>, ReservedMemory), Reply>
     where
         S: Signature<METHOD>,
     {

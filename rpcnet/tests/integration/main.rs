@@ -33,6 +33,8 @@ mod descriptions;
 mod documented_calls;
 mod failures;
 mod fair_shares;
+#[cfg(feature = "json")]
+mod forward;
 #[cfg(linux)]
 mod handover;
 mod handshakes;

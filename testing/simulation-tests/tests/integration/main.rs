@@ -2,6 +2,7 @@
 
 mod black_hole;
 mod dial_in;
+mod forward;
 mod long_path;
 mod outages;
 mod restarts;

@@ -153,3 +153,19 @@ impl<H: Shop> ::rpcnet::__private::Service for __ShopServer::ShopServer<H> {
         call.unknown_method()
     }
 }
+
+#[allow(dead_code)]
+impl __ShopServer::ShopServer<()> {
+    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+    #[must_use]
+    pub fn forward(
+        channel: impl ::rpcnet::__private::Channel,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_to::<__ShopTypes>(channel)
+    }
+}
+
+::rpcnet::__private::forward!(
+    #[allow(deprecated)] __ShopTypes, ShopMethods : 0 unary, 1 unary, 2 server_streaming,
+    3 client_streaming, 4 bidirectional, 5 unary
+);

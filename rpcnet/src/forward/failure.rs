@@ -1,0 +1,58 @@
+//! Chooses the status with which a director reports the failure of a worker's call.
+
+use crate::{ErrorKind, Executed, Reply, RpcError, log_limit::LogLimit, proto::Status};
+
+/// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.
+pub(super) fn reply(error: &RpcError) -> Reply {
+    static LOG: LogLimit = LogLimit::new();
+    if let Some(suppressed) = LOG.next_line("forwarded call failed") {
+        tracing::warn!(suppressed, "forwarded call failed: {error}");
+    }
+    let (status, detail) = match error.executed() {
+        Executed::No => refusal(error.kind()),
+        Executed::Maybe | Executed::Yes => failure(error),
+    };
+    if error.kind() == ErrorKind::DeadlineExceeded && !error.details().is_empty() {
+        // The worker's report contains only times and the names of methods.
+        return Reply::status(status, error.details().clone());
+    }
+    Reply::status(status, detail)
+}
+
+/// Describes a call that has reached no handler. The status is never `Draining`, which would make the caller leave
+/// the director.
+fn refusal(kind: ErrorKind) -> (Status, &'static str) {
+    match kind {
+        ErrorKind::UnknownMethod => (Status::UnknownMethod, "no worker has a compatible version of the method"),
+        ErrorKind::Unauthenticated => (Status::Unauthenticated, SEE_LOG),
+        ErrorKind::PermissionDenied => (Status::PermissionDenied, SEE_LOG),
+        ErrorKind::ResourceExhausted => (Status::ResourceExhausted, SEE_LOG),
+        ErrorKind::MessageTooLarge => (Status::RequestTooLarge, SEE_LOG),
+        ErrorKind::Serialization => (Status::MalformedRequest, SEE_LOG),
+        ErrorKind::DeadlineExceeded => (Status::Expired, "the call was waiting for a worker"),
+        ErrorKind::Overloaded => (Status::Overloaded, "the workers are busy"),
+        _ => (Status::Overloaded, "no worker is available: see the log of the director"),
+    }
+}
+
+/// Describes a call whose handler may have run.
+fn failure(error: &RpcError) -> (Status, &'static str) {
+    use ErrorKind::{Connection, Draining, Io, NoWorker, Stream, Tls, Truncated};
+    if let Some(kind) = error.late_refusal() {
+        let (status, detail) = refusal(kind);
+        return (Status::RefusedLate(status.byte()), detail);
+    }
+    match (error.kind(), error.executed()) {
+        (ErrorKind::DeadlineExceeded, _) => (Status::DeadlineExceeded, "the call was waiting for a worker's response"),
+        (ErrorKind::MessageTooLarge, _) => (Status::ResponseTooLarge, SEE_LOG),
+        // Clients report only this status as `Executed::Maybe`.
+        (Connection | Draining | Io | NoWorker | Stream | Tls | Truncated, _) | (_, Executed::Maybe) => {
+            (Status::Stopped, "the director has lost the call's worker")
+        }
+        (ErrorKind::Cancelled, _) => (Status::Cancelled, SEE_LOG),
+        (ErrorKind::Overloaded, _) => (Status::ResponseDiscarded, SEE_LOG),
+        _ => (Status::Internal, SEE_LOG),
+    }
+}
+
+const SEE_LOG: &str = "the call was forwarded: see the log of the director";

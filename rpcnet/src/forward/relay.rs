@@ -1,0 +1,221 @@
+//! Passes one call on to a worker, and its response back.
+
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use futures::{FutureExt, StreamExt, TryStreamExt, future::ready};
+
+use super::{ForwardedReply, failure};
+use crate::{
+    CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, MethodResult, Reply,
+    Requests, RpcError, Streaming, StreamingCallResult,
+    call::{
+        CallStreams,
+        signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
+    },
+    channel::Caller,
+    codec::{self, Payload},
+    fallible_requests,
+    proto::{Encoding, Status},
+    service::SendItems,
+};
+
+/// A call that has arrived, and the channel that it goes to.
+#[derive(Debug)]
+pub struct ForwardedCall<C> {
+    pub(super) call: EncodedCall,
+    pub(super) channel: C,
+}
+
+impl<C: Channel> ForwardedCall<C> {
+    /// Returns whether this is a call of the method with the index `METHOD`.
+    pub fn is<S: Signature<METHOD>, const METHOD: usize>(&self) -> bool {
+        self.call.is(S::DESCRIPTOR)
+    }
+
+    /// Refuses a call of an unknown method.
+    pub fn unknown_method(self) -> ForwardedReply {
+        ready(self.call.unknown_method()).boxed()
+    }
+
+    /// Forwards a unary call.
+    pub fn unary<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
+        reply_or_refusal(async move {
+            let relay = Relay::new(&self.call);
+            let (arguments, _reserved) = self.call.arguments::<S, METHOD>()?;
+            // The message keeps a packet buffer allocated.
+            drop(self.call);
+            let response = relay.caller(self.channel).unary::<S, METHOD>(arguments);
+            Ok(relay.reply::<OutputOf<S, METHOD>>(response).await)
+        })
+    }
+
+    /// Forwards a call that returns a stream.
+    pub fn server_streaming<S: Signature<METHOD> + 'static, const METHOD: usize>(self) -> ForwardedReply {
+        reply_or_refusal(async move {
+            let relay = Relay::new(&self.call);
+            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
+            streams.requests.close();
+            let responses = relay.caller(self.channel).server_streaming::<S, METHOD>(arguments);
+            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
+        })
+    }
+
+    /// Forwards a call that returns a resumable stream. `advance` updates the arguments for an item.
+    pub fn resumable<S: Signature<METHOD> + 'static, const METHOD: usize>(
+        self,
+        advance: fn(&mut ArgumentsOf<S, METHOD>, &<OutputOf<S, METHOD> as MethodResult>::Ok) -> bool,
+    ) -> ForwardedReply {
+        reply_or_refusal(async move {
+            let relay = Relay::new(&self.call);
+            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
+            streams.requests.close();
+            let responses = relay.caller(self.channel).resumable::<S, METHOD>(arguments, advance);
+            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
+        })
+    }
+
+    /// Forwards a call with a stream of requests.
+    pub fn client_streaming<S, const METHOD: usize>(self) -> ForwardedReply
+    where
+        S: Signature<METHOD, Types: RequestTypes> + 'static,
+    {
+        reply_or_refusal(async move {
+            let mut relay = Relay::new(&self.call);
+            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
+            let requests = relay.requests(&streams);
+            let response = relay.caller(self.channel).client_streaming::<S, METHOD, _>(arguments, requests);
+            Ok(relay.reply::<OutputOf<S, METHOD>>(response).await)
+        })
+    }
+
+    /// Forwards a call with a stream of requests that returns a stream.
+    pub fn bidirectional<S, const METHOD: usize>(self) -> ForwardedReply
+    where
+        S: Signature<METHOD, Types: RequestTypes> + 'static,
+    {
+        reply_or_refusal(async move {
+            let mut relay = Relay::new(&self.call);
+            let (arguments, _reserved, streams) = self.call.open::<S, METHOD>()?;
+            let requests = relay.requests(&streams);
+            let responses = relay.caller(self.channel).bidirectional::<S, METHOD, _>(arguments, requests);
+            Ok(relay.stream::<OutputOf<S, METHOD>>(responses, streams).await)
+        })
+    }
+}
+
+fn reply_or_refusal(call: impl Future<Output = Result<Reply, Reply>> + Send + 'static) -> ForwardedReply {
+    call.map(|(Ok(reply) | Err(reply))| reply.with_response_metadata()).boxed()
+}
+
+/// The state that connects the current call with the call to its worker.
+struct Relay {
+    /// The encoding of the caller.
+    encoding: Encoding,
+    response_metadata: CapturedMetadata,
+    /// The error of the caller's stream of requests. `None` if the call has no such stream.
+    request_error: Option<Arc<OnceLock<RpcError>>>,
+}
+
+impl Relay {
+    fn new(call: &EncodedCall) -> Self {
+        Self { encoding: call.encoding, response_metadata: CapturedMetadata::new(), request_error: None }
+    }
+
+    /// Returns a caller with the deadline of the current call, even if the channel's or the method's timeout is
+    /// shorter.
+    fn caller<C: Channel>(&self, channel: C) -> Caller<C> {
+        let time_left = Context::current().and_then(|context| context.time_left());
+        let timeout = time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR));
+        Caller::forwarding(channel, timeout, self.response_metadata.clone())
+    }
+
+    /// Returns the caller's requests. If they fail, the worker's call is cancelled.
+    fn requests<T: Payload + 'static>(&mut self, streams: &CallStreams) -> impl Requests<T> + use<T> {
+        let request_error = Arc::clone(self.request_error.insert(Arc::default()));
+        let requests = Streaming::<T>::new(streams, codec::item_decoder(self.encoding));
+        fallible_requests(requests.inspect_err(move |error| {
+            request_error.get_or_init(|| error.clone());
+        }))
+    }
+
+    /// Waits for the worker's single response, and returns it as the reply.
+    async fn reply<R: WireOutcome>(self, response: impl Future<Output = CallResult<R>>) -> Reply {
+        let response = response.await;
+        self.copy_response_metadata();
+        match response {
+            Ok(value) => R::from_value(value).into_reply(self.encoding),
+            Err(error) => self.error_reply::<R>(error, Executed::No),
+        }
+    }
+
+    /// Sends the items of the worker's stream, and returns the final reply.
+    async fn stream<R: WireOutcome>(
+        self,
+        responses: impl Future<Output = StreamingCallResult<R>>,
+        streams: CallStreams,
+    ) -> Reply {
+        let responses = match responses.inspect(|_| self.copy_response_metadata()).await {
+            Ok(responses) => responses,
+            Err(error) => return self.error_reply::<R>(error, Executed::No),
+        };
+        let encode_value = R::item_encoder(self.encoding);
+        let items = responses.map(|item| match item {
+            Ok(value) => Item::Value(R::from_value(value), encode_value),
+            Err(error) => Item::End(self.error_reply::<R>(error, Executed::Yes)),
+        });
+        let encode: EncodeItem<Item<R>> = |item, lists, out| match item {
+            Item::Value(value, encode) => encode(value, lists, out),
+            Item::End(reply) => Err(reply),
+        };
+        SendItems::new(items, encode, self.encoding, streams).await
+    }
+
+    fn copy_response_metadata(&self) {
+        let Some(context) = Context::current() else { return };
+        for (name, value) in self.response_metadata.get().iter() {
+            // An entry is left out if it does not fit beside those of the director's interceptors.
+            let _ = context.insert_response_metadata(name, value.clone());
+        }
+    }
+
+    /// Returns the reply for a failed call, which is known to have come as far as `executed`.
+    fn error_reply<R: WireOutcome>(&self, error: CallError<R::Error>, executed: Executed) -> Reply {
+        if let Some(cause) = self.request_error.as_deref().and_then(OnceLock::get) {
+            return Reply::status(cause.status_after_start(), cause.to_string());
+        }
+        match error {
+            CallError::Application(error) => R::error_reply(error, self.encoding),
+            CallError::Rpc(error) if error.kind() == ErrorKind::Application => self.application_reply::<R>(&error),
+            CallError::Rpc(error) => failure::reply(&error.at_least(executed)),
+        }
+    }
+
+    /// Returns the reply for a worker's encoded error. Its class takes precedence over that of the error's type.
+    fn application_reply<R: WireOutcome>(&self, error: &RpcError) -> Reply {
+        let mut reply = match R::decode_error(error.body()) {
+            Ok(decoded) => R::error_reply(decoded, self.encoding),
+            Err(undecodable) => failure::reply(&undecodable.with_executed(Executed::Yes)),
+        };
+        if let Status::Application(class) = &mut reply.status {
+            *class = error.class().or(*class);
+        }
+        reply
+    }
+}
+
+/// An item of a worker's stream.
+enum Item<R> {
+    /// A value, and the function that encodes it for the caller.
+    Value(R, EncodeItem<R>),
+    End(Reply),
+}
+
+/// The worker's call ends this much before the director's handler is stopped. Only its error tells whether the call
+/// has reached a worker.
+const DEADLINE_MARGIN_MAX: Duration = Duration::from_millis(10);
+
+/// The margin is at most the remaining time divided by this number.
+const DEADLINE_MARGIN_DIVISOR: u32 = 20;
