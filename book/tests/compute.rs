@@ -10,7 +10,7 @@ pub struct TaskResult {
 /// The error of a task.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ComputeError {
-    Unavailable(String),
+    InvalidTask(String),
 }
 
 /// Computes tasks.

@@ -1,15 +1,15 @@
 //! Directors and workers, which are members of the cluster.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anyhow::ensure;
 use rpcnet::{ClientConfig, Server, ServerConfig, Service, ShutdownOutcome, metrics::CallMetrics};
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{ClusterClient, ClusterConfig, ClusterServer, ServerBuilderExt, metrics::MetricsObserver};
-use tokio::sync::SetOnce;
+use tokio::sync::oneshot;
 
 use crate::{
-    service::{Director, ShopClient, ShopServer, Worker},
+    service::{ShopServer, Worker},
     settings::{advertised_address, variable},
 };
 
@@ -22,21 +22,23 @@ pub(crate) async fn run_worker(metrics: Metrics, stopped: impl Future<Output = (
 
 /// Runs a director until `stopped` completes.
 pub(crate) async fn run_director(metrics: Metrics, stopped: impl Future<Output = ()>) -> anyhow::Result<()> {
-    let shop = Arc::new(SetOnce::new());
-    let server = start(ShopServer::new(Director(Arc::clone(&shop)))).await?;
-    let workers = ClusterClient::from_env(server.cluster().clone(), ClientConfig::from_env()?.build()?)?
+    let (found_worker, node) = oneshot::channel();
+    let workers = ClusterClient::from_env(node, ClientConfig::from_env()?.build()?)?
         .with_observer(MetricsObserver::default())
         .start();
     let channel = workers.channel("role=worker");
-    let connected = channel.clone();
-    server.add_readiness_check("workers", move || match connected.connected_count() {
+    let server = start(ShopServer::forward(channel.clone())).await?;
+    server.add_readiness_check("workers", move || match channel.connected_count() {
         0 => Err("not connected to any worker".to_owned()),
         _ => Ok(()),
     });
+    // Calls wait until the client has its node, so a new director refuses none while it looks for its first worker.
+    let node = server.cluster().clone();
     tokio::spawn(async move {
-        if channel.ready().await.is_ok() {
-            // This cannot fail, because the cell is not set anywhere else.
-            let _ = shop.set(ShopClient::new(channel));
+        let found = node.wait_until(|view| view.members().any(|member| member.tags.get("role") == Some("worker")));
+        if found.await.is_ok() {
+            // This fails only if the director has stopped.
+            let _ = found_worker.send(node);
         }
     });
     serve(server, metrics, stopped).await

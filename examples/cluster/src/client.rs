@@ -8,7 +8,7 @@ use tracing::{info, warn};
 
 use crate::{
     direct::Assigned,
-    service::{DirectorClient, InferenceClient, InferenceError, Token},
+    service::{DirectorClient, InferenceClient, Token},
     settings::Settings,
 };
 
@@ -37,7 +37,7 @@ pub(crate) async fn run(settings: &Settings) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn read(way: &str, mut tokens: ResponseStream<Token, InferenceError>) -> Result<(), Box<dyn Error>> {
+async fn read(way: &str, mut tokens: ResponseStream<Token, String>) -> Result<(), Box<dyn Error>> {
     let (mut total, mut resumptions) = (0, 0);
     while let Some(token) = tokens.next().await {
         let Token { sequence, text, worker } = token?;

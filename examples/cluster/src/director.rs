@@ -3,34 +3,27 @@
 use std::{error::Error, io, sync::Arc, time::Duration};
 
 use rpcnet::prelude::*;
-use rpcnet_cluster::{
-    ClusterChannel, ClusterClient, ClusterConfig, LoadBalancingStrategy, NodeId, ServerBuilderExt, WorkerRegistry,
+use rpcnet_cluster::{ClusterClient, ClusterConfig, LoadBalancingStrategy, NodeId, ServerBuilderExt, WorkerRegistry};
+use tokio::{
+    sync::{OnceCell, oneshot},
+    time::interval,
 };
-use tokio::{sync::OnceCell, time::interval};
 use tracing::info;
 
 use crate::{
-    service::{
-        Assignment, Director, DirectorError, DirectorServer, Inference, InferenceClient, InferenceError,
-        InferenceServer, Token,
-    },
+    service::{Assignment, Director, DirectorError, DirectorServer, InferenceServer},
     settings::Settings,
 };
 
-/// The director's services. The cell is filled once the server has joined its cluster.
+/// Assigns workers. The cell is filled once the server has joined its cluster.
 #[derive(Clone, Default)]
-struct MyDirector(Arc<OnceCell<Workers>>);
-
-struct Workers {
-    registry: WorkerRegistry,
-    inference: InferenceClient<ClusterChannel>,
-}
+struct MyDirector(Arc<OnceCell<WorkerRegistry>>);
 
 impl Director for MyDirector {
     async fn get_worker(&self, failed: Option<String>) -> Result<Assignment, DirectorError> {
         info!("📨 Client requesting worker assignment");
         let no_worker = |reason: &dyn Error| DirectorError::NoWorker(reason.to_string());
-        let registry = &self.0.get().ok_or_else(|| DirectorError::NoWorker(STARTING.to_owned()))?.registry;
+        let registry = self.0.get().ok_or_else(|| DirectorError::NoWorker(STARTING.to_owned()))?;
         if let Some(failed) = failed {
             registry.report_failure(&NodeId::new(&failed).map_err(|error| no_worker(&error))?);
         }
@@ -40,41 +33,28 @@ impl Director for MyDirector {
     }
 }
 
-impl Inference for MyDirector {
-    async fn generate(
-        &self,
-        from: u64,
-        last: u64,
-    ) -> Result<impl Stream<Item = Result<Token, InferenceError>>, InferenceError> {
-        let workers = self.0.get().ok_or_else(|| InferenceError::NoWorkerLeft(STARTING.to_owned()))?;
-        info!("🌊 Streaming tokens {from} to {last} from the workers to a client");
-        let no_worker = |error: CallError<InferenceError>| InferenceError::NoWorkerLeft(error.to_string());
-        let tokens = workers.inference.generate(from, last).await.map_err(no_worker)?;
-        Ok(tokens.map(move |token| token.map_err(no_worker)))
-    }
-}
-
 /// Runs the director until `stop` completes.
 pub(crate) async fn run(settings: &Settings, stop: impl Future<Output = io::Result<()>>) -> Result<(), Box<dyn Error>> {
     info!("🎯 Starting Director at {}", settings.director_addr);
+    let strategy = LoadBalancingStrategy::LeastRequest;
+    // If all workers are down, streams wait for the next one.
+    let config = ClientConfig::development().with_wait_for_ready(true).build()?;
+    let (started, node) = oneshot::channel();
+    let cluster = ClusterClient::builder(node, config).with_strategy(strategy).start();
+
     let director = MyDirector::default();
     let config = ServerConfig::development().with_bind_addr(&*settings.director_addr).build()?;
     let server = Server::builder(config)
         .service(DirectorServer::new(director.clone()))
-        .service(InferenceServer::new(director.clone()))
+        .service(InferenceServer::forward(cluster.channel("role=worker")))
         .enable_cluster(ClusterConfig::builder().with_node_id("director").build()?)
         .start()
         .await?;
     info!("✅ Cluster enabled - Director is now discoverable");
 
-    let strategy = LoadBalancingStrategy::LeastRequest;
     let registry = WorkerRegistry::new(server.cluster().clone()).with_strategy(strategy);
-    // If all workers are down, streams wait for the next one.
-    let config = ClientConfig::development().with_wait_for_ready(true).build()?;
-    let cluster = ClusterClient::builder(server.cluster().clone(), config).with_strategy(strategy).start();
-    let inference = InferenceClient::new(cluster.channel("role=worker"));
-    // This cannot fail, because the cell is set nowhere else.
-    let _ = director.0.set(Workers { registry: registry.clone(), inference });
+    director.0.set(registry.clone()).map_err(|_| "the director has started twice")?;
+    started.send(server.cluster().clone()).map_err(|_| "the cluster client has stopped")?;
     info!("🔄 Load balancing strategy: LeastRequest");
     info!("🚀 Director ready - listening on {}", server.local_addr());
 

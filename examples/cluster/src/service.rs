@@ -1,7 +1,5 @@
 //! The services of the director and the workers.
 
-use std::fmt;
-
 use rpcnet::prelude::Stream;
 use serde::{Deserialize, Serialize};
 
@@ -40,30 +38,11 @@ pub(crate) struct Token {
     pub(crate) worker: String,
 }
 
-/// The reason why a stream of tokens failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum InferenceError {
-    /// No other worker could continue the stream.
-    NoWorkerLeft(String),
-}
-
-/// Generates tokens. Implemented by the workers, and by the director, which relays the streams of workers.
+/// Generates tokens. The workers implement it, and the director forwards it.
 #[rpcnet::service]
 pub(crate) trait Inference {
     /// Returns the tokens `from` to `last`. Every worker generates the same tokens, so an interrupted stream can be
     /// resumed at the next token.
     #[rpc(resume = from)]
-    async fn generate(
-        &self,
-        from: u64,
-        last: u64,
-    ) -> Result<impl Stream<Item = Result<Token, InferenceError>>, InferenceError>;
-}
-
-impl fmt::Display for InferenceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoWorkerLeft(reason) => write!(f, "no worker left to continue: {reason}"),
-        }
-    }
+    async fn generate(&self, from: u64, last: u64) -> Result<impl Stream<Item = Result<Token, String>>, String>;
 }

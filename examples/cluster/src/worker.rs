@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use crate::{
-    service::{Inference, InferenceError, InferenceServer, Token},
+    service::{Inference, InferenceServer, Token},
     settings::Settings,
 };
 
@@ -17,11 +17,7 @@ struct Worker {
 }
 
 impl Inference for Worker {
-    async fn generate(
-        &self,
-        from: u64,
-        last: u64,
-    ) -> Result<impl Stream<Item = Result<Token, InferenceError>>, InferenceError> {
+    async fn generate(&self, from: u64, last: u64) -> Result<impl Stream<Item = Result<Token, String>>, String> {
         info!("🌊 [{}] generating tokens {from} to {last}", self.label);
         Ok(stream::iter(from..=last).then(async |sequence| {
             // A language model needs time for each token.

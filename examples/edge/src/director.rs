@@ -5,16 +5,7 @@ use std::error::Error;
 use rpcnet::{Identity, prelude::*};
 use rpcnet_cluster::{ClusterChannel, ClusterClient, DialInWorkers, Registration, Tags};
 
-use crate::model::{Model, ModelClient, ModelServer, Token};
-
-struct Relay(ModelClient<ClusterChannel>);
-
-impl Model for Relay {
-    async fn answer(&self, prompt: String, from: u64) -> Result<impl Stream<Item = Result<Token, String>>, String> {
-        let tokens = self.0.answer(prompt, from).await.map_err(|error| error.to_string())?;
-        Ok(tokens.map(|token| token.map_err(|error| error.to_string())))
-    }
-}
+use crate::model::ModelServer;
 
 /// Accepts a worker only for the site that its certificate names. Its name must start with the site, so that no
 /// site can take the names of another one.
@@ -41,6 +32,5 @@ pub(crate) async fn start(own: &Identity, sites: &[&Identity]) -> Result<(Server
     let workers = DialInWorkers::new(authorize);
     let server = Server::builder(config.build()?).service(workers.service());
     let berlin = ClusterClient::new(workers, ClientConfig::trusting(own).build()?).channel("site=berlin");
-    let relay = Relay(ModelClient::new(berlin.clone()));
-    Ok((server.service(ModelServer::new(relay)).start().await?, berlin))
+    Ok((server.service(ModelServer::forward(berlin.clone())).start().await?, berlin))
 }

@@ -4,11 +4,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use rpcnet::{prelude::*, stream};
-use rpcnet_cluster::{ClusterChannel, ClusterConfig, ClusterMembership, Profile};
+use rpcnet_cluster::{ClusterConfig, ClusterMembership, Profile};
 
 use crate::node::{Outcome, client, node, say};
 
-/// Computes tasks. Implemented by the workers, and by the director.
+/// Computes tasks. The workers implement it, and the director forwards it.
 #[rpcnet::service]
 trait Compute {
     /// Returns the name of the worker that has computed the task.
@@ -25,14 +25,6 @@ impl Compute for Worker {
     }
 }
 
-struct Director(ComputeClient<ClusterChannel>);
-
-impl Compute for Director {
-    async fn process(&self, task: u32) -> Result<String, String> {
-        self.0.process(task).await.map_err(|error| error.to_string())
-    }
-}
-
 pub(crate) async fn run() -> Outcome {
     say("\nA director and three workers")?;
     let config = ClusterConfig::builder().with_node_id("director").with_profile(Profile::Local).build()?;
@@ -45,10 +37,8 @@ pub(crate) async fn run() -> Outcome {
 
     let channel = client(&cluster)?.channel("role=worker");
     channel.wait_for_workers(workers.len()).await?;
-    let director = Server::builder(ServerConfig::development().build()?)
-        .service(ComputeServer::new(Director(ComputeClient::new(channel))))
-        .start()
-        .await?;
+    let director =
+        Server::builder(ServerConfig::development().build()?).service(ComputeServer::forward(channel)).start().await?;
 
     let client = ComputeClient::connect(director.local_addr(), ClientConfig::development().build()?).await?;
     let mut results = stream::iter(0..TASKS).map(|task| client.process(task)).buffer_unordered(8);

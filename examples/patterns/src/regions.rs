@@ -7,17 +7,28 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::{prelude::*, stream};
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*, stream};
 use rpcnet_cluster::{ClusterChannel, ClusterMembership, ClusterServer};
+use serde::{Deserialize, Serialize};
 
 use crate::node::{Outcome, client, node, say};
+
+/// The error of a task that no worker has completed. Its class lets a cluster client try another director.
+#[derive(Debug, Serialize, Deserialize)]
+struct Unavailable;
+
+impl ClassifiedError for Unavailable {
+    fn class(&self) -> ErrorClass {
+        ErrorClass::Unavailable
+    }
+}
 
 /// Computes tasks. Implemented by workers and directors.
 #[rpcnet::service]
 trait Compute {
     /// Returns the region that has computed the task.
     #[rpc(idempotent, timeout = "5s")]
-    async fn process(&self, task: u32) -> Result<String, String>;
+    async fn process(&self, task: u32) -> Result<String, Unavailable>;
 }
 
 /// Computes tasks for other regions. Implemented by directors.
@@ -25,37 +36,38 @@ trait Compute {
 trait Neighbour {
     /// Computes a task in this region. Never forwards it to another region, so that tasks cannot loop between regions.
     #[rpc(idempotent, timeout = "5s")]
-    async fn help(&self, task: u32) -> Result<String, String>;
+    async fn help(&self, task: u32) -> Result<String, Unavailable>;
 }
 
 struct Worker(String);
 
 impl Compute for Worker {
-    async fn process(&self, _task: u32) -> Result<String, String> {
+    async fn process(&self, _task: u32) -> Result<String, Unavailable> {
         tokio::time::sleep(Duration::from_millis(5)).await;
         Ok(self.0.clone())
     }
 }
 
+/// Chooses between two services for each call, which `ComputeServer::forward` cannot do.
 #[derive(Clone, Default)]
 struct Director(Arc<OnceLock<(ComputeClient<ClusterChannel>, NeighbourClient<ClusterChannel>)>>);
 
 impl Compute for Director {
-    async fn process(&self, task: u32) -> Result<String, String> {
-        let (workers, neighbours) = self.0.get().ok_or("the director is starting")?;
+    async fn process(&self, task: u32) -> Result<String, Unavailable> {
+        let (workers, neighbours) = self.0.get().ok_or(Unavailable)?;
         match workers.process(task).await {
             // The call never ran, because the workers are overloaded or there are none.
             Err(CallError::Rpc(error)) if error.executed() == Executed::No => neighbours.help(task).await,
             result => result,
         }
-        .map_err(|error| error.to_string())
+        .map_err(|_| Unavailable)
     }
 }
 
 impl Neighbour for Director {
-    async fn help(&self, task: u32) -> Result<String, String> {
-        let (workers, _) = self.0.get().ok_or("the director is starting")?;
-        workers.process(task).await.map_err(|error| error.to_string())
+    async fn help(&self, task: u32) -> Result<String, Unavailable> {
+        let (workers, _) = self.0.get().ok_or(Unavailable)?;
+        workers.process(task).await.map_err(|_| Unavailable)
     }
 }
 

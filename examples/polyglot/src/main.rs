@@ -18,7 +18,7 @@ use rpcnet::prelude::*;
 use rpcnet_cluster::{ClusterClient, DialInWorkers};
 use tokio::net::TcpListener;
 
-use chat::{ChatClient, ChatServer, Relay};
+use chat::ChatServer;
 
 /// The number of workers that `run` starts.
 const WORKERS: usize = 3;
@@ -41,7 +41,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .with_calls_to_clients(true);
     let server = Server::builder(config.build()?).service(workers.service());
     let models = ClusterClient::new(workers, ClientConfig::without_tls().build()?).channel("role=model");
-    let server = server.service(ChatServer::new(Relay(ChatClient::new(models.clone())))).start().await?;
+    let server = server.service(ChatServer::forward(models.clone())).start().await?;
 
     let app = Router::new()
         .route("/", get(Html(include_str!("../page.html"))))
