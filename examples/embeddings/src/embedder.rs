@@ -1,0 +1,11 @@
+//! The contract of the callers, the director and the workers.
+
+use rpcnet::Tensor;
+
+/// Turns texts into vectors, which are close to each other if the texts have similar meanings.
+#[rpcnet::service]
+pub(crate) trait Embedder {
+    /// Returns the vector of a text.
+    #[rpc(idempotent)]
+    async fn embed(&self, text: String) -> Result<Tensor<f32>, String>;
+}
