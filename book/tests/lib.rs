@@ -47,6 +47,7 @@ chapters! {
     carriers: "carriers.md",
     both_directions: "both-directions.md",
     streaming: "streaming.md",
+    models: "models.md",
     batching: "batching.md",
     errors: "errors.md",
     evolution: "evolution.md",

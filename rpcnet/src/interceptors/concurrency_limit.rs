@@ -11,6 +11,8 @@ use crate::RpcError;
 /// Unlike in tower's `ConcurrencyLimit`, calls never wait. A stream counts until it has ended. Share one limit between
 /// services or channels by wrapping it in an [`Arc`](std::sync::Arc).
 ///
+/// To let surplus calls wait for the first free worker, use [slots](crate::ServerBuilder::slots).
+///
 /// On a server, a single client can use up this limit, so that the calls of all others are refused. If you do not trust
 /// all clients, use [`with_max_concurrent_calls`](crate::ServerConfigBuilder::with_max_concurrent_calls) instead, which
 /// divides its limit among them.
