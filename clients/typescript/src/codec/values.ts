@@ -156,8 +156,7 @@ function withSingleItems(wire: Wire): Wire {
 
 function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, length?: number): Codec<T> {
   function convert(items: unknown, direction: "encode" | "decode"): unknown[] {
-    if (!isList(items) || items.length !== (length ?? items.length))
-      expected(`an array of ${length ?? "any"} items`);
+    if (!isList(items) || items.length !== (length ?? items.length)) expected(`an array of ${length ?? "any"} items`);
     const converted: unknown[] = [];
     try {
       for (const item of items) converted.push(at(converted.length)[direction](item as Wire));

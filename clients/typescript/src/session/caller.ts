@@ -6,7 +6,17 @@ import type { Stream } from "../qmux/stream.js";
 import { BIDIRECTIONAL } from "../qmux/wire.js";
 import type { Attempt, Call, Head } from "./call.js";
 import type { Connection } from "./connection.js";
-import { CANCEL, eachFrame, Failed, LANE, nextFrame, type PeerHello, putFrame, putMessage, readKind } from "./frames.js";
+import {
+  CANCEL,
+  eachFrame,
+  Failed,
+  LANE,
+  nextFrame,
+  type PeerHello,
+  putFrame,
+  putMessage,
+  readKind,
+} from "./frames.js";
 import { readMessage, readResponse, Refused, REQUEST, RESPONSE, type Response, StreamKind } from "./frames.js";
 import { Permits } from "./permits.js";
 import { Comparison } from "./schemas.js";
