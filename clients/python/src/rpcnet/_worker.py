@@ -153,6 +153,7 @@ class Worker:
                 self._changed.set()
                 if not director.has_registered:
                     director.has_registered = True
+                    log.info("%s is registered with the director %s", self._name, director.reconnector.target.name)
                     methods = [handler.method for handler in self._host.handlers.values()]
                     self._spawn(check_options(connection, methods, self._options))
                 if is_unlimited:
