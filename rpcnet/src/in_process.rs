@@ -8,7 +8,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::{
     Context, Executed, Metadata, PeerIdentity, RpcError, Service,
     call::{
-        Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, debug_fields, expired_unsent,
+        Encode, Origin, Reply, Response, StreamingCall, UnaryCall, UserValue, deadline_exceeded, debug_fields,
+        expired_unsent,
     },
     channel::{Channel, RequestSink, ResponseReceiver, ResponseSource, sealed::Sealed},
     codec::Body,
@@ -55,6 +56,7 @@ pub struct InProcess {
     router: Arc<Router>,
     timeout: Duration,
     identity: Option<PeerIdentity>,
+    user: Option<UserValue>,
 }
 
 impl InProcess {
@@ -64,7 +66,7 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        Self { router: Arc::new(router), timeout: DEFAULT_TIMEOUT, identity: None }
+        Self { router: Arc::new(router), timeout: DEFAULT_TIMEOUT, identity: None, user: None }
     }
 
     /// Sets the default timeout of calls (default: 30 s). The maximum is 30 days.
@@ -111,8 +113,15 @@ impl InProcess {
         self
     }
 
+    /// Sets the value that handlers get from [`Context::user`] (default: none).
+    #[must_use]
+    pub fn with_user(mut self, value: impl std::any::Any + Send + Sync) -> Self {
+        self.user = Some(Arc::new(value));
+        self
+    }
+
     fn context(&self, route: &Route, deadline: Option<Instant>, metadata: Metadata) -> Context {
-        let origin = Origin { identity: self.identity.clone(), ..Origin::default() };
+        let origin = Origin { identity: self.identity.clone(), user: self.user.clone(), ..Origin::default() };
         Context::new(route.name, deadline, route.cancellable, origin, metadata)
     }
 

@@ -239,9 +239,11 @@ pub use proto::ErrorClass;
 /// # }
 /// ```
 pub use rpcnet_macros::service;
+pub use server::{
+    ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome, User,
+};
 #[cfg(feature = "websocket")]
-pub use server::WebSocketService;
-pub use server::{ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome};
+pub use server::{UpgradeHook, UpgradeRequest, WebSocketService};
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
 pub use slots::Slot;
 pub use target::{Carrier, Target};

@@ -86,6 +86,7 @@ pub(crate) struct Origin {
     pub(crate) peer: Option<SocketAddr>,
     /// The names in the caller's certificate.
     pub(crate) identity: Option<PeerIdentity>,
+    pub(crate) user: Option<UserValue>,
     /// The lifecycle of the server that received the call.
     pub(crate) server: Option<Arc<Lifecycle>>,
     /// The maximum size of a response in bytes. `None` for in-process calls, which have no limit.
@@ -97,6 +98,9 @@ pub(crate) struct Origin {
     /// The address in memory of the call's connection. Peers on a Unix socket have no other distinction.
     pub(crate) connection: usize,
 }
+
+/// The value that the application has attached to a connection.
+pub(crate) type UserValue = Arc<dyn Any + Send + Sync>;
 
 /// A reference to a client, whose type this module does not know.
 pub(crate) type CallerHandle = Weak<dyn Any + Send + Sync>;
@@ -243,6 +247,14 @@ impl Context {
     /// ```
     pub fn peer_identity(&self) -> Option<&PeerIdentity> {
         self.inner.origin.identity.as_ref()
+    }
+
+    /// Returns the value of the connection's [`User`](crate::User), or `None` if it has none of the type `T`.
+    ///
+    /// The server sets it when the connection opens, so nothing in a call can change it. It is not sent with the calls
+    /// that the handler makes. In tests, use [`InProcess::with_user`](crate::InProcess::with_user).
+    pub fn user<T: Any>(&self) -> Option<&T> {
+        self.inner.origin.user.as_deref()?.downcast_ref()
     }
 
     /// Returns the metadata of the request, including changes made by [interceptors](crate::interceptors).

@@ -56,7 +56,7 @@ impl Services {
         let release = connection.release();
         tokio::spawn(async move {
             let _counted = host.accounts.life.open_connection();
-            let session = Session::new(&host, &carrier, identity, Some(Duplex::new(client, true)));
+            let session = Session::new(&host, &carrier, identity, None, Some(Duplex::new(client, true)));
             let ended = async {
                 tokio::select! {
                     never = session.go_away_after(drained) => match never {},

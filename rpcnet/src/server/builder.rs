@@ -41,6 +41,8 @@ pub struct ServerBuilder<I = ()> {
     started: Arc<OnceLock<Weak<ServerShared>>>,
     /// The first error of a registration. [`ServerBuilder::start`] returns it.
     error: Option<RpcError>,
+    #[cfg(feature = "websocket")]
+    upgrade_hook: Option<super::UpgradeHook>,
 }
 
 impl ServerBuilder {
@@ -54,6 +56,8 @@ impl ServerBuilder {
             node: Arc::default(),
             started,
             error: None,
+            #[cfg(feature = "websocket")]
+            upgrade_hook: None,
         }
     }
 
@@ -84,6 +88,9 @@ impl ServerBuilder {
         let shared = Arc::new(ServerShared {
             config,
             peers: Peers::new(&host.accounts),
+            logins: Arc::default(),
+            #[cfg(feature = "websocket")]
+            upgrade_hook: self.upgrade_hook,
             host,
             hooks,
             started_at: Instant::now(),
@@ -123,7 +130,7 @@ impl<I: Interceptor> ServerBuilder<I> {
                 "add interceptors to the server before services and handlers, or they would not apply to them";
             self.note(Err(RpcError::new(ErrorKind::Configuration, Executed::No, message)));
         }
-        let Self { config, interceptors, router, pools, node, started, error } = self;
+        let Self { config, interceptors, router, pools, node, started, error, .. } = self;
         ServerBuilder {
             config,
             interceptors: Arc::new((interceptors, interceptor)),
@@ -132,7 +139,42 @@ impl<I: Interceptor> ServerBuilder<I> {
             node,
             started,
             error,
+            #[cfg(feature = "websocket")]
+            upgrade_hook: self.upgrade_hook,
         }
+    }
+
+    /// Sets the hook that determines the [`User`](crate::User) of each WebSocket connection on the server's own
+    /// listeners. Requires the feature `websocket`.
+    ///
+    /// The hook runs after the check of `Origin`, as a task of the server's runtime. An error refuses the client with
+    /// an HTTP status: 401 for [`RpcError::unauthenticated`], 403 for [`RpcError::permission_denied`], and otherwise
+    /// 503. Its message is only logged. A hook that panics or exceeds the [handshake
+    /// timeout](crate::ServerConfigBuilder::with_handshake_timeout) also refuses the client.
+    ///
+    /// Clients on other carriers do not pass the hook, and have no user. A mounted service needs [a hook of its
+    /// own](crate::WebSocketService::on_upgrade), and refuses all clients if only this one is set.
+    ///
+    /// ```
+    /// use rpcnet::{RpcError, Server, ServerConfig, User};
+    ///
+    /// # async fn find_account(_: &str) -> Result<String, RpcError> { Ok("Ada".into()) }
+    /// # fn main() -> Result<(), rpcnet::ConfigError> {
+    /// let config = ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0").build()?;
+    /// let builder = Server::builder(config).on_upgrade(|request| async move {
+    ///     let token = request.cookie("session").ok_or_else(|| RpcError::unauthenticated("no cookie"))?;
+    ///     Ok(User::new(find_account(token).await?))
+    /// });
+    /// # drop(builder); Ok(()) }
+    /// ```
+    #[cfg(feature = "websocket")]
+    #[doc(alias = "cookie", alias = "login")]
+    pub fn on_upgrade<F>(mut self, hook: impl Fn(super::UpgradeRequest) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<super::User, RpcError>> + Send + 'static,
+    {
+        self.upgrade_hook = Some(super::UpgradeHook::new(hook));
+        self
     }
 
     /// Adds a typed service, which is a handler wrapped in its generated server type, such as `GreetingServer`.
@@ -364,7 +406,18 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// If the future is dropped, the server stops.
     pub async fn start(self) -> Result<Server, RpcError> {
         let Self { config, router, pools, node, started, error, .. } = self;
-        ServerBuilder { config, interceptors: Arc::new(()), router, pools, node, started, error }.start_boxed().await
+        let builder = ServerBuilder {
+            config,
+            interceptors: Arc::new(()),
+            router,
+            pools,
+            node,
+            started,
+            error,
+            #[cfg(feature = "websocket")]
+            upgrade_hook: self.upgrade_hook,
+        };
+        builder.start_boxed().await
     }
 
     fn note(&mut self, added: Result<(), RpcError>) {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{ServerShared, certificates, peers::Reverse};
+use futures::future::OptionFuture;
+
+use super::{ServerShared, certificates, peers::Reverse, users::Login};
 use crate::{
     PeerIdentity,
     carrier::{Connected, tls::ClientCertificate},
@@ -15,6 +17,7 @@ use crate::{
 pub(super) async fn serve(
     (connection, mut acceptor): Connected,
     identity: Option<PeerIdentity>,
+    login: Option<Login>,
     shared: Arc<ServerShared>,
 ) {
     let (accounts, counted) = (&shared.host.accounts, shared.life().open_connection());
@@ -25,10 +28,20 @@ pub(super) async fn serve(
     }
     let certificate = ClientCertificate::new(&shared.config, connection.take_certificates());
     let identity = certificate.as_ref().map(|client| client.identity.clone()).or(identity);
+    let user = login.as_ref().and_then(Login::value);
     let calls_clients = shared.config.settings().connection.is_duplex;
-    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone()));
-    let session = Session::new(&shared.host, &connection, identity, reverse.as_ref().map(Reverse::duplex));
-    let aged = certificates::replace_when_old(&shared, &session, connection.peer_addr(), certificate.as_ref());
+    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone(), user.clone()));
+    let session = Session::new(&shared.host, &connection, identity, user, reverse.as_ref().map(Reverse::duplex));
+    if let Some(login) = &login {
+        login.attach(&session);
+    }
+    let addr = connection.peer_addr();
+    let aged = async {
+        tokio::select! {
+            code = certificates::replace_when_old(&shared, &session, addr, certificate.as_ref()) => code,
+            Some(()) = OptionFuture::from(login.as_ref().map(Login::expire)) => CloseCode::Done,
+        }
+    };
     let Some(reverse) = reverse else { return session.serve(acceptor, aged).await };
     let requests = acceptor.split_off();
     let end = async {

@@ -14,6 +14,9 @@ mod shutdown;
 #[cfg(feature = "tcp")]
 mod streams;
 #[cfg(feature = "websocket")]
+mod upgrade;
+mod users;
+#[cfg(feature = "websocket")]
 mod websocket;
 
 use std::{fmt, net::SocketAddr, sync::Arc};
@@ -28,6 +31,9 @@ pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
 pub use peers::Peer;
 pub use shutdown::ShutdownOutcome;
+#[cfg(feature = "websocket")]
+pub use upgrade::{UpgradeHook, UpgradeRequest};
+pub use users::User;
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
 
@@ -45,6 +51,10 @@ pub(crate) struct ServerShared {
     #[cfg(feature = "tcp")]
     rescuers: crate::sys::PerRuntime<crate::carrier::qmux::Rescuer>,
     peers: peers::Peers,
+    logins: Arc<users::Logins>,
+    /// The hook of the server's own listeners.
+    #[cfg(feature = "websocket")]
+    upgrade_hook: Option<UpgradeHook>,
 }
 
 impl ServerShared {

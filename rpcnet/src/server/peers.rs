@@ -1,6 +1,6 @@
 //! Calls in both directions: the clients that a server can call, and the connections that it opens to serve on them.
 
-use std::{collections::BTreeMap, future::pending, sync::Arc};
+use std::{any::Any, collections::BTreeMap, future::pending, sync::Arc};
 
 use tokio::{
     sync::{oneshot, watch},
@@ -10,6 +10,7 @@ use tokio::{
 use super::{Server, ServerMonitor, ServerShared};
 use crate::{
     Client, ClientConfig, PeerIdentity, RpcError, Target,
+    call::UserValue,
     carrier::{self, Connected},
     limits::{Accounts, Link, Share},
     proto::CloseCode,
@@ -32,6 +33,14 @@ pub struct Peer {
     pub client: Client,
     /// The verified names of the peer, as in [`Context::peer_identity`](crate::Context::peer_identity).
     pub identity: Option<PeerIdentity>,
+    user: Option<UserValue>,
+}
+
+impl Peer {
+    /// Returns the user of the peer's connection, as in [`Context::user`](crate::Context::user).
+    pub fn user<T: Any>(&self) -> Option<&T> {
+        self.user.as_deref()?.downcast_ref()
+    }
 }
 
 /// The clients that a server can call.
@@ -168,10 +177,15 @@ pub(super) struct Reverse<'a> {
 }
 
 impl<'a> Reverse<'a> {
-    pub(super) fn new(server: &'a ServerShared, carrier: &carrier::Connection, identity: Option<PeerIdentity>) -> Self {
+    pub(super) fn new(
+        server: &'a ServerShared,
+        carrier: &carrier::Connection,
+        identity: Option<PeerIdentity>,
+        user: Option<UserValue>,
+    ) -> Self {
         let load = Arc::<LateListener>::default();
         let client = Client::reverse(carrier, server.host.accounts.limits.message_bytes_max, Arc::clone(&load));
-        Self { server, peer: Peer { client, identity }, load, key: None }
+        Self { server, peer: Peer { client, identity, user }, load, key: None }
     }
 
     pub(super) fn duplex(&self) -> Box<Duplex> {

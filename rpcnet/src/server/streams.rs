@@ -9,7 +9,7 @@ use tokio::{
     time::{Instant, error::Elapsed, sleep, timeout_at},
 };
 
-use super::{Server, ServerShared, connection};
+use super::{Server, ServerShared, connection, users::Login};
 use crate::{
     Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
     carrier::{
@@ -70,6 +70,7 @@ pub(super) struct Admitted {
     shared: Arc<ServerShared>,
     peer: Peer,
     identity: Option<PeerIdentity>,
+    pub(super) login: Option<Login>,
     streams_max: u64,
     counted: CountedConnection,
 }
@@ -89,7 +90,7 @@ impl Admitted {
         let streams_max =
             streams_of_next(accounts.connections_of(peer.key), shared.config.settings().connection.quic_streams_max());
         let counted = accounts.count_connection(peer.key);
-        Ok(Self { shared: Arc::clone(shared), peer, identity: None, streams_max, counted })
+        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, streams_max, counted })
     }
 
     pub(super) fn without_tls(
@@ -111,7 +112,7 @@ impl Admitted {
 
     /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
-        let Self { shared, peer, identity, streams_max, counted } = self;
+        let Self { shared, peer, identity, login, streams_max, counted } = self;
         let (addr, accounts) = (peer.addr, Arc::clone(&shared.host.accounts));
         let (connected, io) =
             qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
@@ -125,7 +126,7 @@ impl Admitted {
         });
         // The session is polled for each call. In this task, the futures of the handshakes would surround it.
         let mut session_task = JoinSet::new();
-        session_task.spawn(connection::serve(connected, identity, Arc::clone(&shared)));
+        session_task.spawn(connection::serve(connected, identity, login, Arc::clone(&shared)));
         let time_is_up = async {
             shared.life().stopped().await;
             sleep(stop_grace(shared.life())).await;

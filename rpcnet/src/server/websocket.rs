@@ -10,6 +10,7 @@ use std::{
     task::{Context, Poll},
 };
 
+use futures::future::BoxFuture;
 use hyper::{
     Method, Request, Response, StatusCode,
     header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderValue, ORIGIN},
@@ -21,9 +22,9 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 
-use super::{Server, ServerShared, streams::Admitted};
+use super::{Server, ServerShared, UpgradeHook, UpgradeRequest, User, streams::Admitted};
 use crate::{
-    Carrier, ErrorKind,
+    Carrier, ErrorKind, RpcError,
     carrier::{
         qmux::{PROTOCOL, Peer},
         tcp::{
@@ -52,7 +53,8 @@ use crate::{
 /// let app = Router::new().route("/", get(home)).route_service("/rpc", rpc);
 /// ```
 #[derive(Clone)]
-pub struct WebSocketService {
+pub struct WebSocketService<H = ()> {
+    hook: H,
     shared: Arc<ServerShared>,
     peer_addr: fn(&Extensions) -> Option<SocketAddr>,
 }
@@ -60,7 +62,11 @@ pub struct WebSocketService {
 impl Server {
     /// Returns a service that passes the WebSocket clients of an HTTP server to this server.
     pub fn websocket_service(&self) -> WebSocketService {
-        WebSocketService { shared: Arc::clone(&self.shared), peer_addr: |extensions| extensions.get().copied() }
+        WebSocketService {
+            hook: (),
+            shared: Arc::clone(&self.shared),
+            peer_addr: |extensions| extensions.get().copied(),
+        }
     }
 
     /// Returns the address of [`with_plaintext_websocket`](crate::ServerConfigBuilder::with_plaintext_websocket), with
@@ -71,11 +77,41 @@ impl Server {
 }
 
 impl WebSocketService {
+    /// Sets the hook that determines the [`User`] of each connection of this service, or refuses it.
+    ///
+    /// It works like [`ServerBuilder::on_upgrade`](crate::ServerBuilder::on_upgrade), and also sees the
+    /// [extensions](UpgradeRequest::extensions) of the HTTP server's middleware.
+    #[must_use]
+    pub fn on_upgrade<F>(
+        self,
+        hook: impl Fn(UpgradeRequest) -> F + Send + Sync + 'static,
+    ) -> WebSocketService<UpgradeHook>
+    where
+        F: Future<Output = Result<User, RpcError>> + Send + 'static,
+    {
+        WebSocketService { hook: UpgradeHook::new(hook), shared: self.shared, peer_addr: self.peer_addr }
+    }
+}
+
+impl<H> WebSocketService<H> {
     /// Sets the function that finds the address of the HTTP server's peer in the extensions of a request (default: an
     /// extension of the type `SocketAddr`). Clients without an address share the limits of one address.
     #[must_use]
     pub fn with_peer_addr(self, peer_addr: fn(&Extensions) -> Option<SocketAddr>) -> Self {
         Self { peer_addr, ..self }
+    }
+
+    fn admit<B>(&self, request: Request<B>) -> Answer {
+        let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
+        admit(&self.shared, request, &peer, false)
+    }
+
+    /// Serves the client if it is admitted, and returns its response.
+    fn finish(&self, answer: Answer) -> Response<String> {
+        answer.finish(|client, upgrade| {
+            let socket = async { Some(websocket::serve(buffered(TokioIo::new(upgrade.await.ok()?)))) };
+            self.shared.io_runtimes.spawn(client.serve_when(socket));
+        })
     }
 }
 
@@ -89,15 +125,39 @@ impl<B> tower_service::Service<Request<B>> for WebSocketService {
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
-        ready(Ok(answer(&self.shared, request, &peer, false, |client, upgrade| {
-            let socket = async { Some(websocket::serve(buffered(TokioIo::new(upgrade.await.ok()?)))) };
-            self.shared.io_runtimes.spawn(client.serve_when(socket));
-        })))
+        let response = match self.admit(request) {
+            // This service must not be a way around the hook of the listeners.
+            Answer::Upgrade(_, request) if self.shared.upgrade_hook.is_some() => {
+                let reason = "the server has a hook, but its mounted service has none; call `on_upgrade` on both";
+                self.shared.host.accounts.log(request.peer_addr, UPGRADE_FAILED, reason);
+                refusal(StatusCode::INTERNAL_SERVER_ERROR)
+            }
+            answer => self.finish(answer),
+        };
+        ready(Ok(response))
     }
 }
 
-impl fmt::Debug for WebSocketService {
+impl<B> tower_service::Service<Request<B>> for WebSocketService<UpgradeHook> {
+    type Response = Response<String>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response<String>, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        let answer = self.admit(request);
+        let service = self.clone();
+        Box::pin(async move {
+            let answer = answer.ask(&service.hook, &service.shared).await;
+            Ok(service.finish(answer))
+        })
+    }
+}
+
+impl<H> fmt::Debug for WebSocketService<H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("WebSocketService").finish_non_exhaustive()
     }
@@ -112,10 +172,16 @@ pub(super) async fn handshake(
 ) -> Option<(Admitted, Socket)> {
     let accepted = Mutex::new(None);
     let service = service_fn(|request| {
-        let mut response =
-            answer(shared, request, &peer, uses_tls, |client, upgrade| *accepted.lock() = Some((client, upgrade)));
-        response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
-        ready(Ok::<_, Infallible>(response))
+        let mut answer = admit(shared, request, &peer, uses_tls);
+        let accepted = &accepted;
+        async move {
+            if let Some(hook) = &shared.upgrade_hook {
+                answer = answer.ask(hook, shared).await;
+            }
+            let mut response = answer.finish(|client, upgrade| *accepted.lock() = Some((client, upgrade)));
+            response.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
+            Ok::<_, Infallible>(response)
+        }
     });
     let connection = http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).serve_connection(TokioIo::new(socket), service);
     if let Err(error) = connection.with_upgrades().await {
@@ -132,16 +198,53 @@ pub(super) async fn handshake(
     Some((client, websocket::serve(TokioIo::new(upgrade.await.ok()?))))
 }
 
-/// Returns the response to a request from `peer`. Calls `accept` if the client is admitted.
-fn answer<B>(
-    shared: &Arc<ServerShared>,
-    mut request: Request<B>,
-    peer: &Peer,
-    uses_tls: bool,
-    accept: impl FnOnce(Admitted, OnUpgrade),
-) -> Response<String> {
+/// The answer to an HTTP request, before it is sent.
+enum Answer {
+    /// The response to a health check, or a refusal.
+    Final(Response<String>),
+    /// A client that the server's settings admit.
+    Upgrade(Box<Opening>, Box<UpgradeRequest>),
+    /// A client that a hook has accepted as well.
+    Accepted(Box<Opening>),
+}
+
+/// A connection that opens once `response` is sent.
+struct Opening {
+    client: Admitted,
+    upgrade: OnUpgrade,
+    response: Response<String>,
+}
+
+impl Answer {
+    /// Lets `hook` decide on an admitted client. The limits of connections thus also limit the running hooks.
+    async fn ask(self, hook: &UpgradeHook, shared: &ServerShared) -> Self {
+        let Self::Upgrade(mut opening, request) = self else { return self };
+        match hook.clone().run(shared, *request).await {
+            Ok(login) => {
+                opening.client.login = Some(login);
+                Self::Accepted(opening)
+            }
+            Err(status) => Self::Final(refusal(status)),
+        }
+    }
+
+    /// Returns the response. Calls `accept` if the connection opens.
+    fn finish(self, accept: impl FnOnce(Admitted, OnUpgrade)) -> Response<String> {
+        match self {
+            Self::Final(response) => response,
+            Self::Upgrade(opening, _) | Self::Accepted(opening) => {
+                let Opening { client, upgrade, response } = *opening;
+                accept(client, upgrade);
+                response
+            }
+        }
+    }
+}
+
+/// Checks a request from `peer` against the server's settings and limits.
+fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &Peer, uses_tls: bool) -> Answer {
     if !websocket::is_handshake(&request) && [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method()) {
-        return health(shared);
+        return Answer::Final(health(shared));
     }
     let upgrade: Option<OnUpgrade> = request.extensions_mut().remove();
     let web = &shared.config.settings().listeners.web;
@@ -150,25 +253,28 @@ fn answer<B>(
     let addr = web.client_addr(peer.addr, headers.get_all("x-forwarded-for").iter().map(HeaderValue::as_bytes));
     let (response, upgrade) = match (websocket::accept(&request), upgrade) {
         (Ok(response), Some(upgrade)) => (response, upgrade),
-        (Ok(_), None) => return reject(shared, addr, InvalidUpgrade::Unsupported),
-        (Err(reason), _) => return reject(shared, addr, reason),
+        (Ok(_), None) => return Answer::Final(reject(shared, addr, InvalidUpgrade::Unsupported)),
+        (Err(reason), _) => return Answer::Final(reject(shared, addr, reason)),
     };
     if let Some(origin) = headers.get_all(ORIGIN).iter().find(|origin| !web.allows_origin(origin.as_bytes())) {
         let origin = printable(&String::from_utf8_lossy(origin.as_bytes()));
         accounts.refusals.count(Refusal::PermissionDenied);
         accounts.log(addr, "client refused: `with_allowed_origins` does not contain ", origin);
-        return plain_text(StatusCode::FORBIDDEN, "connection refused: this origin is not allowed".to_owned());
+        return Answer::Final(plain_text(
+            StatusCode::FORBIDDEN,
+            "connection refused: this origin is not allowed".to_owned(),
+        ));
     }
     let peer = Peer { certificates: peer.certificates.clone(), ..Peer::new(Carrier::WebSocket, addr) };
     match if uses_tls { Admitted::new(shared, peer) } else { Admitted::without_tls(shared, peer, None) } {
         Ok(client) => {
-            accept(client, upgrade);
-            response
+            let request = UpgradeRequest { head: request.into_parts().0, peer_addr: addr };
+            Answer::Upgrade(Box::new(Opening { client, upgrade, response }), Box::new(request))
         }
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-            plain_text(StatusCode::FORBIDDEN, error.to_string())
+            Answer::Final(plain_text(StatusCode::FORBIDDEN, error.to_string()))
         }
-        Err(error) => plain_text(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
+        Err(error) => Answer::Final(plain_text(StatusCode::SERVICE_UNAVAILABLE, error.to_string())),
     }
 }
 
@@ -189,6 +295,10 @@ fn reject(shared: &ServerShared, addr: SocketAddr, reason: InvalidUpgrade) -> Re
     let mut response = plain_text(StatusCode::BAD_REQUEST, text);
     reason.apply_to(&mut response);
     response
+}
+
+fn refusal(status: StatusCode) -> Response<String> {
+    plain_text(status, "connection refused: the server's log has the reason".to_owned())
 }
 
 fn plain_text(status: StatusCode, text: String) -> Response<String> {

@@ -68,7 +68,7 @@ impl Served {
         let mut host = Host::new(&config, router, registry, Arc::default());
         change(&mut host);
         let host = Arc::new(host);
-        let session = Session::new(&host, &carrier, None, None);
+        let session = Session::new(&host, &carrier, None, None, None);
         Self { host, carrier, release, task: tokio::spawn(async move { session.serve(acceptor, pending()).await }) }
     }
 

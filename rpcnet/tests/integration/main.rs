@@ -78,4 +78,6 @@ mod tensors;
 #[cfg(feature = "reflection")]
 mod usage;
 #[cfg(feature = "websocket")]
+mod users;
+#[cfg(feature = "websocket")]
 mod web;

@@ -22,7 +22,7 @@ mod watch;
 use std::{
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -39,7 +39,7 @@ pub(crate) use duplex::Duplex;
 
 use crate::{
     MethodKind, PeerIdentity, ServerConfig,
-    call::{Origin, Reply, time_spent::RESPONSE_MS_MAX},
+    call::{Origin, Reply, UserValue, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
     dispatch::{ComputeSlots, Gate, Route, Router},
     limits::{Accounts, MemoryReservation, Refusal, ResponseSizes, Share},
@@ -107,6 +107,7 @@ pub(crate) struct Session {
     carrier: Arc<Connection>,
     share: Arc<Share>,
     gate: Gate,
+    user: Option<UserValue>,
     has_control_stream: AtomicBool,
     /// The caller's hello frame. Empty until it has arrived.
     hello: OnceLock<Hello>,
@@ -127,12 +128,14 @@ impl Session {
         host: &Arc<Host>,
         carrier: &Arc<Connection>,
         identity: Option<PeerIdentity>,
+        user: Option<UserValue>,
         duplex: Option<Box<Duplex>>,
     ) -> Arc<Self> {
         let share = Share::new(&host.accounts, Arc::clone(carrier) as _, identity);
         Arc::new(Self {
             gate: Gate::of_connection(&host.router, &host.application, &share),
             share,
+            user,
             has_control_stream: AtomicBool::new(false),
             hello: OnceLock::new(),
             message_bytes: host.message_bytes.get_or(MessageBytes::default),
@@ -166,6 +169,12 @@ impl Session {
         closing.set_code(streams.serve().await);
     }
 
+    /// Closes the connection from any thread. Requests that the session has read already are not admitted.
+    pub(crate) fn cut(&self) {
+        self.share.link.close(CloseCode::Done);
+        self.share.is_closing.store(true, Ordering::SeqCst);
+    }
+
     /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
     async fn run_compression<T>(&self, work: impl FnOnce() -> T) -> T {
         match &self.host.compression_slots {
@@ -179,6 +188,7 @@ impl Session {
         Origin {
             peer: Some(self.share.link.peer_addr()),
             identity: self.share.identity.clone(),
+            user: self.user.clone(),
             server: Some(Arc::clone(&self.host.accounts.life)),
             response_bytes_max: Some(self.response_bytes_max()),
             memory: Some(Arc::downgrade(&self.share) as _),
