@@ -228,25 +228,33 @@ export const lazy = <T>(create: () => Codec<T>, codec?: Codec<T>): Codec<T> => (
   decode: (wire, taken) => (codec ??= create()).decode(wire, taken),
 });
 
-/** The codec of types without a description. Its values are JSON's, as far as these are exact. */
-export const opaque: Codec<unknown> = {
-  encode(value) {
-    if (value === null || value === SOME_NULL || typeof value === "boolean") return value;
-    if (value instanceof Float || value instanceof Uint8Array) return value;
-    if (typeof value === "string") return string.encode(value);
-    if (typeof value === "bigint") return (value < 0 ? i128 : u128).encode(value);
-    if (typeof value === "number") return isWhole(value) ? BigInt(value) : new Float(value);
-    if (Array.isArray(value)) return list(opaque).encode(value);
-    if (value instanceof Map) return map(opaque, opaque).encode(value);
-    if (!value || ![null, Object.prototype].includes(Object.getPrototypeOf(value))) expected("plain data");
-    return opaque.encode(new Map(Object.entries(value).filter((entry) => entry[1] !== undefined)));
-  },
-  decode(wire) {
-    if (wire instanceof Float) return isWhole(Number(wire)) ? wire : Number(wire);
-    if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
-    if (wire instanceof Uint8Array) return bytes.decode(wire);
-    if (!(wire instanceof Map)) return isList(wire) ? list(opaque).decode(wire) : wire;
-    const entries = map(opaque, opaque).decode(wire);
-    return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
-  },
-};
+/** Returns a codec for types without a description. */
+function undescribed(readFloat: (float: Float) => unknown): Codec<unknown> {
+  const any: Codec<unknown> = {
+    encode(value) {
+      if (value === null || value === SOME_NULL || typeof value === "boolean") return value;
+      if (value instanceof Float || value instanceof Uint8Array) return value;
+      if (typeof value === "string") return string.encode(value);
+      if (typeof value === "bigint") return (value < 0 ? i128 : u128).encode(value);
+      if (typeof value === "number") return isWhole(value) ? BigInt(value) : new Float(value);
+      if (Array.isArray(value)) return list(any).encode(value);
+      if (value instanceof Map) return map(any, any).encode(value);
+      if (!value || ![null, Object.prototype].includes(Object.getPrototypeOf(value))) expected("plain data");
+      return any.encode(new Map(Object.entries(value).filter((entry) => entry[1] !== undefined)));
+    },
+    decode(wire) {
+      if (wire instanceof Float) return readFloat(wire);
+      if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
+      if (wire instanceof Uint8Array) return bytes.decode(wire);
+      if (!(wire instanceof Map)) return isList(wire) ? list(any).decode(wire) : wire;
+      const entries = map(any, any).decode(wire);
+      return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;
+    },
+  };
+  return any;
+}
+
+/** Its values are JSON's, as far as these are exact: a whole float stays a `Float`. */
+export const opaque = undescribed((float) => (isWhole(Number(float)) ? float : Number(float)));
+/** Like `opaque`, but every float arrives as a number. */
+export const json = undescribed(Number);
