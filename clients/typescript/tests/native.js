@@ -8,11 +8,20 @@ import { ensure, equal, fails, open, range } from "./support.js";
 const connect = async (module, { values }) => new module.ValuesClient(await open(values.ws));
 const NOON = new Date("2001-02-03T12:00:00Z");
 
+/** In the native style, the 2.0 of a `serde_json::Value` is the number 2, which returns as an integer. */
+function differsOnlyInWholeJsonFloats(error) {
+  if (!native.Values.verify.isError(error)) throw error;
+  const [expected, got] = error.value.slice("expected ".length).split(", got ");
+  ensure(got !== expected, error.message);
+  equal(got, expected.replace(/\bNumber\((0|-?[1-9]\d*)\.0\)/g, "Number($1)"));
+}
+
 export async function random_values_keep_their_value(settings) {
   for (const module of [plain, native]) {
     const client = await connect(module, settings);
     const trip = async (seed) => client.verify({ seed, value: await client.sample({ seed }) });
-    await Promise.all(range(20 * (await client.kinds())).map(trip));
+    const check = module === native ? (seed) => trip(seed).catch(differsOnlyInWholeJsonFloats) : trip;
+    await Promise.all(range(20 * (await client.kinds())).map(check));
   }
 }
 

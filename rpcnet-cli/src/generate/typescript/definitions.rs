@@ -23,10 +23,6 @@ impl Typed {
     pub(super) fn new(ty: impl Into<String>, codec: impl Into<String>) -> Self {
         Self { ty: ty.into(), codec: codec.into() }
     }
-
-    fn opaque() -> Self {
-        Self::new("unknown", "codec.opaque")
-    }
 }
 
 /// The structs and enums of a module.
@@ -76,6 +72,13 @@ impl<'a> Types<'a> {
     /// Returns whether a type becomes `unknown`.
     pub(super) fn is_opaque(&self, ty: &'a Type) -> bool {
         matches!(self.resolve(ty), Type::Opaque { .. }) || self.definition_of(ty).is_some_and(is_hidden)
+    }
+
+    fn opaque(&self) -> Typed {
+        match self.input.style {
+            Style::Plain => Typed::new("unknown", "codec.opaque"),
+            Style::Native => Typed::new("unknown", "codec.json"),
+        }
     }
 
     /// Returns whether a value of the type can be nil on the wire.
@@ -129,7 +132,7 @@ impl<'a> Types<'a> {
             }
             Type::List(element) => list(element, String::new())?,
             Type::Array(element, length) => list(element, format!(", {length}"))?,
-            Type::Optional(content) if self.is_opaque(content) => Typed::opaque(),
+            Type::Optional(content) if self.is_opaque(content) => self.opaque(),
             Type::Optional(content) => match (self.of(content)?, self.can_be_nil(content)) {
                 (Typed { ty, codec }, false) => Typed::new(format!("{ty} | null"), format!("codec.option({codec})")),
                 (Typed { ty, codec }, true) => {
@@ -146,7 +149,7 @@ impl<'a> Types<'a> {
                 let (ty, codec) = self.names.get(&**name).ok_or_else(|| format!("`{name}` is not defined"))?;
                 Typed::new(ty, codec)
             }
-            Type::Opaque { .. } => Typed::opaque(),
+            Type::Opaque { .. } => self.opaque(),
             _ => return Err(UNSUPPORTED.into()),
         })
     }
@@ -229,7 +232,7 @@ impl<'a> Types<'a> {
         // Larger integers are a `bigint`.
         let is_small = |value: &i64| i32::try_from(*value).is_ok();
         match self.input.types.types.get(name) {
-            Some(definition) if is_hidden(definition) => Ok(Typed::opaque()),
+            Some(definition) if is_hidden(definition) => Ok(self.opaque()),
             Some(_) if self.input.style == Style::Native && !values.is_empty() && values.iter().all(is_small) => {
                 let alternatives: Vec<_> = values.iter().map(i64::to_string).collect();
                 Ok(Typed::new(alternatives.join(" | "), format!("codec.oneOf({values:?})")))

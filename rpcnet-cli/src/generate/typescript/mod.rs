@@ -11,6 +11,8 @@ use super::{input::Input, names::Scope};
 
 const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n\nconst { codec } = rpcnet;\n";
 
+const API_COMMENT: &str = "/** The methods of the client. A mock can have this type as well. */";
+
 /// The keywords of TypeScript, and the names that the module uses itself.
 const RESERVED: &str = "any arguments as async await bigint boolean break case catch class const continue debugger \
     declare default delete do else enum eval export extends false finally for function globalThis if implements import \
@@ -23,8 +25,15 @@ pub(super) fn generate(input: &Input) -> Result<String, String> {
     let mut scope = Scope::new(RESERVED.split_whitespace());
     let types = Types::new(input, &mut scope);
     let mut parts = vec![IMPORTS.to_owned(), types.declarations()?];
+    let mut services = Vec::new();
     for (service, schema) in &input.services {
-        parts.push(service::generate(service, schema.as_ref(), &types, &mut scope)?);
+        services.push(service::generate(service, schema.as_ref(), &types, &mut scope)?);
+    }
+    // These interfaces get their names last, so that a service `ShopApi` keeps its own beside a service `Shop`.
+    for service in services {
+        let name = scope.add(&format!("{}Api", service.name), input);
+        parts.push(service.declarations);
+        parts.push(format!("\n{API_COMMENT}\nexport interface {name} {}\n", service.api));
     }
     Ok(parts.concat())
 }

@@ -12,8 +12,18 @@ use crate::generate::{method_id, names::Scope, peer_schema::PeerSchema};
 struct Parts {
     description: String,
     client: String,
+    api: String,
     handler: String,
     route: String,
+}
+
+/// The code of a service.
+pub(super) struct Code {
+    /// The identifier from which those of the declarations are derived.
+    pub(super) name: String,
+    pub(super) declarations: String,
+    /// The body of the interface with the client's methods.
+    pub(super) api: String,
 }
 
 pub(super) fn generate<'a>(
@@ -21,7 +31,7 @@ pub(super) fn generate<'a>(
     schema: Option<&PeerSchema>,
     types: &Types<'a>,
     scope: &mut Scope,
-) -> Result<String, String> {
+) -> Result<Code, String> {
     let name = scope.add(&service.name, types.input);
     let [client, handler, serve] = [format!("{name}Client"), format!("{name}Handler"), format!("serve{name}")]
         .map(|name| scope.add(&name, types.input));
@@ -43,18 +53,22 @@ pub(super) fn generate<'a>(
     let constructor =
         "readonly #client: rpcnet.Client;\n\nconstructor(client: rpcnet.Client) {\n  this.#client = client;\n}";
     let descriptions = block("{", each(|parts| &parts.description), "}");
-    let calls = block("{", [constructor.to_owned()].into_iter().chain(each(|parts| &parts.client)), "}");
+    // Query keys start with this name. That of the class does not survive a minifier.
+    let service_name = format!("static readonly serviceName: string = {};", literal(&service.name));
+    let calls = block("{", [service_name, constructor.to_owned()].into_iter().chain(each(|parts| &parts.client)), "}");
     let signatures = block("{", each(|parts| &parts.handler), "}");
     let routes = block("{", [format!("return {};", block("[", each(|parts| &parts.route), "]"))], "}");
     let documentation = comment(&service.documentation);
-    Ok(format!(
+    let declarations = format!(
         "{declaration}\n/** The methods of the service. They recognize and create its application errors. */\n\
          export const {name} = {descriptions};\n\n\
          {documentation}export class {client} {calls}\n\n\
          {documentation}export interface {handler} {signatures}\n\n\
          /** Returns the service for the option `services` of `connect`. */\n\
          export function {serve}(handler: {handler}): rpcnet.Service {routes}\n"
-    ))
+    );
+    let api = block("{", each(|parts| &parts.api), "}");
+    Ok(Code { name, declarations, api })
 }
 
 /// Returns the constant with the description that servers compare.
@@ -119,20 +133,22 @@ fn parts<'a>(
         Some(accepted) => (accepted, " as never"),
         None => (arguments.clone(), ""),
     };
+    let items = if_requests(format!(", requests: rpcnet.Items<{request}>"));
     let client = format!(
-        "\n{documentation}{name}(args: {accepted}{default}{}, options?: rpcnet.CallOptions): {returned} {{\n  \
+        "\n{documentation}{name}(args: {accepted}{default}{items}, options?: rpcnet.CallOptions): {returned} {{\n  \
          return this.#client.{function}({methods}.{name}, args{cast}, options{passed});\n}}",
-        if_requests(format!(", requests: rpcnet.Items<{request}>")),
     );
     // Without quotes, `new` would declare a constructor.
     let key = if name == "new" { literal(name) } else { name.to_owned() };
+    let mark = if is_optional { "?" } else { "" };
+    let api = format!("{documentation}{key}(args{mark}: {accepted}{items}, options?: rpcnet.CallOptions): {returned};");
     let handler = format!(
         "{documentation}{key}(args: {arguments}{}, context: rpcnet.Context): {result} | Promise<{result}>;",
         if_requests(format!(", requests: AsyncIterable<{request}>")),
     );
     let route =
         format!("rpcnet.route({methods}.{name}, (args, context{passed}) => handler.{name}(args{passed}, context)),");
-    Ok(Parts { description, client, handler, route })
+    Ok(Parts { description, client, api, handler, route })
 }
 
 /// Returns the property with the function that sets the argument `name` after each item.
