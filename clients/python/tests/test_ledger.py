@@ -42,3 +42,14 @@ def test_slot_of_continuing_work_is_granted_after_its_end():
     assert offers(ledger) == {}
     ledger.end_lingering()
     assert offers(ledger) == {"a": (1, None)}
+
+
+def test_holder_of_an_unused_slot_keeps_its_claim():
+    ledger = Ledger(2)
+    ledger.start_call("b")
+    ledger.join("a")
+    ledger.on_demand("a", 0, Claim(1, 0, since=0))
+    ledger.check()
+    ledger.check()
+    ledger.end_call("b")
+    assert offers(ledger)["a"][0] > 0

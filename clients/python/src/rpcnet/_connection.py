@@ -138,11 +138,13 @@ class Connection:
         return is_valid and self.unary_permits.try_acquire()
 
     def differing_schema(self, call: Call) -> Schema | None:
-        """Returns the schema of a call if the server has another version of it."""
+        """Returns the schema of a call if the server has another version of it, unless that is known to fit."""
         schema = call.method.schema
-        if schema and self.fingerprints.get(schema.service_id, schema.fingerprint) != schema.fingerprint:
-            return schema
-        return None
+        if not schema or self.fingerprints.get(schema.service_id, schema.fingerprint) == schema.fingerprint:
+            return None
+        comparison = self.comparisons.get(schema.fingerprint)
+        fits = comparison and comparison.refused is not None and call.method.name not in comparison.refused
+        return None if fits else schema
 
     def forget(self, attempt: InFlight) -> None:
         self.attempts.discard(attempt)

@@ -27,7 +27,7 @@ class Claim:
 class _Activity(Enum):
     ACTIVE = auto()
     IDLE = auto()  # The connection had an idle slot at the last check, and has done nothing since.
-    SILENT = auto()  # It has not returned that slot. Neither its slots nor its claim count.
+    SILENT = auto()  # It has not returned that slot. Its slots do not count as held.
 
 
 @dataclass(slots=True)
@@ -42,9 +42,6 @@ class _Account:
 
     def counted_held(self) -> int:
         return 0 if self.activity is _Activity.SILENT else self.held
-
-    def counted_claim(self) -> Claim | None:
-        return None if self.activity is _Activity.SILENT else self.claim
 
 
 class Ledger:
@@ -67,7 +64,7 @@ class Ledger:
 
     def on_demand(self, holder: Hashable, returned: int, claim: Claim | None) -> None:
         """Takes slots back, and replaces the claim of a connection."""
-        account = self._active(holder)
+        account = self._active(holder) if returned else self._accounts.setdefault(holder, _Account())
         # A client cannot return slots of which it has not been told.
         account.held = max(account.held - returned, account.granted)
         account.claim = claim
@@ -101,7 +98,7 @@ class Ledger:
         if self._is_uncontested():
             return []
         self._accounts = {holder: it for holder, it in self._accounts.items() if it.held or it.running or it.claim}
-        claims = [(account, claim) for account in self._accounts.values() if (claim := account.counted_claim())]
+        claims = [(account, claim) for account in self._accounts.values() if (claim := account.claim)]
         claims.sort(key=lambda entry: entry[1].rank())
         served = self._grant(claims)
         self._update_rivals(claims[served:])
