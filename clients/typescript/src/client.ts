@@ -1,22 +1,24 @@
 // The client's public interface: its calls, its state, and closing.
 
-import { Connector } from "./connector.js";
+import { Connector, type Demand } from "./connector.js";
 import type { RpcError } from "./errors.js";
+import { intercept } from "./interceptors.js";
 import type { State } from "./lifecycle/states.js";
 import { decode, encode, type Method } from "./method.js";
-import { repeat } from "./repeat.js";
+import { repeat, type Steps } from "./repeat.js";
 import { Call, Calls } from "./session/call.js";
-import { PART_BYTES_MAX } from "./session/frames.js";
+import { PART_BYTES_MAX, type Response } from "./session/frames.js";
 import type { Items } from "./session/handler.js";
 import { type CallOptions, type ClientOptions, type Platform, type Settings, settingsOf } from "./settings.js";
 import { type ResponseStream, StreamingCall } from "./streaming.js";
 import { DELAY_MAX, Patience, type Timer } from "./timers.js";
+import type { UrlSource } from "./url.js";
 
 /**
  * The state of a client. Calls wait while it is `"connecting"`, which includes a silent connection. While it is
- * `"unreachable"`, they wait for one attempt to connect.
+ * `"unreachable"`, they wait for one attempt to connect. A client of `createClient` is `"idle"` until it is used.
  */
-export type ConnectionState = "connected" | "connecting" | "unreachable" | "closed";
+export type ConnectionState = "idle" | "connected" | "connecting" | "unreachable" | "closed";
 type Listener = (state: ConnectionState, error?: RpcError) => void;
 
 const PUBLIC_STATES: Record<State, ConnectionState> = {
@@ -30,7 +32,9 @@ const CLOSE_TIMEOUT = 10_000;
 
 /** A connection to a server, which is replaced when it is lost. Generated clients share it. */
 export class Client {
-  #state: ConnectionState = "connecting";
+  #state: ConnectionState = "idle";
+  #demand: Demand = "none";
+  readonly #settings: Settings;
   readonly #calls: Calls;
   readonly #connector: Connector;
   readonly #listeners = new Set<Listener>();
@@ -38,8 +42,10 @@ export class Client {
   #closeTimer?: Timer;
 
   private constructor(settings: Settings) {
-    this.#calls = new Calls(settings);
+    this.#settings = settings;
+    this.#calls = new Calls(settings, () => this.#onUse());
     this.#connector = new Connector(settings, {
+      demand: () => (this.#calls.size > 0 && this.#demand === "none" ? "background" : this.#demand),
       onState: (state, error) => this.#setState(PUBLIC_STATES[state], error),
       onAlternative: (caller) => this.#calls.forEach((call) => call.onAlternative?.(caller)),
       onClosed: () => this.#finishClosing(),
@@ -47,30 +53,60 @@ export class Client {
   }
 
   /** @internal */
-  static async connect(url: string, platform: Platform, options: ClientOptions): Promise<Client> {
+  static create(url: UrlSource, platform: Platform, options: ClientOptions): Client {
+    return new Client(settingsOf(url, platform, options));
+  }
+
+  /** @internal */
+  static async connect(url: UrlSource, platform: Platform, options: ClientOptions): Promise<Client> {
     const settings = settingsOf(url, platform, options);
     const client = new Client(settings);
-    if (await client.#start(settings)) return client;
+    const waitsLikeCall = settings.waitForReady && !options.connectTimeout;
+    const timeout = Math.max(settings.connectTimeout, waitsLikeCall ? settings.timeout : 0);
+    if (await client.#start(timeout)) return client;
     const error = client.#connector.unreachable();
     void client.close(0);
     throw error;
   }
 
   /** Makes the first attempts to connect. Returns whether one has succeeded. */
-  #start({ waitForReady, connectTimeout }: Settings): Promise<boolean> {
+  #start(timeout: number): Promise<boolean> {
+    const { waitForReady } = this.#settings;
+    this.connect();
+    this.#demand = "urgent";
     return new Promise((resolve) => {
       const finish = (isConnected: boolean) => {
+        this.#demand = "background";
         patience.stop();
         stopWatching();
         resolve(isConnected);
       };
-      const patience = new Patience(connectTimeout, () => finish(false));
+      const patience = new Patience(timeout, () => finish(false));
       const stopWatching = this.watch((state, error) => {
         const keepsWaiting = waitForReady && (error?.kind === "connection" || error?.kind === "draining");
         if (!keepsWaiting) finish(state === "connected");
       });
-      this.#connector.start();
     });
+  }
+
+  /** Starts to connect without a call, and stays connected until `close`. `watch` reports the result. */
+  connect(): void {
+    if (this.#closed) return;
+    this.#demand = "background";
+    this.#onUse();
+    this.#connector.start();
+  }
+
+  /** Reacts to `connect`, and to the start or the end of a call. */
+  #onUse(): void {
+    const { platform, routes } = this.#settings;
+    if (this.#state === "closed") return;
+    if (this.#state === "idle") {
+      // Only a process that serves nothing is left to exit between its calls.
+      if (routes || !platform.keepAlive) this.#demand = "background";
+      this.#setState("connecting");
+    }
+    platform.keepAlive?.(this.#demand !== "none" || this.#calls.size > 0);
   }
 
   get state(): ConnectionState {
@@ -102,14 +138,15 @@ export class Client {
     try {
       const message = encode(definition.args, args, "no");
       if (message.length <= PART_BYTES_MAX) {
-        const result = await repeat(call, this.#connector, {
+        const steps: Steps<Response, R> = {
           send: (attempt) => attempt.caller.unary(attempt, message),
-          accept: (response) => call.check(response),
-        });
-        return decode(definition.response, result);
+          accept: (response) => decode(definition.response, call.check(response)),
+        };
+        return await intercept(call, args, () => repeat(call, this.#connector, steps));
       }
     } catch (error) {
-      throw call.explain(error);
+      call.end(error);
+      throw call.explain(error, new Error());
     } finally {
       call.end();
     }
@@ -125,6 +162,7 @@ export class Client {
   #finishClosing(): void {
     if (this.#state === "closed") return;
     clearTimeout(this.#closeTimer);
+    this.#settings.platform.keepAlive?.(false);
     this.#setState("closed");
   }
 

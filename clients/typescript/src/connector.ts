@@ -1,6 +1,6 @@
 // Keeps a connection for a client. It drives the state machine of lifecycle/states.ts with sockets and timers.
 
-import { invalid, RpcError, withExecuted } from "./errors.js";
+import { RpcError, withExecuted } from "./errors.js";
 import { jitter } from "./lifecycle/backoff.js";
 import { actionOfNewCall, Lifecycle, type Pause, type State } from "./lifecycle/states.js";
 import type { Call, Waiters } from "./session/call.js";
@@ -8,7 +8,7 @@ import type { Caller } from "./session/caller.js";
 import { Connection, NO_ANSWER } from "./session/connection.js";
 import { lost } from "./session/socket.js";
 import type { Settings } from "./settings.js";
-import { Patience, type Timer } from "./timers.js";
+import { backgroundTimer, Patience, type Timer } from "./timers.js";
 
 const CLOSED = new RpcError("connection", "no", "the client was closed");
 const GONE_AWAY = new RpcError("draining", "no", "the server has asked for a new connection");
@@ -20,7 +20,11 @@ const OVERLAP_MIN = 500; // The time after which an attempt without an answer is
 const ATTEMPTS_MAX = 4; // At the same time.
 const CONTEST_TIME_MAX = 5000; // The server waits 10 s for the hello of the serving half.
 
+/** How much a client needs a connection, apart from its waiting calls. `"urgent"` shortens the pauses. */
+export type Demand = "none" | "background" | "urgent";
+
 export interface ConnectorEvents {
+  demand(): Demand;
   /** The state has changed, or an attempt has failed. */
   onState(state: State, error?: RpcError): void;
   /** Calls on a connection that drains or is silent can use this one. */
@@ -34,7 +38,7 @@ type Attempt = { number: number; startedAt: number };
 export class Connector {
   readonly #settings: Settings;
   readonly #events: ConnectorEvents;
-  readonly #lifecycle: Lifecycle;
+  #lifecycle: Lifecycle;
   readonly #waiters: Waiters = new Set(); // The calls that wait for a connection.
   readonly #connections = new Set<Connection>(); // All that have not ended.
   readonly #attempts = new Map<Connection, Attempt>(); // Those without a hello, oldest first.
@@ -53,7 +57,9 @@ export class Connector {
     this.#lifecycle = new Lifecycle(settings, performance.now());
   }
 
+  /** Makes an attempt if one is due. The times of the first outage count from the first attempt. */
   start(): void {
+    if (this.#attemptsStarted === 0) this.#lifecycle = new Lifecycle(this.#settings, performance.now());
     this.#schedule();
   }
 
@@ -80,7 +86,7 @@ export class Connector {
           patience ??= new Patience(TRY_TIME + this.#answerTime, () => call.interrupt?.(this.unreachable()));
         }
         const woken = call.wait(this.#waiters);
-        if (this.#waiters.size === 1) this.#schedule();
+        if (this.#waiters.size === 1) this.start();
         await woken;
       }
       return this.caller;
@@ -117,15 +123,16 @@ export class Connector {
   #schedule(): void {
     clearTimeout(this.#pauseTimer);
     if (!this.#lifecycle.needsConnection || this.#challenger) return;
+    const demand = this.#waiters.size > 0 ? "urgent" : this.#events.demand();
+    if (demand === "none") return;
     const isFirst = this.#handshake === undefined;
     if (isFirst && this.#attempts.size > 0) return; // Nothing shows yet how long a handshake should take.
     const now = performance.now();
     this.#pause ??= { ...this.#lifecycle.nextPause(now), since: now, factor: jitter() };
-    const isWanted = isFirst || this.#waiters.size > 0;
-    let pause = this.#pause.factor * (isWanted ? this.#pause.wanted : this.#pause.idle);
+    let pause = this.#pause.factor * (demand === "urgent" ? this.#pause.wanted : this.#pause.idle);
     if (this.#attempts.size > 0) pause = Math.max(pause, OVERLAP_MIN, this.#answerTime);
     const left = this.#pause.since + pause - now;
-    if (left > 0) this.#pauseTimer = setTimeout(() => this.#schedule(), Math.ceil(left));
+    if (left > 0) this.#pauseTimer = backgroundTimer(() => this.#schedule(), Math.ceil(left));
     else this.#attempt(now);
   }
 
@@ -135,14 +142,9 @@ export class Connector {
     const attempt = { number: this.#attemptsStarted, startedAt: now };
     // The oldest attempt stays, because the link may have become slow.
     if (this.#attempts.size === ATTEMPTS_MAX) this.#discard([...this.#attempts.keys()][1]);
-    try {
-      const connection: Connection = new Connection(this.#settings, () => this.#update(connection));
-      this.#connections.add(connection);
-      this.#attempts.set(connection, attempt);
-    } catch {
-      // The cause would repeat the URL.
-      return this.#onFailed(attempt, invalid("the URL or a header is invalid, or the page may not open the URL"));
-    }
+    const connection: Connection = new Connection(this.#settings, () => this.#update(connection));
+    this.#connections.add(connection);
+    this.#attempts.set(connection, attempt);
     this.#schedule();
   }
 

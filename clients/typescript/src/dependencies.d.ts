@@ -8,6 +8,10 @@ declare module "ws" {
     ): void;
     once(event: "open" | "close", listener: () => void): void;
   }
+  export interface UpgradeRequest {
+    once(event: "socket", listener: (socket: { unref?(): void }) => void): void;
+    end(): void;
+  }
   export const WebSocket: new (url: string, protocol: string, options: object) => NodeWebSocket;
 }
 declare module "https-proxy-agent" {

@@ -2,7 +2,8 @@
 
 import { Client } from "./client.js";
 import { SUBPROTOCOL } from "./session/socket.js";
-import type { ClientOptions } from "./settings.js";
+import type { ClientOptions, Platform } from "./settings.js";
+import type { UrlSource } from "./url.js";
 
 export { Client, type ConnectionState } from "./client.js";
 export * as codec from "./codec/index.js";
@@ -10,18 +11,26 @@ export { Float, SOME_NULL } from "./codec/msgpack.js";
 export type { Tensor } from "./codec/tensor.js";
 export type { BigIntArray, Codec, NumberArray } from "./codec/values.js";
 export { ApplicationError, type ErrorClass, type ErrorKind, type Executed, RpcError } from "./errors.js";
+export { type Interceptor, logCalls, type Outcome, type OutgoingCall } from "./interceptors.js";
 export { Metadata, type MetadataInit } from "./metadata.js";
 export { Method, type Schema } from "./method.js";
 export { type Context, type Items, route, type Service } from "./session/handler.js";
 export type { CallOptions, ClientOptions } from "./settings.js";
 export type { ResponseStream } from "./streaming.js";
+export type { UrlSource } from "./url.js";
 
 const OPEN_DELAY_MAX = 5000; // Chromium delays new WebSockets by up to this time after many have failed.
 
+const PLATFORM: Platform = { open: (url) => new WebSocket(url, SUBPROTOCOL), openDelayMax: OPEN_DELAY_MAX, defer };
+
+/** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
+export function createClient(url: UrlSource, options: ClientOptions = {}): Client {
+  return Client.create(url, PLATFORM, options);
+}
+
 /** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */
-export function connect(url: string, options: ClientOptions = {}): Promise<Client> {
-  const open = () => new WebSocket(url, SUBPROTOCOL);
-  return Client.connect(url, { open, openDelayMax: OPEN_DELAY_MAX, defer }, options);
+export function connect(url: UrlSource, options: ClientOptions = {}): Promise<Client> {
+  return Client.connect(url, PLATFORM, options);
 }
 
 const deferred: (() => void)[] = [];

@@ -3,8 +3,13 @@
 import { ByteQueue, lossyUtf8, Reader, utf8 } from "./bytes.js";
 import { invalid } from "./errors.js";
 
-/** Metadata to send: up to 64 entries and 8 KiB. Names have 1 to 64 characters of `a-z 0-9 - _ .`. */
-export type MetadataInit = Record<string, string | Uint8Array> | Map<string, string | Uint8Array>;
+type Value = string | Uint8Array;
+
+/** The forms that `fetch` accepts as headers: an object, `Headers`, or pairs such as those of a `Map`. */
+export type Entries<V> = Record<string, V> | Iterable<readonly [string, V] | string[]>;
+
+/** Metadata to send: up to 64 entries and 8 KiB. Names have 1 to 64 characters of `a-z 0-9 - _ .`, in any case. */
+export type MetadataInit = Entries<Value>;
 
 /** Metadata that has arrived. */
 export class Metadata extends Map<string, Uint8Array> {
@@ -13,16 +18,44 @@ export class Metadata extends Map<string, Uint8Array> {
   }
 }
 
-const [NAME, ENTRIES_MAX, BYTES_MAX] = [/^[a-z0-9._-]{1,64}$/, 64, 8 * 1024];
+const NAME = /^[a-z0-9._-]{1,64}$/;
+const ENTRIES_MAX = 64;
+const BYTES_MAX = 8 * 1024;
+const NAME_LENGTH_MASK = 0x7f; // Bit 7 marks a propagated entry.
+const WRONG_FORM = "metadata and headers must be an object, Headers or pairs";
 
-/** Encodes the entries of all `sources`. Later ones replace earlier ones. */
-export function encodeMetadata(...sources: (MetadataInit | undefined)[]): Uint8Array {
-  const entries = new Map(sources.flatMap((init) => (init instanceof Map ? [...init] : Object.entries(init ?? {}))));
+/** Unlike `instanceof`, this also recognizes the values of another realm, such as jsdom's. */
+const hasType = (value: unknown, name: string) => Object.prototype.toString.call(value) === `[object ${name}]`;
+
+/** Reads `Entries` as `fetch` does: names are in lower case, and the texts of a repeated name are joined. */
+export function entriesOf(init: unknown): Map<string, unknown> {
+  const entries = new Map<string, unknown>();
+  if (!init) return entries;
+  const isIterable = Symbol.iterator in Object(init);
+  if (!isIterable && !hasType(init, "Object")) throw invalid(WRONG_FORM);
+  for (const pair of isIterable ? (init as Iterable<unknown>) : Object.entries(init)) {
+    if (!Array.isArray(pair) || pair.length !== 2 || typeof pair[0] !== "string") throw invalid(WRONG_FORM);
+    const name = pair[0].toLowerCase();
+    const value = pair[1];
+    const earlier = entries.get(name);
+    entries.set(name, typeof earlier === "string" && typeof value === "string" ? `${earlier}, ${value}` : value);
+  }
+  return entries;
+}
+
+function bytesOf(name: string, value: unknown): Uint8Array {
+  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) return utf8.encode(value);
+  if (hasType(value, "Uint8Array")) return value as Uint8Array;
+  throw invalid(`the metadata ${name} must be valid text or a Uint8Array`);
+}
+
+/** Checks and encodes the entries of all `sources`. Later ones replace earlier ones. */
+export function encodeMetadata(...sources: unknown[]): Uint8Array {
+  const entries = new Map(sources.flatMap((init) => [...entriesOf(init)]));
   const out = new ByteQueue();
-  for (const [name, given] of [...entries].sort(([left], [right]) => (left < right ? -1 : 1))) {
-    const value = typeof given === "string" && !/\p{Surrogate}/u.test(given) ? utf8.encode(given) : given;
+  for (const name of [...entries.keys()].sort()) {
     if (!NAME.test(name)) throw invalid("the names of metadata must have 1 to 64 characters of a-z 0-9 - _ .");
-    if (!(value instanceof Uint8Array)) throw invalid(`the metadata ${name} must be valid text or a Uint8Array`);
+    const value = bytesOf(name, entries.get(name));
     out.uint(name.length, 1).push(utf8.encode(name)).uint(value.length, 2).push(value);
   }
   if (entries.size > ENTRIES_MAX || out.length > BYTES_MAX) throw invalid("the metadata exceeds 64 entries or 8 KiB");
@@ -31,14 +64,17 @@ export function encodeMetadata(...sources: (MetadataInit | undefined)[]): Uint8A
 
 /** Returns `undefined` for invalid metadata. */
 export function decodeMetadata(bytes: Uint8Array): Metadata | undefined {
-  const [reader, metadata] = [new Reader(bytes), new Metadata()];
-  for (let previous = "", name; reader.left > 0; previous = name) {
-    const length = reader.uint(1) & 0x7f; // Bit 7 marks a propagated entry.
+  const reader = new Reader(bytes);
+  const metadata = new Metadata();
+  let previous = "";
+  while (reader.left > 0) {
+    const length = reader.uint(1) & NAME_LENGTH_MASK;
     if (length + 2 > reader.left) return undefined;
-    name = lossyUtf8.decode(reader.take(length));
+    const name = lossyUtf8.decode(reader.take(length));
     const size = reader.uint(2);
     if (size > reader.left || !NAME.test(name) || name <= previous) return undefined;
     metadata.set(name, new Uint8Array(reader.take(size)));
+    previous = name;
   }
   return metadata.size <= ENTRIES_MAX && bytes.length <= BYTES_MAX ? metadata : undefined;
 }

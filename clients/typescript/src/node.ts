@@ -2,13 +2,18 @@
 
 import { HttpsProxyAgent } from "https-proxy-agent";
 import { nextTick } from "node:process";
-import { WebSocket } from "ws";
+import { type UpgradeRequest, WebSocket } from "ws";
 
 import { Client } from "./client.js";
+import { invalid, RpcError } from "./errors.js";
+import { entriesOf } from "./metadata.js";
 import { proxyFor } from "./proxy.js";
 import { RECORD_BYTES_MAX } from "./qmux/wire.js";
 import { SUBPROTOCOL } from "./session/socket.js";
-import type { ClientOptions } from "./settings.js";
+import type { ClientOptions, Platform } from "./settings.js";
+import { evaluate, isPromise } from "./source.js";
+import { keepAlive } from "./timers.js";
+import type { UrlSource } from "./url.js";
 
 export * from "./index.js";
 
@@ -16,18 +21,56 @@ const USER_AGENT = "rpcnet/0.2.0 (Node)";
 const CLOSE_TIMEOUT = 1000;
 
 /** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */
-export async function connect(url: string, options: ClientOptions = {}): Promise<Client> {
-  const proxy = proxyFor(url, options.proxy);
-  const open = (onBytes: () => void) => openSocket(url, options, proxy, onBytes);
-  return Client.connect(url, { open, openDelayMax: 0, defer: nextTick }, options);
+export async function connect(url: UrlSource, options: ClientOptions = {}): Promise<Client> {
+  return Client.connect(url, platformFor(options), options);
 }
 
-function openSocket(url: string, { ca, headers }: ClientOptions, proxy: string | undefined, onBytes: () => void) {
+/** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
+export function createClient(url: UrlSource, options: ClientOptions = {}): Client {
+  return Client.create(url, platformFor(options), options);
+}
+
+function platformFor(options: ClientOptions): Platform {
+  if (options.agent && options.proxy) throw invalid("the options agent and proxy exclude each other: remove one");
+  if (!options.cert !== !options.key) throw invalid("a client certificate needs both options, cert and key");
+  return {
+    open: (url, onBytes) => openSocket(url, options, onBytes),
+    openDelayMax: 0,
+    defer: nextTick,
+    keepAlive: keepAlive(),
+  };
+}
+
+async function headersOf({ headers }: ClientOptions): Promise<object> {
+  let given: unknown;
+  try {
+    given = await evaluate(headers);
+  } catch (error) {
+    throw new RpcError("connection", "no", "the headers function failed", error);
+  }
+  const entries = entriesOf(given);
+  if ([...entries.values()].some(isPromise)) throw invalid("the value of a header is a promise: await it");
+  return { "user-agent": USER_AGENT, ...Object.fromEntries(entries) };
+}
+
+/** Sends the request on a socket that does not keep Node running, which `keepAlive` decides instead. */
+function finishRequest(request: UpgradeRequest): void {
+  request.once("socket", (socket) => socket.unref?.());
+  request.end();
+}
+
+async function openSocket(url: string, options: ClientOptions, onBytes: () => void) {
+  const { ca, cert, key, agent } = options;
+  const proxy = agent ? undefined : proxyFor(url, options.proxy);
+  const headers = await headersOf(options);
   const tunnel = new AbortController();
   const socket = new WebSocket(url, SUBPROTOCOL, {
     ca,
-    agent: proxy === undefined ? undefined : new HttpsProxyAgent(proxy, { signal: tunnel.signal }),
-    headers: { "User-Agent": USER_AGENT, ...(typeof headers === "function" ? headers() : headers) },
+    cert,
+    key,
+    agent: proxy === undefined ? agent : new HttpsProxyAgent(proxy, { signal: tunnel.signal }),
+    headers,
+    finishRequest,
     perMessageDeflate: false,
     maxPayload: RECORD_BYTES_MAX,
     closeTimeout: CLOSE_TIMEOUT,

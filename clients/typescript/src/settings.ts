@@ -1,18 +1,27 @@
 // The options of clients and calls, and the checked form of a client's.
 
 import { invalid } from "./errors.js";
+import type { Interceptor } from "./interceptors.js";
 import type { LivenessSettings } from "./lifecycle/liveness.js";
 import type { LifecycleSettings } from "./lifecycle/states.js";
-import type { Metadata, MetadataInit } from "./metadata.js";
+import type { Entries, Metadata, MetadataInit } from "./metadata.js";
 import type { Route, Service } from "./session/handler.js";
+import type { Source } from "./source.js";
 import { DELAY_MAX } from "./timers.js";
+import type { UrlSource } from "./url.js";
 
 /** The settings of a client. Times are in milliseconds. */
 export interface ClientOptions {
   /** The certificates that the client trusts, as PEM. Only for Node; the default is Node's list. */
   ca?: string | Uint8Array;
+  /** The client's certificate chain, as PEM. Only for Node. */
+  cert?: string | Uint8Array;
+  /** The private key of `cert`, as PEM. Only for Node. */
+  key?: string | Uint8Array;
+  /** An `http.Agent` that opens the connections, in place of any proxy. Only for Node. */
+  agent?: object;
   /** Headers for the HTTP request that opens a connection. Only for Node. A function is called for each request. */
-  headers?: Record<string, string> | (() => Record<string, string>);
+  headers?: Source<Entries<string>>;
   /** The URL of an HTTP proxy, or `false` for none. Only for Node; the default comes from `HTTPS_PROXY` and its kin. */
   proxy?: string | false;
   /** The timeout of calls, if neither the call nor the method sets one. The default is 30 s. */
@@ -29,12 +38,17 @@ export interface ClientOptions {
   idleTimeout?: number;
   /** The shortest and the longest delay between attempts to reconnect. The default is 20 ms and 10 s. */
   reconnectBackoff?: [number, number];
-  /** Makes calls wait until their deadline while the server is unreachable, and `connect` until its timeout. */
+  /**
+   * Makes calls wait until their deadline while the server is unreachable. `connect` waits for `connectTimeout` if
+   * that is set, and otherwise for `timeout`, but at least 10 s.
+   */
   waitForReady?: boolean;
   /** The size of the largest message that the client accepts, in bytes. The default is 4 MiB. */
   maxMessageSize?: number;
   /** Metadata for all calls. A function is called for each attempt, so it can return a fresh token. */
-  metadata?: MetadataInit | (() => MetadataInit);
+  metadata?: Source<MetadataInit | undefined>;
+  /** Functions that run around each call. The first one is the outermost. */
+  interceptors?: Interceptor[];
   /** The services that the server can call on this client's connections. */
   services?: Service[];
   /** Receives what a handler throws, other than its application error. The default is `console.error`. */
@@ -47,7 +61,7 @@ export interface CallOptions {
   signal?: AbortSignal;
   /** Limits the whole call, including retries and all of a stream, in milliseconds. */
   timeout?: number;
-  metadata?: MetadataInit;
+  metadata?: Source<MetadataInit | undefined>;
   /** Receives the metadata of the response, if there is any, when a stream starts and when a call ends. */
   onMetadata?: (metadata: Metadata) => void;
 }
@@ -55,7 +69,9 @@ export interface CallOptions {
 /** What differs between browsers and Node. @internal */
 export interface Platform {
   /** Opens a WebSocket. Calls `onBytes` for the parts of messages, if the platform shows them. */
-  open(onBytes: () => void): WebSocket;
+  open(url: string, onBytes: () => void): WebSocket | Promise<WebSocket>;
+  /** Keeps the process running, or lets it exit. Pages do not have this. */
+  keepAlive?(isOn: boolean): void;
   /** The time for which the platform may hold back an attempt to connect. */
   openDelayMax: number;
   /** Runs a task after all pending promise callbacks. */
@@ -65,13 +81,15 @@ export interface Platform {
 /** @internal */
 export interface Settings extends LifecycleSettings {
   platform: Platform;
-  server: string; // The host and port. The rest of a URL may be secret.
+  url: UrlSource;
+  interceptors: Interceptor[];
+  server: string; // The host and port of the latest attempt. The rest of a URL may be secret.
   timeout: number;
   tolerance?: number;
   idleTimeout?: number; // The server is told this timeout.
   waitForReady: boolean;
   maxMessageSize: number;
-  metadata?: MetadataInit | (() => MetadataInit);
+  metadata?: Source<MetadataInit | undefined>;
   routes?: Map<bigint, Route>;
   onHandlerError(error: unknown, method: string): void;
 }
@@ -83,16 +101,16 @@ const BACKOFF = [20, 10_000];
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Checks the options, and adds the defaults. @internal */
-export function settingsOf(url: string, platform: Platform, options: ClientOptions): Settings {
-  const server = /^wss?:\/\/(?:[^/?#]*@)?([^/?#]+)/i.exec(url)?.[1];
-  if (!server) throw invalid("the URL must start with ws:// or wss://");
+export function settingsOf(url: UrlSource, platform: Platform, options: ClientOptions): Settings {
   const optional = (name: keyof ClientOptions) =>
     options[name] === undefined ? undefined : limit(name, options[name]);
   const tolerance = optional("silenceTimeout");
   const backoff = options.reconnectBackoff ?? BACKOFF;
   return {
     platform,
-    server,
+    url,
+    interceptors: [...(options.interceptors ?? [])],
+    server: "the server",
     timeout: optional("timeout") ?? TIMEOUT,
     connectTimeout: optional("connectTimeout") ?? CONNECT_TIMEOUT,
     tolerance,

@@ -2,10 +2,11 @@
 
 import type { Connector } from "./connector.js";
 import { RpcError, withExecuted } from "./errors.js";
+import { intercept } from "./interceptors.js";
 import { Backoff, jitter } from "./lifecycle/backoff.js";
 import { resumesAfter, RESUMPTION_PAUSE_MAX, RESUMPTION_PAUSE_MIN } from "./lifecycle/retries.js";
 import { decode, encode } from "./method.js";
-import { repeat } from "./repeat.js";
+import { repeat, type Steps } from "./repeat.js";
 import { Requests } from "./requests.js";
 import { type Attempt, Call } from "./session/call.js";
 import type { Exchange } from "./session/caller.js";
@@ -13,13 +14,13 @@ import { END, type Fields, FRAGMENT, type Frame, MESSAGE, nextFrame, PART_BYTES_
 import { putFrame, readFields, readMessage, readResponse, RESPONSE, type Response } from "./session/frames.js";
 import { STARTED, Status } from "./session/frames.js";
 
-/** The items that a method returns. The iteration ends regularly only if the stream is complete. */
+/** The items that a method returns. The iteration ends regularly only if the stream is complete, or after `return`. */
 export interface ResponseStream<T> extends AsyncIterableIterator<T> {
   /** Resolves when the handler has returned its stream. Iterating reports the same errors. */
   readonly started: Promise<unknown>;
   /** The number of times that a resumable stream was continued after its start. */
   readonly resumptions: number;
-  /** Cancels the call. Leaving a `for await` loop calls this. */
+  /** Cancels the call, and ends the iteration without an error. Leaving a `for await` loop calls this. */
   return(): Promise<IteratorResult<T>>;
 }
 
@@ -36,6 +37,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   resumptions = 0;
   readonly #connector: Connector;
   readonly #backoff = new Backoff(RESUMPTION_PAUSE_MIN, RESUMPTION_PAUSE_MAX);
+  readonly #origin = new Error(); // The caller's stack, which is gone when the call fails.
   #call: Call; // Each resumption is a new call.
   #startedAt = performance.now();
   #isReturned = false;
@@ -57,7 +59,11 @@ export class StreamingCall<T> implements ResponseStream<T> {
   }
 
   next(): Promise<IteratorResult<T>> {
-    const next = this.#turn.then(() => this.#next().catch(this.#fail));
+    const reading = this.#turn.then(() => this.#next().catch(this.#fail));
+    const next = reading.catch((error) => {
+      if (this.#call.error === RETURNED) return DONE;
+      throw error;
+    });
     next.catch(() => {});
     this.#turn = next;
     return next;
@@ -74,17 +80,21 @@ export class StreamingCall<T> implements ResponseStream<T> {
     if (definition.requests) this.#requests = new Requests(definition.requests, requests);
     const message = encode(definition.args, args, "no");
     if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
-    return this.#open(message);
+    const value = await this.#open(args, message);
+    if (!definition.streamsResponses) this.#end();
+    return value;
   }
 
   /** Makes attempts until the stream of responses starts, or the call ends. */
-  #open(message: Uint8Array): Promise<unknown> {
-    return repeat(this.#call, this.#connector, {
+  #open(args: unknown, message: Uint8Array): Promise<unknown> {
+    const call = this.#call;
+    const steps: Steps<Reply, unknown> = {
       send: (attempt) => this.#send(attempt, message),
       accept: (reply) =>
         "response" in reply ? this.#finish(reply.response) : this.#begin(reply.exchange, reply.fields),
       isRepeatable: () => !this.#requests?.isTouched,
-    });
+    };
+    return intercept(call, args, () => repeat(call, this.#connector, steps), steps.isRepeatable);
   }
 
   async #send(attempt: Attempt, message: Uint8Array): Promise<Reply> {
@@ -133,12 +143,12 @@ export class StreamingCall<T> implements ResponseStream<T> {
     if (this.#connector.caller) call.onAlternative(this.#connector.caller);
   }
 
-  /** Returns the value of a response and ends the call, or throws the error of the response. */
+  /** Returns the value of a response, or throws its error. A stream of responses ends here. */
   #finish(response: Response): unknown {
     const { definition } = this.#call.method;
     const message = this.#call.check(response);
+    if (!definition.streamsResponses) return decode(definition.response, message);
     this.#end();
-    return definition.streamsResponses ? undefined : decode(definition.response, message);
   }
 
   async #next(): Promise<IteratorResult<T>> {
@@ -174,12 +184,12 @@ export class StreamingCall<T> implements ResponseStream<T> {
     if (this.#backoff.isOutlastedBy(performance.now() - this.#startedAt)) this.#backoff.reset();
     while (this.#resumesAfter(error)) {
       const previous = this.#call;
-      previous.end();
+      previous.end(error);
       this.#call = new Call(previous.calls, previous.method, previous.options, previous);
       if (this.#isReturned) this.#call.abort(RETURNED);
       try {
         await this.#pause(this.#backoff.next() * jitter());
-        await this.#open(encode(previous.method.definition.args, this.#args, "no"));
+        await this.#open(this.#args, encode(previous.method.definition.args, this.#args, "no"));
         this.#startedAt = performance.now();
         if (this.#exchange) this.resumptions++;
         return;
@@ -206,8 +216,9 @@ export class StreamingCall<T> implements ResponseStream<T> {
   }
 
   readonly #fail = (error: unknown): never => {
+    this.#call.end(error);
     this.#end();
-    throw this.#call.explain(error);
+    throw this.#call.explain(error, this.#origin);
   };
 
   /** Ends the call, and releases its stream and the source of its requests. */

@@ -5,6 +5,26 @@ import { READING_TIME } from "./lifecycle/liveness.js";
 export const DELAY_MAX = 2 ** 31 - 1; // The longest delay of `setTimeout`.
 export type Timer = ReturnType<typeof setTimeout>;
 
+/** Sets a timer that does not keep Node running. */
+export function backgroundTimer(task: () => void, delay: number): Timer {
+  const timer = setTimeout(task, delay);
+  (timer as { unref?(): void }).unref?.();
+  return timer;
+}
+
+/** Returns a switch that keeps Node running while it is on. */
+export function keepAlive(): (isOn: boolean) => void {
+  let timer: Timer | undefined;
+  return (isOn) => {
+    if (isOn) {
+      timer ??= setInterval(() => {}, DELAY_MAX);
+    } else {
+      clearInterval(timer);
+      timer = undefined;
+    }
+  };
+}
+
 /** A timer that only moves to earlier times, because setting a timer for each call or message is slow. */
 export class Alarm {
   readonly #task: () => void;
@@ -21,8 +41,7 @@ export class Alarm {
     clearTimeout(this.#timer);
     this.#time = time;
     const delay = Math.min(Math.max(Math.ceil(time - performance.now()), 0), DELAY_MAX);
-    this.#timer = setTimeout(() => this.#ring(), delay);
-    (this.#timer as { unref?(): void }).unref?.();
+    this.#timer = backgroundTimer(() => this.#ring(), delay);
   }
 
   stop(): void {
@@ -42,9 +61,9 @@ export class Patience {
 
   constructor(duration: number, onExpiry: () => void) {
     const read = () => {
-      this.#timer = setTimeout(onExpiry, READING_TIME);
+      this.#timer = backgroundTimer(onExpiry, READING_TIME);
     };
-    this.#timer = setTimeout(read, duration);
+    this.#timer = backgroundTimer(read, duration);
   }
 
   stop(): void {

@@ -36,7 +36,7 @@ export async function invalid_options_send_nothing({ languages }) {
   const [calls, key] = [await client(languages.ws), newKey()];
   await fails(calls.lose({ key, losses: 0 }, { signal: AbortSignal.abort() }), "cancelled", "no");
   await fails(calls.flood({ key }, { signal: AbortSignal.abort() }).next(), "cancelled", "no");
-  for (const metadata of [{ Upper: "a" }, { number: 1 }, { large: "a".repeat(9000) }]) {
+  for (const metadata of [{ "no spaces": "a" }, { number: 1 }, { large: "a".repeat(9000) }]) {
     await fails(calls.lose({ key, losses: 0 }, { metadata }), "configuration", "no");
   }
   equal(await calls.counter({ key }), 0);
@@ -105,14 +105,14 @@ export async function calls_leave_a_silent_server_if_that_is_safe({ languages })
   ensure((await unsafe).message.includes("the client was closed"), (await unsafe).message);
 }
 
-export async function a_failed_or_closed_stream_fails_for_each_reader({ languages }) {
+export async function a_failed_stream_fails_for_each_reader_and_a_closed_one_ends({ languages }) {
   const calls = await client(languages.ws);
   const [failed, closed] = [calls.items({ count: 3, fails: true }), calls.flood({ key: newKey() })];
   await Promise.all([fails(collect(failed), "application"), fails(collect(failed), "application")]);
   await fails(failed.next(), "application");
   await closed.next();
   await closed.return();
-  await fails(closed.next(), "cancelled", "yes");
+  equal((await closed.next()).done, true);
 }
 
 export async function streams_resume_after_the_last_delivered_item({ languages }) {
@@ -135,14 +135,14 @@ export async function a_lost_stream_is_never_complete({ languages }) {
   await fails(collect(items), "connection", "yes");
 }
 
-export async function closing_a_stream_fails_a_pending_read({ languages }) {
+export async function closing_a_stream_ends_a_pending_read_and_aborting_fails_it({ languages }) {
   const items = (await client(languages.ws)).numbers({ to: 5n, batch: 1n, from: 0n });
   await items.next();
   const [pending, controller] = [items.next(), new AbortController()];
   const other = (await client(languages.ws)).items({ count: 9, fails: false }, { signal: controller.signal });
   await other.next();
   await items.return();
-  await fails(pending, "cancelled", "yes");
+  equal((await pending).done, true);
   controller.abort();
   await fails(other.next(), "cancelled", "yes");
 }

@@ -1,8 +1,10 @@
 // Real servers behind a link that stalls, fails or is slow, as relay.js plays it.
 
+import { createClient } from "rpcnet";
+
 import { ConformanceClient } from "./generated/conformance.js";
 import { BehaviourClient, serveCallback } from "./generated/languages.js";
-import { collect, ensure, equal, fails, open, pattern, reaches } from "./support.js";
+import { closeLater, collect, ensure, equal, fails, open, pattern, platform, reaches } from "./support.js";
 
 const data = pattern(64);
 
@@ -102,7 +104,7 @@ export async function a_stream_without_a_server_ends_when_the_caller_says_so(set
   ]);
   const ends = [
     fails(aborted.next(), "cancelled", "yes"),
-    fails(returned.next(), "cancelled", "yes"),
+    returned.next().then(({ done }) => equal(done, true)),
     fails(closed.next(), "connection", "yes"),
   ];
   await control("refuse", 503);
@@ -118,4 +120,28 @@ export async function an_upload_that_progresses_outlasts_the_timeout(settings) {
   await control("throttle", 40_000);
   const ones = Array(50_000).fill(1n); // Five bytes each, so they take more than 6 s.
   equal(await calls.sum({ start: 0n }, ones), 50_000n);
+}
+
+export async function on_demand_a_client_outlasts_an_outage_at_its_start(settings) {
+  const { control, url } = await relayTo(settings.languages.ws, settings);
+  let lookups = 0;
+  async function lookUp() {
+    lookups++;
+    if (lookups === 1) throw new Error("no ticket");
+    return url.replace("ws:", "http:");
+  }
+  const connection = closeLater(createClient(lookUp));
+  await control("refuse", 503);
+  equal([connection.state, lookups], ["idle", 0]);
+  const echo = new BehaviourClient(connection).echo({ data });
+  await new Promise((resolve) => connection.watch(() => lookups > 2 && resolve()));
+  await control("restore");
+  equal(await echo, data);
+}
+
+export async function on_demand_a_path_needs_a_page({ languages }) {
+  const connection = closeLater(createClient(languages.ws.replace("ws:", "")));
+  if (platform.isNode) return fails(new BehaviourClient(connection).echo({ data }), "configuration", "no");
+  connection.connect();
+  await reaches(connection, "connected");
 }

@@ -1,14 +1,21 @@
 // The HTTP request that opens a connection in Node: its headers, its proxy and its status.
 
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
 import net from "node:net";
+import { promisify } from "node:util";
+import { runInNewContext } from "node:vm";
 
 import { connect } from "rpcnet";
+import { WebSocketServer } from "ws";
 
+import { Behaviour } from "./generated/languages.js";
 import { proxyFor } from "./node_modules/rpcnet/dist/proxy.js";
-import { ensure, equal, event, fails } from "./support.js";
+import { ensure, equal, event, fails, open } from "./support.js";
+
+const execute = promisify(execFile);
 
 /** Runs a test with the address of an HTTP server that passes the requests of this type to `handle`. */
 async function withServer(type, handle, test) {
@@ -102,4 +109,53 @@ export async function the_environment_chooses_the_proxy_except_for_loopback() {
   }
   const { message } = await fails((async () => proxyFor("wss://a.test", "socks5://ada:secret@p"))(), "configuration");
   ensure(!message.includes("secret"), message);
+}
+
+export async function on_demand_only_calls_keep_the_process_running({ languages }) {
+  const refuse = (_, socket) => respond(socket, 503);
+  await withServer("upgrade", refuse, async (address) => {
+    const script = `import { createClient } from "rpcnet"; import { Behaviour } from "./generated/languages.js";
+      createClient("/rpc");
+      const call = (url, options) => createClient(url).call(Behaviour.counter, { key: "unused" }, options);
+      const { kind } = await call("ws://${address}", { timeout: 200 }).catch((error) => error);
+      console.log(kind, String(await call("${languages.ws}")));`;
+    const { stdout } = await execute("node", ["--input-type=module", "--eval", script], { timeout: 25_000 });
+    equal(stdout, "deadlineExceeded 0\n");
+  });
+}
+
+export async function an_agent_gets_the_certificate_and_async_headers({ languages }) {
+  const seen = [];
+  const agent = new http.Agent();
+  agent.createConnection = ({ cert, key, headers, host, port }) => {
+    seen.push(cert, key, headers.token);
+    return net.connect({ host, port });
+  };
+  const headers = async () => new Headers({ Token: "a" });
+  await (await connect(languages.ws, { agent, cert: "chain", key: "key", headers })).close();
+  equal(seen, ["chain", "key", "a"]);
+  await fails(connect(languages.wss, { cert: "chain" }), "configuration", "no");
+  await fails(connect(languages.wss, { cert: "not PEM", key: "not PEM" }), "tls", "no");
+}
+
+export async function errors_quote_the_close_reason() {
+  const sockets = new WebSocketServer({ noServer: true });
+  const closeFrame = Buffer.from("\x1d\x00\x04bye\n");
+  const closers = [
+    (socket) => socket.close(4001, "bye\n"),
+    // The client's first record has valid transport parameters for either end.
+    (socket) => socket.once("message", (record) => socket.send(Buffer.concat([record, closeFrame]))),
+  ];
+  for (const close of closers) {
+    const accept = (request, socket) => sockets.handleUpgrade(request, socket, Buffer.alloc(0), close);
+    await withServer("upgrade", accept, async (address) => {
+      const { message } = await fails(connect(`ws://${address}`), "connection");
+      ensure(message.includes('"bye\\n"'), message);
+    });
+  }
+}
+
+export async function metadata_accepts_the_bytes_of_another_realm({ languages }) {
+  const client = await open(languages.ws, { metadata: runInNewContext("({ token: new Uint8Array(1) })") });
+  equal(await client.call(Behaviour.counter, { key: "unused" }), 0);
 }

@@ -11,7 +11,6 @@ import tls from "node:tls";
 import { buildSync } from "esbuild";
 import { chromium } from "playwright-core";
 
-import * as node from "./node.js";
 import { startRelays } from "./relay.js";
 import { startPeer } from "./scripted-peer.js";
 
@@ -100,6 +99,7 @@ async function test(platform, call) {
   failures += failed.length + Number(lines.length === 0);
 }
 
+const node = await import("./node.js");
 const suites = await import("./suites.js");
 const { platform } = await import("./support.js");
 Object.assign(platform, { isNode: true, suites: { node }, certificateOf, ca: readFileSync(languages.ca, "utf8") });

@@ -1,5 +1,6 @@
 // The entry point of the tests on both platforms.
 
+import * as application from "./application.js";
 import * as arrays from "./arrays.js";
 import * as behaviour from "./behaviour.js";
 import * as conformance from "./conformance.js";
@@ -31,6 +32,7 @@ export async function runSuites(settings) {
     native,
     arrays,
     behaviour,
+    application,
     faults,
     links,
     ...platform.suites,

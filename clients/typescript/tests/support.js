@@ -9,7 +9,11 @@ const clients = [];
 /** Connects a client, which is closed after the test. */
 export async function open(url, options = {}) {
   const ca = url.startsWith("wss:") ? await platform.certificateOf?.(url) : undefined;
-  const client = await connect(url, { ca, ...options });
+  return closeLater(await connect(url, { ca, ...options }));
+}
+
+/** Closes a client after the test. */
+export function closeLater(client) {
   clients.push(client);
   return client;
 }

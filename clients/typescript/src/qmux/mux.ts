@@ -1,7 +1,7 @@
-// The client's end of QMux, without IO: QUIC's streams and flow control in records. Frames to send are derived from
+// One end of QMux, without IO: QUIC's streams and flow control in records. Frames to send are derived from
 // the state instead of being queued, so a peer that does not read cannot make them accumulate.
 
-import { ByteQueue, EMPTY, Reader } from "../bytes.js";
+import { ByteQueue, EMPTY, lossyUtf8, Reader } from "../bytes.js";
 import { RpcError } from "../errors.js";
 import { InFlight } from "./in-flight.js";
 import { Stream, STREAM_WINDOW, Window } from "./stream.js";
@@ -12,18 +12,18 @@ const HEADS_BYTES = 96; // The room for a ping and for the frames of a stream's 
 const CONNECTION_WINDOW = 2 ** 52; // The streams' windows bound the memory, so an unread stream blocks no other.
 
 // The parts of a stream's id (RFC 9000, section 2.1).
-const isOwn = (id: number) => id % 2 === 0;
+const CLIENT = 0;
+export const SERVER = 1;
 const kindOf = (id: number) => Math.floor(id / 2) % 2;
 const numberOf = (id: number) => Math.floor(id / 4);
-const ownId = (number: number, kind: number) => 4 * number + 2 * kind;
-const peersId = (number: number, kind: number) => ownId(number, kind) + 1;
+const idOf = (number: number, kind: number, side: number) => 4 * number + 2 * kind + side;
 
 export interface MuxEvents {
   onWork(): void; // There are frames to send.
   onStream(stream: Stream): void;
   onStreamData(now: number): void; // Stream data was sent or received.
   onRoundTrip(duration: number): void;
-  onClose(code: number, isApplication: boolean): void;
+  onClose(code: number, isApplication: boolean, reason: string): void;
 }
 
 export type MuxSettings = Pick<TransportParameters, "idleTimeout" | "bidirectionalStreams" | "unidirectionalStreams">;
@@ -32,6 +32,7 @@ export class Mux {
   error?: RpcError; // Why the connection has ended.
   peer?: TransportParameters; // The peer's frames raise the limits among them.
   readonly #events: MuxEvents;
+  readonly #side: number;
   readonly #out = new ByteQueue();
   readonly #streams = new Map<number, Stream>();
   readonly #scheduled = new Set<Stream>(); // The streams that may have frames to send.
@@ -45,7 +46,8 @@ export class Mux {
   #peersPing = -1n; // The number of the peer's latest ping.
   #pongDue?: Uint8Array;
 
-  constructor(events: MuxEvents, settings: MuxSettings) {
+  constructor(events: MuxEvents, settings: MuxSettings, side = CLIENT) {
+    this.#side = side;
     this.#events = events;
     this.#accepted = [
       new Window(settings.bidirectionalStreams, ErrorCode.streamLimit),
@@ -62,11 +64,15 @@ export class Mux {
 
   /** Opens a stream. Its data waits until the peer permits the stream. */
   open(kind: number): Stream {
-    const stream = new Stream(ownId(this.#opened[kind], kind), this.#schedule);
+    const stream = new Stream(idOf(this.#opened[kind], kind, this.#side), this.#schedule, true);
     this.#opened[kind]++;
     if (this.error) stream.close(this.error);
     else this.#streams.set(stream.id, stream);
     return stream;
+  }
+
+  #isOwn(id: number): boolean {
+    return id % 2 === this.#side;
   }
 
   ping(): void {
@@ -134,9 +140,9 @@ export class Mux {
   #takeTurn(stream: Stream, peer: TransportParameters, budget: number): number {
     const { id, outgoing } = stream;
     const streamsMax = kindOf(id) === BIDIRECTIONAL ? peer.bidirectionalStreams : peer.unidirectionalStreams;
-    if (isOwn(id) && numberOf(id) >= streamsMax) return 0;
+    if (this.#isOwn(id) && numberOf(id) >= streamsMax) return 0;
     this.#putReceivingFrames(stream);
-    const limit = Math.max(stream.limit, firstWindowOf(id, peer));
+    const limit = Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer));
     const credit = Math.min(limit - stream.sent, peer.data - this.#sent);
     const room = RECORD_BYTES_MAX - HEADS_BYTES - this.#out.length;
     const size = Math.min(outgoing.length, credit, room, budget);
@@ -177,7 +183,7 @@ export class Mux {
 
   #forget({ id }: Stream): void {
     const wasKnown = this.#streams.delete(id);
-    if (wasKnown && !isOwn(id)) this.#accepted[kindOf(id)].released++;
+    if (wasKnown && !this.#isOwn(id)) this.#accepted[kindOf(id)].released++;
   }
 
   /** Applies the frames of a record. Throws if they violate the protocol. */
@@ -247,7 +253,7 @@ export class Mux {
         return;
       case FrameType.transportClose:
       case FrameType.close:
-        return this.#events.onClose(reader.varint(), type === FrameType.close);
+        return this.#onClose(reader, type === FrameType.close);
       default:
         throw new TransportViolation(ErrorCode.encoding, `unknown QMux frame ${type}`);
     }
@@ -258,6 +264,13 @@ export class Mux {
     const offset = type & StreamFlag.hasOffset ? reader.varint() : 0;
     const size = type & StreamFlag.hasLength ? reader.varint() : reader.left;
     this.#extend(id, offset, reader.take(size), type & StreamFlag.isLast ? "finish" : undefined);
+  }
+
+  #onClose(reader: Reader, isApplication: boolean): void {
+    const code = reader.varint();
+    if (!isApplication) reader.varint(); // The type of the offending frame.
+    const reason = reader.take(reader.varint());
+    this.#events.onClose(code, isApplication, lossyUtf8.decode(reason));
   }
 
   #onReset(reader: Reader): void {
@@ -289,15 +302,15 @@ export class Mux {
   /** Returns the stream of a frame about one of this end's directions, unless the stream is over. */
   #find(id: number, direction: "sending" | "receiving"): Stream | undefined {
     const kind = kindOf(id);
-    const lacksDirection = kind === UNIDIRECTIONAL && (direction === "sending") !== isOwn(id);
-    const isUnopened = isOwn(id) && numberOf(id) >= this.#opened[kind];
+    const lacksDirection = kind === UNIDIRECTIONAL && (direction === "sending") !== this.#isOwn(id);
+    const isUnopened = this.#isOwn(id) && numberOf(id) >= this.#opened[kind];
     if (lacksDirection || isUnopened) {
       throw new TransportViolation(ErrorCode.streamState, "a frame belongs to a stream that does not exist");
     }
     // A new stream is created together with the peer's streams before it (RFC 9000, section 3.2).
     const accepted = this.#accepted[kind];
-    while (!isOwn(id) && accepted.used <= numberOf(id)) {
-      const stream = new Stream(peersId(accepted.used, kind), this.#schedule);
+    while (!this.#isOwn(id) && accepted.used <= numberOf(id)) {
+      const stream = new Stream(idOf(accepted.used, kind, 1 - this.#side), this.#schedule, false);
       accepted.take(1);
       this.#streams.set(stream.id, stream);
       this.#events.onStream(stream);
@@ -327,7 +340,7 @@ export class Mux {
 }
 
 /** Returns the window that the peer's parameters grant to a stream. */
-function firstWindowOf(id: number, peer: TransportParameters): number {
-  if (!isOwn(id)) return peer.ownStreamData;
+function firstWindowOf(id: number, isOwn: boolean, peer: TransportParameters): number {
+  if (!isOwn) return peer.ownStreamData;
   return kindOf(id) === BIDIRECTIONAL ? peer.peerStreamData : peer.unidirectionalStreamData;
 }

@@ -56,9 +56,9 @@ export class Stream {
   constructor(
     readonly id: number,
     readonly schedule: (stream: Stream) => void,
+    isOwn: boolean,
   ) {
     if (!this.isUnidirectional) return;
-    const isOwn = id % 2 === 0;
     if (isOwn) {
       this.hasEnded = true;
     } else {

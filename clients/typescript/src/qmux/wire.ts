@@ -12,32 +12,37 @@ export const PARAMETERS = Uint8Array.of(0xff, 0x51, 0x53, 0x30, 0x0d, 0x0a, 0x0d
 export const PING = Uint8Array.of(0xf4, 0x8c, 0x67, 0x52, 0x9e, 0xf8, 0xc7, 0xbd);
 export const PONG = Uint8Array.of(0xf4, 0x8c, 0x67, 0x52, 0x9e, 0xf8, 0xc7, 0xbe);
 
-export const FrameType = {
-  padding: 0x00,
-  reset: 0x04,
-  stop: 0x05,
-  stream: 0x08, // Plus its flags.
-  maxData: 0x10,
-  maxStreamData: 0x11,
-  maxStreams: 0x12, // Plus the kind of stream.
-  dataBlocked: 0x14,
-  streamDataBlocked: 0x15,
-  streamsBlocked: 0x16, // Plus the kind of stream.
-  transportClose: 0x1c,
-  close: 0x1d,
-};
-export const StreamFlag = { isLast: 1, hasLength: 2, hasOffset: 4, all: 7 };
+export const enum FrameType {
+  padding = 0x00,
+  reset = 0x04,
+  stop = 0x05,
+  stream = 0x08, // Plus its flags.
+  maxData = 0x10,
+  maxStreamData = 0x11,
+  maxStreams = 0x12, // Plus the kind of stream.
+  dataBlocked = 0x14,
+  streamDataBlocked = 0x15,
+  streamsBlocked = 0x16, // Plus the kind of stream.
+  transportClose = 0x1c,
+  close = 0x1d,
+}
+export const enum StreamFlag {
+  isLast = 1,
+  hasLength = 2,
+  hasOffset = 4,
+  all = 7,
+}
 
 /** QUIC's error codes (RFC 9000, section 20.1). */
-export const ErrorCode = {
-  flowControl: 0x03,
-  streamLimit: 0x04,
-  streamState: 0x05,
-  finalSize: 0x06,
-  encoding: 0x07,
-  parameter: 0x08,
-  protocol: 0x0a,
-};
+export const enum ErrorCode {
+  flowControl = 0x03,
+  streamLimit = 0x04,
+  streamState = 0x05,
+  finalSize = 0x06,
+  encoding = 0x07,
+  parameter = 0x08,
+  protocol = 0x0a,
+}
 
 /** A violation of QMux. It closes the connection with one of QUIC's error codes instead of rpcnet's. */
 export class TransportViolation extends Violation {

@@ -2,15 +2,17 @@
 
 import { lossyUtf8 } from "../bytes.js";
 import { CLASSES, type Executed, invalid, RpcError, statusError, withExecuted } from "../errors.js";
-import { decodeMetadata, encodeMetadata, type MetadataInit } from "../metadata.js";
+import type { Outcome, OutgoingCall } from "../interceptors.js";
+import { decodeMetadata, encodeMetadata } from "../metadata.js";
 import { decode, type Method } from "../method.js";
-import type { CallOptions } from "../settings.js";
+import type { CallOptions, ClientOptions } from "../settings.js";
+import { evaluate, isPromise } from "../source.js";
 import { Alarm } from "../timers.js";
 import type { Caller } from "./caller.js";
 import { encodeFields, type Fields, NO_FIELDS, type Response, Status } from "./frames.js";
 
 export type Waiters = Set<(error?: RpcError) => void>;
-type Defaults = { timeout: number; metadata?: MetadataInit | (() => MetadataInit) };
+type Defaults = { timeout: number } & Pick<ClientOptions, "metadata" | "interceptors">;
 
 /** The parts of a request's head that change between attempts. `timeLeft` is 0 without a deadline. */
 export type Head = { timeLeft: number; fields: Uint8Array };
@@ -22,7 +24,11 @@ export class Calls extends Set<Call> {
   readonly alarm = new Alarm(() => this.#expire(performance.now()));
   readonly #paused: Waiters = new Set();
 
-  constructor(readonly defaults: Defaults) {
+  /** `onChange` is called when a call has started or ended. */
+  constructor(
+    readonly defaults: Defaults,
+    readonly onChange?: () => void,
+  ) {
     super();
   }
 
@@ -70,6 +76,8 @@ abstract class Interruptible {
 
 /** One try of a call on one connection. It becomes the call's current step. */
 export class Attempt extends Interruptible {
+  /** The metadata of the client and of the call, after `loadMetadata`. */
+  metadata: unknown[] = [];
   #error?: RpcError;
 
   constructor(
@@ -83,6 +91,22 @@ export class Attempt extends Interruptible {
 
   get error(): RpcError | undefined {
     return this.#error ?? this.call.error;
+  }
+
+  /** Evaluates the options for metadata. Returns a promise only if one is asynchronous. A failure becomes `error`. */
+  loadMetadata(): Promise<unknown> | undefined {
+    const { calls, options } = this.call;
+    if (this.error || !(calls.defaults.metadata || options.metadata)) return;
+    this.metadata = [calls.defaults.metadata, options.metadata].map(evaluate);
+    if (!this.metadata.some(isPromise)) return;
+    return new Promise((resolve) => {
+      this.interrupt = resolve;
+      this.#awaitMetadata().then(resolve, (error) => this.abort(error || invalid("the metadata function failed")));
+    });
+  }
+
+  async #awaitMetadata(): Promise<void> {
+    this.metadata = await Promise.all(this.metadata);
   }
 
   abort(error: RpcError): void {
@@ -101,6 +125,9 @@ export class Call extends Interruptible {
   /** Receives a connection that is ready, while others drain or are silent. */
   onAlternative?: (caller: Caller) => void;
   retries = 0;
+  /** The entries that interceptors have added. */
+  metadata?: OutgoingCall["metadata"];
+  #onEnd?: (outcome: Outcome) => void;
   #executed: Executed = "no"; // Whether an earlier attempt has run.
   #error?: RpcError;
   readonly #isResumption: boolean;
@@ -119,6 +146,7 @@ export class Call extends Interruptible {
     this.#isResumption = predecessor !== undefined;
     if (predecessor) this.#executed = "yes";
     calls.add(this);
+    calls.onChange?.();
     if (typeof timeout !== "number" || isNaN(timeout)) this.abort(invalid("the timeout must be a number"));
     this.limitWait();
     if (options.signal?.aborted) this.handleEvent();
@@ -152,22 +180,31 @@ export class Call extends Interruptible {
   }
 
   abort(error: RpcError): void {
-    if (!this.end()) return;
+    if (!this.end(error)) return;
     this.#error = error;
     this.interrupt?.(error);
   }
 
-  /** Returns `false` if the call has ended before. */
-  end(): boolean {
+  /** Ends the call, with the error if it has failed. Returns `false` if it has ended before. */
+  end(error?: unknown): boolean {
+    if (!this.calls.delete(this)) return false;
     this.options.signal?.removeEventListener("abort", this);
-    return this.calls.delete(this);
+    this.calls.onChange?.();
+    this.#onEnd?.(outcomeOf(error));
+    return true;
   }
 
-  /** Returns the head for an attempt, with the current metadata. Throws if the call is over. */
-  head(): Head {
-    const shared = this.calls.defaults.metadata;
-    const own = this.options.metadata;
-    const metadata = (shared || own) && encodeMetadata(typeof shared === "function" ? shared() : shared, own);
+  /** Waits for the end of the call. Supports one waiter. */
+  outcome(): Promise<Outcome> {
+    return new Promise((resolve) => {
+      this.#onEnd = resolve;
+      if (this.error) resolve(this.error.kind);
+    });
+  }
+
+  /** Returns the head for an attempt with this metadata. Throws if the call is over. */
+  head(sources: unknown[]): Head {
+    const metadata = (sources.length > 0 || this.metadata) && encodeMetadata(...sources, this.metadata);
     const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");
@@ -194,10 +231,18 @@ export class Call extends Interruptible {
     if (executed !== "no" && this.#executed !== "yes") this.#executed = executed;
   }
 
-  /** Returns the error for the caller. It names the method, and takes earlier attempts into account. */
-  explain(error: unknown): unknown {
-    if (!(error instanceof RpcError) || error.kind === "application") return error;
+  /** Returns the error for the caller, with the stack of `origin`. It names the method, and counts earlier attempts. */
+  explain(error: unknown, origin: Error): unknown {
+    if (!(error instanceof RpcError)) return error;
     const executed = error.executed === "no" || this.#executed === "yes" ? this.#executed : error.executed;
-    return withExecuted(error, executed, `${this.method.definition.name}: `);
+    const prefix = `${this.method.definition.name}: `;
+    const explained = error.kind === "application" ? error : withExecuted(error, executed, prefix);
+    explained.stack = origin.stack?.replace(/^Error.*/, () => String(explained));
+    return explained;
   }
+}
+
+function outcomeOf(error: unknown): Outcome {
+  if (error instanceof RpcError) return error.kind;
+  return error ? "cancelled" : "ok";
 }

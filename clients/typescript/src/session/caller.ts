@@ -70,6 +70,8 @@ export class Caller {
     if (checking) await checking;
     const waiting = this.#unaryPermits.acquire(attempt);
     if (waiting) await waiting;
+    const loading = attempt.loadMetadata();
+    if (loading) await loading;
     const head = this.#admit(attempt, message, this.#unaryPermits);
     const lane = this.#lane;
     const id = this.#freeIds.pop() ?? this.#pending.length;
@@ -96,6 +98,8 @@ export class Caller {
     if (checking) await checking;
     const waiting = permits.acquire(attempt);
     if (waiting) await waiting;
+    const loading = attempt.loadMetadata();
+    if (loading) await loading;
     const head = this.#admit(attempt, message, permits);
     const stream = this.connection.mux.open(BIDIRECTIONAL);
     stream.write().uint(isUnary ? StreamKind.call : StreamKind.streaming, 1);
@@ -128,7 +132,7 @@ export class Caller {
       if (attempt.error) throw attempt.error;
       if (message.length > this.peer.messageBytesMax) throw tooLarge(this.peer.messageBytesMax, "no");
       if (this.isDraining) throw DRAINING;
-      return attempt.call.head();
+      return attempt.call.head(attempt.metadata);
     } catch (error) {
       this.#leave(permits);
       throw error;

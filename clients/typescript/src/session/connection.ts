@@ -11,10 +11,18 @@ import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
 import { eachFrame, GO_AWAY, putHello, readHello, StreamKind } from "./frames.js";
 import { Server } from "./server.js";
-import { lost, Socket, type SocketEvents } from "./socket.js";
+import { closeDetail, lost, Socket, type SocketEvents } from "./socket.js";
 
-const CloseCode = { done: 0, violation: 1, version: 2, helloTimeout: 3, stalled: 4, drained: 5, distrusted: 6 };
-const CLOSE_REASONS = {
+const enum CloseCode {
+  done = 0,
+  violation = 1,
+  version = 2,
+  helloTimeout = 3,
+  stalled = 4,
+  drained = 5,
+  distrusted = 6,
+}
+const CLOSE_REASONS: Record<number, string> = {
   [CloseCode.violation]: "it reports a violation of the protocol",
   [CloseCode.helloTimeout]: "the hello did not arrive in time",
   [CloseCode.stalled]: "this client stalled, or used too much memory",
@@ -44,7 +52,7 @@ export class Connection implements MuxEvents, SocketEvents {
     readonly settings: Settings,
     readonly onChange: () => void,
   ) {
-    this.#socket = new Socket(settings.platform, this);
+    this.#socket = new Socket(settings, this);
     this.#helloPatience = new Patience(settings.connectTimeout, () => {
       this.close(NO_ANSWER, CloseCode.helloTimeout);
     });
@@ -205,10 +213,11 @@ export class Connection implements MuxEvents, SocketEvents {
     this.#liveness?.measured(duration);
   }
 
-  onClose(code: number, isApplication: boolean): void {
-    if (!isApplication) return this.close(lost(`the server closed it with the QUIC code ${code}`));
+  onClose(code: number, isApplication: boolean, reason: string): void {
+    const detail = closeDetail(code, reason);
+    if (!isApplication) return this.close(lost(`the server closed it with the QUIC ${detail}`));
     if (code === CloseCode.drained) return this.close(new RpcError("draining", "no", "the server shut down"));
-    const reason = CLOSE_REASONS[code];
-    this.close(lost(`the server closed it with the code ${code}${reason ? `: ${reason}` : ""}`));
+    const meaning = CLOSE_REASONS[code];
+    this.close(lost(`the server closed it with the ${detail}${meaning ? `: ${meaning}` : ""}`));
   }
 }

@@ -4,7 +4,13 @@ import { ByteQueue, EMPTY, Reader, utf8 } from "../bytes.js";
 import { RpcError, tooLarge, Violation } from "../errors.js";
 import type { Stream } from "../qmux/stream.js";
 
-export const StreamKind = { control: 1, lane: 2, call: 3, response: 4, streaming: 5 };
+export const enum StreamKind {
+  control = 1,
+  lane = 2,
+  call = 3,
+  response = 4,
+  streaming = 5,
+}
 
 export const HELLO = 0x81;
 export const PING = 0x02;
@@ -20,9 +26,25 @@ export const MESSAGE = 0xa1;
 export const END = 0xa2;
 const CRITICAL = 0x80; // Unknown frames and fields from this number on cannot be ignored.
 
-export const Status = { ok: 0x00, application: 0x01 };
-export const Refused = { unknown: 0x10, overloaded: 0x11, draining: 0x12, size: 0x13, malformed: 0x14, field: 0x16 };
-export const Failed = { internal: 0x20, cancelled: 0x21, deadline: 0x22, size: 0x23, stopped: 0x24 };
+export const enum Status {
+  ok = 0x00,
+  application = 0x01,
+}
+export const enum Refused {
+  unknown = 0x10,
+  overloaded = 0x11,
+  draining = 0x12,
+  size = 0x13,
+  malformed = 0x14,
+  field = 0x16,
+}
+export const enum Failed {
+  internal = 0x20,
+  cancelled = 0x21,
+  deadline = 0x22,
+  size = 0x23,
+  stopped = 0x24,
+}
 export const PART_BYTES_MAX = 64 * 1024; // The largest message on a lane, and the largest fragment.
 const HEAD_BYTES_MAX = 16 * 1024;
 const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + HEAD_BYTES_MAX;

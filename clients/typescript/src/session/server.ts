@@ -13,6 +13,9 @@ import { Invocation, iteratorOf } from "./handler.js";
 
 const CALLS_MAX = 4096;
 
+/** The parts of a connection that its serving half uses. */
+export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update">;
+
 export class Server {
   isDone = false; // Whether the peer makes no more calls, and has all responses.
   #control?: Stream;
@@ -21,7 +24,7 @@ export class Server {
   #isRefusing = false;
   readonly #running = { unary: 0, streaming: 0 }; // The calls, until their handlers return or their replies leave.
 
-  constructor(readonly connection: Connection) {}
+  constructor(readonly connection: ServedConnection) {}
 
   /** Asks the peer to make no more calls. Does nothing if it was asked before. */
   goAway(timeLeft: number): void {

@@ -1,17 +1,24 @@
 // The WebSocket of a connection: it moves records, and explains failures.
 
-import { messageOf, RpcError, Violation } from "../errors.js";
-import type { Platform } from "../settings.js";
+import { invalid, messageOf, RpcError, Violation } from "../errors.js";
+import type { Platform, Settings } from "../settings.js";
 import type { Timer } from "../timers.js";
+import { resolveUrl } from "../url.js";
 
 export const SUBPROTOCOL = "qmux-02.rpcnet-1";
 const NORMAL_CLOSURE = 1000;
+const REASON_LENGTH_MAX = 200;
 const BUFFERED_BYTES_MAX = 256 * 1024; // Further data waits in its stream, where small calls can overtake it.
 const BUFFER_POLL_INTERVAL = 1; // No event reports that the buffer has drained.
 const TEMPORARY_STATUSES = /^(404|408|421|425|429|[5-9]..)$/; // Proxies return these while their server restarts.
 
 export function lost(why: string): RpcError {
   return new RpcError("connection", "maybe", `connection lost: ${why}`);
+}
+
+/** Describes how the peer has closed. Its reason is quoted, so that it cannot forge lines of a log. */
+export function closeDetail(code: number, reason: string): string {
+  return `code ${code}${reason && ` ${JSON.stringify(reason.slice(0, REASON_LENGTH_MAX))}`}`;
 }
 
 export interface SocketEvents {
@@ -26,23 +33,44 @@ export interface SocketEvents {
 export class Socket {
   readonly #platform: Platform;
   readonly #events: SocketEvents;
-  readonly #socket: WebSocket;
-  #hasOpened = false;
+  #socket?: WebSocket; // Set once the URL and the headers are known.
+  #state: "opening" | "open" | "closed" = "opening";
   #isFlushDue = false;
   #pollTimer?: Timer;
 
-  constructor(platform: Platform, events: SocketEvents) {
-    this.#platform = platform;
+  constructor(settings: Settings, events: SocketEvents) {
+    this.#platform = settings.platform;
     this.#events = events;
-    this.#socket = platform.open(() => events.onBytes());
-    this.#socket.binaryType = "arraybuffer";
-    this.#socket.onopen = () => {
-      this.#hasOpened = true;
+    this.#open(settings).catch((error) => {
+      // The platform's error would repeat the URL.
+      const hint = "the URL, a header or the certificate is invalid, or the page may not open the URL";
+      events.onFailure(error instanceof RpcError ? error : invalid(hint));
+    });
+  }
+
+  async #open(settings: Settings): Promise<void> {
+    const url = await resolveUrl(settings.url);
+    if (this.#state === "closed") return;
+    settings.server = url.host;
+    this.#attach(await this.#platform.open(url.href, () => this.#events.onBytes()));
+  }
+
+  #attach(socket: WebSocket): void {
+    this.#socket = socket;
+    socket.binaryType = "arraybuffer";
+    socket.onopen = () => {
+      this.#state = "open";
       this.#flush();
     };
-    this.#socket.onmessage = ({ data }) => this.#receive(data);
-    this.#socket.onerror = (event) => events.onFailure(this.#explain((event as ErrorEvent).error));
-    this.#socket.onclose = () => events.onFailure(this.#explain());
+    socket.onmessage = ({ data }) => this.#receive(data);
+    socket.onerror = (event) => {
+      const cause = (event as ErrorEvent).error;
+      this.#events.onFailure(this.#explain(cause ? messageOf(cause) : "the WebSocket was closed", cause));
+    };
+    socket.onclose = ({ code, reason }) => {
+      this.#events.onFailure(this.#explain(`the WebSocket was closed with the ${closeDetail(code, reason)}`));
+    };
+    if (this.#state === "closed") socket.close(NORMAL_CLOSURE);
   }
 
   /** Sends the due records, after the callbacks that may add to them. */
@@ -55,22 +83,23 @@ export class Socket {
   close(lastRecord: Uint8Array): void {
     clearTimeout(this.#pollTimer);
     if (this.#isOpen) this.#send(lastRecord);
-    this.#socket.close(NORMAL_CLOSURE);
+    this.#state = "closed";
+    this.#socket?.close(NORMAL_CLOSURE);
   }
 
   get #isOpen(): boolean {
-    return this.#socket.readyState === this.#socket.OPEN;
+    return this.#state === "open" && this.#socket?.readyState === this.#socket?.OPEN;
   }
 
   #send(record: Uint8Array): void {
-    this.#socket.send(record as Uint8Array<ArrayBuffer>);
+    this.#socket?.send(record as Uint8Array<ArrayBuffer>);
   }
 
   readonly #flush = (): void => {
     this.#isFlushDue = false;
     clearTimeout(this.#pollTimer);
     this.#pollTimer = undefined;
-    while (this.#isOpen) {
+    while (this.#socket && this.#isOpen) {
       if (this.#socket.bufferedAmount > BUFFERED_BYTES_MAX) {
         this.#pollTimer = setTimeout(this.#flush, BUFFER_POLL_INTERVAL);
         return;
@@ -81,19 +110,19 @@ export class Socket {
     }
   };
 
-  #receive(data: unknown): void {
+  #receive(data: ArrayBuffer | string): void {
     if (this.#pollTimer !== undefined) this.flushSoon(); // The timer may be late, unlike the answers to pings.
-    if (data instanceof ArrayBuffer) this.#events.onRecord(new Uint8Array(data));
+    if (typeof data !== "string") this.#events.onRecord(new Uint8Array(data));
     else this.#events.onFailure(new Violation("it sent text"));
   }
 
   /** Explains the failure of the socket. Only Node reports a `cause`. */
-  #explain(cause?: { code?: unknown }): RpcError {
-    const detail = cause ? messageOf(cause) : "the WebSocket was closed";
+  #explain(detail: string, cause?: { code?: unknown }): RpcError {
     const code = String(cause?.code);
     if (code.startsWith("WS_ERR")) return new Violation(detail);
-    if (this.#hasOpened) return lost(detail);
-    if (/CERT|SSL|TLS|SIGNATURE/.test(code)) return new RpcError("tls", "no", `${detail}: check the option ca`, cause);
+    if (this.#state === "open") return lost(detail);
+    if (/CERT|SSL|TLS|SIGNATURE/.test(code))
+      return new RpcError("tls", "no", `${detail}: check ca, cert and key`, cause);
     const status = /server response: (\d+)/.exec(detail)?.[1];
     if (!status) {
       return new RpcError("connection", "no", `${detail}: check the URL, certificate and allowed origins`, cause);

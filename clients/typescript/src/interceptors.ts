@@ -1,0 +1,77 @@
+// The application's code around outgoing calls.
+
+import { type ErrorKind, invalid, RpcError } from "./errors.js";
+import type { Call } from "./session/call.js";
+
+/** How a call has ended. An exception of the application's own code counts as `"cancelled"`. */
+export type Outcome = "ok" | ErrorKind;
+
+/** A call, as an interceptor sees it. */
+export interface OutgoingCall {
+  /** The name, as `Service.method`. */
+  readonly method: string;
+  /** The arguments, which are already encoded. Changing them has no effect. */
+  readonly args: unknown;
+  /** The entries that interceptors add. They replace entries of the client's and the call's options. */
+  readonly metadata: Map<string, string | Uint8Array>;
+  /** Resolves when the call has ended, including its stream. Never rejects. */
+  readonly ended: Promise<Outcome>;
+}
+
+/**
+ * Runs around a call, and around each resumption of a stream. `next` resolves with the response, or when a stream
+ * has started. It can be called again after it has failed.
+ */
+export type Interceptor = <T>(call: OutgoingCall, next: () => Promise<T>) => Promise<T>;
+
+/** Returns an interceptor that logs the method, outcome and duration of each call, but no values or metadata. */
+export function logCalls(log: (line: string) => void = console.log): Interceptor {
+  return (call, next) => {
+    const start = performance.now();
+    void call.ended.then((outcome) => log(`${call.method}: ${outcome} in ${Math.ceil(performance.now() - start)} ms`));
+    return next();
+  };
+}
+
+/** Runs `send` inside the client's interceptors. An interceptor that hangs does not delay an abort. @internal */
+export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, isRepeatable = () => true): Promise<T> {
+  const { interceptors } = call.calls.defaults;
+  if (!interceptors?.length) return send();
+  const { name, streamsResponses } = call.method.definition;
+  const ended = call.outcome();
+  call.metadata = new Map();
+  const outgoing = { method: name, args, metadata: call.metadata, ended };
+  let state: "new" | "running" | "failed" | "succeeded" = "new";
+  let latest: Promise<T>;
+
+  async function sendOnce(): Promise<T> {
+    state = "running";
+    try {
+      const result = await send();
+      state = "succeeded";
+      call.noteExecuted("yes");
+      return result;
+    } catch (error) {
+      state = "failed";
+      if (error instanceof RpcError) call.noteExecuted(error.executed);
+      throw error;
+    }
+  }
+
+  const run = async (index: number): Promise<T> => {
+    if (index < interceptors.length) return interceptors[index](outgoing, () => run(index + 1));
+    if (state === "new" || (state === "failed" && isRepeatable())) latest = sendOnce();
+    return latest;
+  };
+
+  function check(result: T): T {
+    if (streamsResponses && state !== "succeeded") throw invalid("an interceptor must return the result of next()");
+    return result;
+  }
+
+  return new Promise((resolve, reject) => {
+    run(0).then(check).then(resolve, reject);
+    // The timer lets the error of an interrupted attempt pass through the interceptors first.
+    void ended.then(() => call.error && setTimeout(reject, 0, call.error));
+  });
+}
