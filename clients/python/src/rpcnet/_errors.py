@@ -128,8 +128,14 @@ def from_status(status: int, detail: bytes = b"") -> RpcError:
     """Returns the error for a status other than OK and APPLICATION."""
     kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
     text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
-    executed = {1: Executed.NO, 2: Executed.YES}.get(status >> 4, Executed.MAYBE)
-    return RpcError(kind, executed, f"{message} ({text})" if text else message)
+    return RpcError(kind, _executed(status), f"{message} ({text})" if text else message)
+
+
+def _executed(status: int) -> Executed:
+    if status == Status.STOPPED:
+        # The call is treated like one whose connection was lost. A director reports a lost worker this way.
+        return Executed.MAYBE
+    return {1: Executed.NO, 2: Executed.YES}.get(status >> 4, Executed.MAYBE)
 
 
 def lost(message: str) -> RpcError:
