@@ -14,6 +14,7 @@ from ._client import BaseStub, Client, timeout_at_exit
 from ._config import Config
 from ._direct import try_call
 from ._errors import ErrorKind, Executed, RpcError, closed
+from ._interceptors import Interceptor
 from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 
@@ -23,8 +24,8 @@ T = TypeVar("T")
 class BlockingClient:
     """Like `Client`, but its calls block. Any number of threads can use it. `with` connects and closes."""
 
-    def __init__(self, target: str, config: Config | None = None) -> None:
-        self._client = Client(target, config)
+    def __init__(self, target: str, config: Config | None = None, *, interceptors: Iterable[Interceptor] = ()) -> None:
+        self._client = Client(target, config, interceptors=interceptors)
         self._is_closed = False
 
     def __enter__(self) -> Self:
@@ -53,7 +54,8 @@ class BlockingClient:
     def _perform(self, call: Call, requests: Iterable[Any]) -> bytes:
         background = Background.current()
         reconnector = self._client._reconnector
-        connection = reconnector.usable()
+        # Interceptors run on the loop.
+        connection = None if self._client._interceptors else reconnector.usable()
         # After a fork, the connection is the parent's.
         if connection and connection.mux.loop is background.loop and (sent := try_call(background, connection, call)):
             if sent.message:

@@ -131,11 +131,11 @@ class Options:
             raise ValueError("invalid timeout: use a number of seconds, up to 30 days")
         self._fixed_fields = write_fields({} if callable(self.metadata) else self.metadata, self.propagated)
 
-    def fields(self, inherited: Metadata) -> bytes:
+    def fields(self, inherited: Metadata, added: Metadata | None = None) -> bytes:
         """Returns the fields of a request head, with the current metadata."""
-        if not inherited and not callable(self.metadata):
+        if not inherited and not added and not callable(self.metadata):
             return self._fixed_fields
-        metadata = current(self.metadata)
+        metadata = {**current(self.metadata), **(added or {})}
         # Entries are not inherited if they would exceed the limits.
         with suppress(ValueError):
             return write_fields(metadata, {**inherited, **self.propagated})
@@ -170,6 +170,10 @@ class Call:
         self.start_deadline = min(self.deadline, monotonic() + start_timeout)
         self.may_have_run = False
         self._attempts_left = ATTEMPTS_MAX - 1
+
+    def renew_metadata(self, added: Metadata) -> None:
+        """Gives further attempts the current metadata, with the entries of interceptors."""
+        self.fields = self.options.fields(self._inherited, added)
 
     def head(self, id: int, deadline: float) -> bytes:
         time_left_ms = 0

@@ -14,6 +14,7 @@ from ._config import Config
 from ._errors import ErrorKind, Executed, RpcError
 from ._frames import Metadata
 from ._host import Host
+from ._interceptors import Chain, Interceptor, check_interceptors
 from ._links import Links
 from ._reconnect import Reconnector
 from ._streaming import ResponseStream
@@ -29,12 +30,22 @@ class Client:
 
     `target` is `tcp://HOST:PORT`, `wss://HOST/PATH`, `ws://HOST/PATH` or `unix:PATH`. A server that has
     `with_calls_to_clients` can call the `services`. The first call connects, unless `async with` has done so.
+    The `interceptors` run around each call, the first one outermost.
 
     Each event loop and each forked process that uses the client gets its own connection. A client without services
     closes when it is dropped.
     """
 
-    def __init__(self, target: str, config: Config | None = None, *, services: Iterable[Service] = ()) -> None:
+    def __init__(
+        self,
+        target: str,
+        config: Config | None = None,
+        *,
+        services: Iterable[Service] = (),
+        interceptors: Iterable[Interceptor] = (),
+    ) -> None:
+        self._interceptors = tuple(interceptors)
+        check_interceptors(self._interceptors)
         self.config = config or Config()
         services = [Service(list(service.handlers)) for service in services]
         self._links = Links(partial(_new_reconnector, Target(target), self.config, services))
@@ -96,14 +107,20 @@ class Client:
     async def _perform(self, call: Call, requests: Requests) -> bytes:
         """Returns the message of the response."""
         new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
-        attempt = await perform(self._links.current(), call, new_attempt)
+        if self._interceptors:
+            chain = Chain(self._interceptors, call, partial(perform, self._links.current(), call, new_attempt))
+            attempt = await chain.run()
+            chain.outgoing._end(None)
+        else:
+            attempt = await perform(self._links.current(), call, new_attempt)
         attempt.close()
         return attempt.message
 
     def _stream(
         self, method: Method[T], values: object, options: Options, requests: Requests = ()
     ) -> ResponseStream[T]:
-        return ResponseStream(self._current_reconnector, Call(method, values, options, self.config.timeout), requests)
+        call = Call(method, values, options, self.config.timeout)
+        return ResponseStream(self._current_reconnector, call, requests, self._interceptors)
 
 
 def timeout_at_exit(exception: tuple[object, ...]) -> float | None:

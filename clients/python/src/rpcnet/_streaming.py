@@ -1,7 +1,7 @@
 """Reads the responses of a call, and resumes them."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from time import monotonic
@@ -12,6 +12,7 @@ from ._attempts import Consumer, Requests, StreamAttempt, ignore_error
 from ._call import Call
 from ._calling import perform
 from ._errors import ErrorKind, Executed, RpcError, closed, expired
+from ._interceptors import Chain, Interceptor, OutgoingCall
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
 from ._messages import packed_entries, unpack
 from ._reconnect import Reconnector
@@ -31,11 +32,19 @@ class ResponseStream(AsyncIterator[T_co]):
     Tasks that read the same stream take turns.
     """
 
-    def __init__(self, find_reconnector: Callable[[], Reconnector], call: Call, requests: Requests) -> None:
+    def __init__(
+        self,
+        find_reconnector: Callable[[], Reconnector],
+        call: Call,
+        requests: Requests,
+        interceptors: Sequence[Interceptor] = (),
+    ) -> None:
         self.resumptions = 0
         self._attempt: StreamAttempt | None = None
         self._find_reconnector = find_reconnector  # It also keeps the client from being dropped.
         self._call = call
+        self._interceptors = interceptors
+        self._outgoing: OutgoingCall | None = None  # The current call, if there are interceptors.
         self._new_attempt = partial(StreamAttempt, requests=requests)
         self._resuming: asyncio.Task[None] | None = None
         self._turn = asyncio.Lock()
@@ -65,7 +74,7 @@ class ResponseStream(AsyncIterator[T_co]):
         # The garbage collector can run on any thread, and after the loop was closed.
         with suppress(RuntimeError):
             if self._attempt and not self._has_ended:
-                self._attempt.connection.mux.loop.call_soon_threadsafe(self._attempt.close)
+                self._attempt.connection.mux.loop.call_soon_threadsafe(self._end, asyncio.CancelledError())
 
     async def _enter(self, consumer: Consumer) -> None:
         if not self._attempt:
@@ -100,7 +109,13 @@ class ResponseStream(AsyncIterator[T_co]):
                 raise
 
     async def _open(self) -> None:
-        attempt = await perform(self._reconnector, self._call, self._new_attempt)
+        send = partial(perform, self._reconnector, self._call, self._new_attempt)
+        if self._interceptors:
+            chain = Chain(self._interceptors, self._call, send)
+            attempt = await chain.run()
+            self._outgoing = chain.outgoing
+        else:
+            attempt = await send()
         self._attempt = attempt
         self._started_at = monotonic()
         if self._has_ended or not attempt.has_started:
@@ -117,6 +132,8 @@ class ResponseStream(AsyncIterator[T_co]):
                 return None
             if self._call.method.resume is None or not resumes_after(error):
                 raise
+            if self._outgoing:
+                self._outgoing._end(error)
         else:
             if kind == wire.MESSAGE:
                 return message
@@ -185,3 +202,5 @@ class ResponseStream(AsyncIterator[T_co]):
             self._resuming.cancel()
         if self._attempt:
             self._attempt.close()
+        if self._outgoing:
+            self._outgoing._end(self._failure)
