@@ -45,6 +45,7 @@ chapters! {
     concepts: "concepts.md",
     services: "services.md",
     carriers: "carriers.md",
+    web: "web.md",
     both_directions: "both-directions.md",
     streaming: "streaming.md",
     models: "models.md",

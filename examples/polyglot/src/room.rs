@@ -1,0 +1,74 @@
+//! The handlers of the service `Room`.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use rpcnet::{ServerMonitor, prelude::*, stream};
+
+use crate::{
+    contract::{Message, Person, Room, TabClient},
+    login::Session,
+    table::Table,
+};
+
+const MESSAGE_LENGTH_MAX: usize = 500;
+
+pub(crate) struct MyRoom {
+    pub(crate) messages: Table<Message>,
+    /// The server, once it has started.
+    pub(crate) server: Arc<OnceLock<ServerMonitor>>,
+}
+
+impl MyRoom {
+    fn server(&self) -> Result<&ServerMonitor, &'static str> {
+        self.server.get().ok_or("The server is starting.")
+    }
+}
+
+fn caller_name() -> Result<String, &'static str> {
+    Context::current().and_then(|call| Some(call.user::<Session>()?.name.clone())).ok_or("Please log in.")
+}
+
+impl Room for MyRoom {
+    async fn people(&self) -> Result<Vec<Person>, String> {
+        let mut tabs = BTreeMap::<String, u32>::new();
+        for session in self.server()?.users::<Session>() {
+            *tabs.entry(session.name.clone()).or_default() += 1;
+        }
+        Ok(tabs.into_iter().map(|(name, tabs)| Person { name, tabs }).collect())
+    }
+
+    async fn post(&self, text: String) -> Result<(), String> {
+        if text.trim().is_empty() || text.chars().count() > MESSAGE_LENGTH_MAX {
+            return Err(format!("A message has 1 to {MESSAGE_LENGTH_MAX} characters."));
+        }
+        let message = Message { author: caller_name()?, text };
+        self.messages.update(|all| all.push(message)).await.map_err(|error| format!("Saving has failed: {error}"))
+    }
+
+    async fn messages(&self, start: u32) -> Result<impl Stream<Item = Result<Message, String>>, String> {
+        Ok(stream::unfold((self.messages.rows(), start as usize), async |(mut rows, position)| {
+            let message = rows.wait_for(|all| all.len() > position).await.ok()?[position].clone();
+            Some((Ok(message), (rows, position + 1)))
+        }))
+    }
+
+    async fn upload(&self, chunks: Streaming<Bytes>) -> Result<impl Stream<Item = Result<u64, String>>, String> {
+        let mut received = 0;
+        Ok(chunks.map(move |chunk| {
+            received += chunk.map_err(|error| error.to_string())?.len() as u64;
+            Ok(received)
+        }))
+    }
+
+    async fn wave(&self, to: String) -> Result<u32, String> {
+        let text = format!("{} waves at you.", caller_name()?);
+        let tabs = self.server()?.peers_of(|session: &Session| session.name == to);
+        let calls = tabs.into_iter().map(|tab| TabClient::new(tab.client).notify(text.clone()));
+        Ok(join_all(calls).await.iter().map(|result| u32::from(result.is_ok())).sum())
+    }
+}
