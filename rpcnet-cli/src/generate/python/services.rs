@@ -115,6 +115,7 @@ impl<'a> Module<'a> {
         }
         settings.extend(classes.schema.iter().map(|schema| format!("schema={schema}")));
         let item = response.annotation;
+        let sent = self.handler_result(method, &item)?;
         classes.methods += &format!("{constant}: rpcnet.Method[{item}] = {}\n", text::call("rpcnet.Method", settings));
 
         // Only the last parameters can have defaults.
@@ -143,7 +144,7 @@ impl<'a> Module<'a> {
             let body = format!("return self._client._stream{arguments}");
             classes.client += &function(false, client, &format!("rpcnet.ResponseStream[{item}]"), &body);
             classes.blocking += &function(false, blocking, &format!("rpcnet.BlockingStream[{item}]"), &body);
-            let result = format!("Iterable[{item}] | AsyncIterator[{item}] | Awaitable[AsyncIterator[{item}]]");
+            let result = format!("Iterable[{sent}] | AsyncIterator[{sent}] | Awaitable[AsyncIterator[{sent}]]");
             classes.handler += &function(false, handler, &result, &missing);
         } else {
             // mypy refuses `return` in a function whose type has no values.
@@ -152,10 +153,19 @@ impl<'a> Module<'a> {
             let (start, call) = (if is_never { "" } else { "return " }, format!("self._client._call{arguments}"));
             classes.client += &function(true, client, &item, &format!("{start}await {call}"));
             classes.blocking += &function(false, blocking, &item, &format!("{start}{call}"));
-            classes.handler += &function(false, handler, &format!("Awaitable[{item}] | {item}"), &missing);
+            classes.handler += &function(false, handler, &format!("Awaitable[{sent}] | {sent}"), &missing);
         }
         classes.bindings.push(format!("({constant}, handler.{name}),"));
         Ok(())
+    }
+
+    /// Returns the annotation of what a handler may send, which clients get as `received`.
+    fn handler_result(&self, method: &MethodDescription, received: &str) -> Result<String, String> {
+        Ok(match (self.input.style, self.native_annotation(&method.response)?) {
+            (Style::Native, Some(native)) => format!("{native} | {received}"),
+            // Programs that call a handler through the protocol of a plain module rely on the narrow type.
+            _ => received.to_owned(),
+        })
     }
 
     /// Returns the settings with which the runtime resumes a stream.
