@@ -1,6 +1,6 @@
 // The description of a method, and the encoding of its messages.
 
-import { pack, unpack } from "./codec/msgpack.js";
+import { type Lists, pack, unpack } from "./codec/msgpack.js";
 import type { Codec } from "./codec/values.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
 
@@ -47,15 +47,15 @@ export class Method<A = unknown, R = unknown, E = unknown, Q = unknown> {
 
 export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8Array {
   try {
-    return pack(codec.encode(value));
+    return pack(value, codec);
   } catch (error) {
     throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`);
   }
 }
 
-export function decode<T>(codec: Codec<T>, message: Uint8Array): T {
+export function decode<T>(codec: Codec<T>, message: Uint8Array, lists?: Lists): T {
   try {
-    return codec.decode(unpack(message));
+    return unpack(message, codec, lists);
   } catch (error) {
     throw new RpcError("serialization", "yes", `cannot decode a message: ${messageOf(error)}`);
   }

@@ -172,7 +172,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
       this.#finish(await readLast(exchange, frame));
       return DONE;
     }
-    const value = decode(response, await readMessage(stream, caller.connection.settings.maxMessageSize, frame));
+    const message = await readMessage(stream, caller.connection.settings.maxMessageSize, frame);
+    const value = decode(response, message, exchange.lists);
     this.#args = resume?.(this.#args, value);
     this.#backoff.reset();
     return { done: false, value: value as T };

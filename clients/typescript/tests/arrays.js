@@ -1,6 +1,7 @@
 // Tensors keep their bits, and typed arrays can be sent as lists.
 
 import { codec, Float } from "rpcnet";
+import { tensor } from "rpcnet/tensor";
 
 import { ArraysClient } from "./generated/arrays.js";
 import { Float32, pack, unpack } from "./node_modules/rpcnet/dist/codec/msgpack.js";
@@ -8,7 +9,7 @@ import { ensure, equal, fails, open, range } from "./support.js";
 
 const connect = async ({ arrays }) => new ArraysClient(await open(arrays.ws));
 const bits = ({ shape, data }) => [shape, data.constructor.name, new Uint8Array(data.slice().buffer)];
-const LONG = 100; // Lists of this length are converted in bulk.
+const LONG = 100;
 
 /** Returns the values of `Arrays.limits`. */
 function limits() {
@@ -88,7 +89,7 @@ export async function tensors_pass_through_tag_flatten_and_untagged(settings) {
 }
 
 export function invalid_tensors_are_refused_in_both_directions() {
-  const { encode, decode } = codec.tensor("f32");
+  const { encode, decode } = tensor("f32");
   const data = new Float32Array(1);
   const wire = (changes) => new Map(Object.entries({ dtype: "f32", shape: [1], data: new Uint8Array(4), ...changes }));
   for (const [shape, reason] of [

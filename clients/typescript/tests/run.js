@@ -59,6 +59,7 @@ const modules = names.map((name) => `generated/${name}.ts`);
 // The package's declarations must not need the types of browsers.
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
 run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts");
+run("tsc", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "query-types.ts");
 console.log("generated code passes tsc --strict");
 
 const list = (role) =>

@@ -9,8 +9,10 @@ import * as lifecycle from "./lifecycle.js";
 import * as links from "./links.js";
 import * as msgpack from "./msgpack.js";
 import * as native from "./native.js";
+import * as onePass from "./one-pass.js";
 import * as patterns from "./patterns.js";
 import * as qmux from "./qmux.js";
+import * as query from "./query.js";
 import { closeAll, equal, platform } from "./support.js";
 import * as values from "./values.js";
 
@@ -26,6 +28,8 @@ export async function runSuites(settings) {
     lifecycle,
     qmux,
     msgpack,
+    onePass,
+    query,
     conformance,
     patterns,
     values,

@@ -1,10 +1,9 @@
 // The codecs from which generated code builds those of its types. This file has the structs and enums.
 
-import type { Entries, Wire } from "./msgpack.js";
+import { type Entries, pack, type Wire } from "./msgpack.js";
 import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
 
 export * from "./native.js";
-export * from "./tensor.js";
 export * from "./values.js";
 
 /** A variant or a field. `name` is the name in TypeScript, and the one that Rust reads. */
@@ -39,6 +38,54 @@ function merge(entries: Entries, wire: Wire, fields: Field[] = []): Entries {
 }
 
 const without = (entries: Entries, keys: Set<Wire>) => new Map([...entries].filter(([key]) => !keys.has(key)));
+
+const isOrdinary = ({ name, flattened }: Field) => !flattened && !(name in Object.prototype);
+
+/** Writes and reads a struct directly. Fields that are unknown, missing or in another order are left to `decode`. */
+function inOnePass<T>(fields: Field[]): Pick<Codec<T>, "write" | "read"> {
+  const steps = fields.map(({ name, codec, writtenAs = name, optional, omitted }) => {
+    return { name, codec, writtenAs, optional, omitted, sent: [...pack(name)], received: [...pack(writtenAs)] };
+  });
+  return {
+    write(packer, value, depth) {
+      if (typeof value !== "object" || value === null) expected("an object");
+      const items = steps.map(({ name }) => (value as Properties)[name]);
+      packer.mapHead(items.reduce((count: number, item) => (item === undefined ? count : count + 1), 0));
+      for (let index = 0; index < steps.length; index++) {
+        const { name, codec, optional, sent } = steps[index];
+        try {
+          const item = items[index];
+          if (item === undefined && !optional) expected("a value");
+          if (item === undefined) continue;
+          packer.key(sent);
+          packer.write(codec, item, depth + 1);
+        } catch (error) {
+          within(name, error);
+        }
+      }
+      return true;
+    },
+    read(unpacker, depth) {
+      const names = unpacker.rowHead();
+      const count = names?.length ?? unpacker.mapHead();
+      if (count === undefined) return undefined;
+      const value: Properties = {};
+      let index = 0;
+      for (const { name, codec, writtenAs, optional, omitted, received } of steps) {
+        const isNext = index < count && (names ? names[index] === writtenAs : unpacker.skip(received));
+        if (!isNext && !optional && !omitted) return undefined;
+        if (!isNext) continue;
+        index++;
+        try {
+          value[name] = unpacker.read(codec, depth + 1);
+        } catch (error) {
+          within(name, error);
+        }
+      }
+      return index === count ? (value as T) : undefined;
+    },
+  };
+}
 
 /** Returns the codec of a struct. Flattened fields must be the last ones, and a map the last of these. */
 export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Codec<T> => ({
@@ -77,6 +124,7 @@ export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Co
       expected("known arguments");
     return Object.fromEntries(properties) as T; // This creates even a property named `__proto__`.
   },
+  ...(fields.every(isOrdinary) && inOnePass<T>(fields)),
 });
 
 /** The tag of variants that were added to an enum with `#[serde(other)]` after the code was generated. */
@@ -114,6 +162,15 @@ export function external<T>(variants: Member[], acceptsOther?: boolean): Codec<T
         (taken ? entries.find(isVariant) : entries.length === 1 && entries[0]) || expected("a variant");
       taken?.add(name);
       return hasData ? tagged(byName(name), data) : (byName(name).name as T);
+    },
+    write(packer, value, depth) {
+      const { name, codec } = byTag(hasData ? get(value, "tag") : value);
+      return codec && packer.map(codec, new Map([[name, get(value, "value")]]), depth);
+    },
+    read(unpacker, depth) {
+      if (unpacker.mapHead() !== 1) return undefined;
+      const { name, codec } = byName(unpacker.string());
+      return codec && ({ tag: name, value: unpacker.read(codec, depth + 1) } as T);
     },
   };
 }

@@ -1,6 +1,8 @@
-// Converts between MessagePack and wire values, which keep the distinctions that JavaScript's values lose.
+// Writes and reads MessagePack. Codecs do so directly, or through wire values, which keep the distinctions that
+// JavaScript's values lose.
 
 import { ByteQueue, utf8 } from "../bytes.js";
+import type { Codec } from "./values.js";
 
 /** A float. In values of type `unknown`, it distinguishes a whole float, such as 1.0, from an integer. */
 export class Float extends Number {}
@@ -9,119 +11,149 @@ export class Float32 extends Float {}
 /** Rust's `Some(None)` or `Some(())`, in values of type `unknown`. */
 export const SOME_NULL = Symbol("Some(null)");
 
-/** An array whose items are all floats of one size. It needs no object for each item. */
-export type Floats = Float32Array | Float64Array;
-export const isFloats = (value: unknown): value is Floats =>
-  value instanceof Float32Array || value instanceof Float64Array;
-
 /** A MessagePack value. A `number` is an integer of up to 32 bits. */
-export type Wire = Scalar | Floats | Wire[] | Entries;
+export type Wire = Scalar | Wire[] | Entries;
 type Scalar = null | boolean | number | bigint | string | Uint8Array | Float | typeof SOME_NULL;
 export type Entries = Map<Wire, Wire>;
 
-/** Shorter arrays are not worth the allocation of a typed array. */
-export const BULK_ITEMS_MIN = 32;
-const DEPTH_MAX = 128;
+/** The lists of field names that rows refer to, and the size of their encoded names. A stream's items share them. */
+export class Lists {
+  names: string[][] = [];
+  bytes = 0;
+}
+
 /** @internal */
 export const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** The first bytes of values. The types with `fix` add a small value or size to it. */
-const Type = {
-  fixMap: 0x80,
-  fixArray: 0x90,
-  fixString: 0xa0,
-  nil: 0xc0,
-  false: 0xc2,
-  true: 0xc3,
-  binary8: 0xc4,
-  binary16: 0xc5,
-  binary32: 0xc6,
-  extension8: 0xc7,
-  extension16: 0xc8,
-  extension32: 0xc9,
-  float32: 0xca,
-  float64: 0xcb,
-  uint8: 0xcc,
-  uint16: 0xcd,
-  uint32: 0xce,
-  uint64: 0xcf,
-  int8: 0xd0,
-  int16: 0xd1,
-  int32: 0xd2,
-  int64: 0xd3,
-  extensionOf1: 0xd4,
-  extensionOf16: 0xd8,
-  string8: 0xd9,
-  string16: 0xda,
-  string32: 0xdb,
-  array16: 0xdc,
-  array32: 0xdd,
-  map16: 0xde,
-  map32: 0xdf,
-  fixNegative: 0xe0,
-};
-const Extension = { someNull: 0, positive: 1, negative: 2 };
-const FIX_ITEMS_MAX = 15;
-const FIX_STRING_MAX = 31;
+const enum Type {
+  fixMap = 0x80,
+  fixArray = 0x90,
+  fixString = 0xa0,
+  nil = 0xc0,
+  row = 0xc1,
+  false = 0xc2,
+  true = 0xc3,
+  binary8 = 0xc4,
+  binary16 = 0xc5,
+  binary32 = 0xc6,
+  extension8 = 0xc7,
+  extension16 = 0xc8,
+  extension32 = 0xc9,
+  float32 = 0xca,
+  float64 = 0xcb,
+  uint8 = 0xcc,
+  uint16 = 0xcd,
+  uint32 = 0xce,
+  uint64 = 0xcf,
+  int8 = 0xd0,
+  int16 = 0xd1,
+  int32 = 0xd2,
+  int64 = 0xd3,
+  extensionOf1 = 0xd4,
+  extensionOf16 = 0xd8,
+  string8 = 0xd9,
+  string16 = 0xda,
+  string32 = 0xdb,
+  array16 = 0xdc,
+  array32 = 0xdd,
+  map16 = 0xde,
+  map32 = 0xdf,
+  fixNegative = 0xe0,
+}
+const enum Extension {
+  someNull = 0,
+  positive = 1,
+  negative = 2,
+}
+/** The largest sizes and values. */
+const enum Max {
+  depth = 128,
+  fixItems = 15,
+  fixString = 31,
+  ascii = 0x7f,
+  shortText = 64, // Up to this length, a loop is faster than `TextEncoder` and `TextDecoder`.
+  lists = 0xff, // In place of a list's number, it starts a new list.
+  encodedNameBytes = 2 + 64,
+  keptListBytes = 8 * 1024,
+}
 const FIX_INTEGER_MIN = -32;
-const ASCII_MAX = 0x7f;
-const SHORT_TEXT_MAX = 12; // Up to this length, a loop is faster than `TextDecoder`.
+const LIST_START = [Type.row, Max.lists];
 const FIRST_BUFFER_BYTES = 2048;
 
 /** Writes values with their shortest encoding. It reuses its buffer. */
-class Packer {
+export class Packer {
   #bytes = new Uint8Array(FIRST_BUFFER_BYTES);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
 
   /** Returns bytes that the next call overwrites. */
-  pack(value: Wire): Uint8Array {
+  pack(value: unknown, codec: Codec<unknown>): Uint8Array {
     this.#length = 0;
-    this.#value(value, 0);
+    this.write(codec, value, 0);
     return this.#bytes.subarray(0, this.#length);
   }
 
+  /** Writes a value directly if its codec can, and otherwise as a wire value. */
+  write<T>(codec: Codec<T>, value: T, depth: number): void {
+    if (depth > Max.depth) throw tooDeep();
+    if (!codec.write?.(this, value, depth)) this.#value(codec.encode(value), depth);
+  }
+
   #value(value: Wire, depth: number): void {
-    if (depth > DEPTH_MAX) throw tooDeep();
-    if (typeof value === "string") this.#string(value);
-    else if (typeof value === "number") this.#number(value);
+    if (typeof value === "number") this.#number(value);
+    else if (typeof value === "string") this.#string(value);
     else if (typeof value === "bigint") this.#bigint(value);
     else if (typeof value === "boolean") this.#head(value ? Type.true : Type.false);
     else if (value === null || value === undefined) this.#head(Type.nil);
     else if (value === SOME_NULL) this.#head(Type.extensionOf1, 2, (Extension.someNull << 8) | Type.nil);
-    else if (value instanceof Float) this.#float(value);
-    else if (value instanceof Map) this.#map(value, depth);
+    else if (value instanceof Float) this.float(Number(value), value instanceof Float32 ? 4 : 8);
+    else if (value instanceof Map) this.map(wire, value, depth);
     else if (Array.isArray(value)) this.#array(value, depth);
-    else if (isFloats(value)) this.#floats(value, depth);
-    else if (ArrayBuffer.isView(value)) this.#sized(Type.binary8, value);
+    else if (ArrayBuffer.isView(value)) this.#binary(value);
     else throw new Error("a value has no form in MessagePack");
   }
 
   #string(text: string): void {
-    if (text.length <= FIX_STRING_MAX && this.#shortAscii(text)) return;
+    if (this.shortAscii(text)) return;
     const bytes = utf8.encode(text);
-    if (bytes.length > FIX_STRING_MAX) return this.#sized(Type.string8, bytes);
-    this.#head(Type.fixString + bytes.length);
+    this.#stringHead(bytes.length);
     this.#append(bytes);
   }
 
-  /** Writes a short text without `TextEncoder`, whose calls are slow. Returns `false` if it is not ASCII. */
-  #shortAscii(text: string): boolean {
-    const start = this.#reserve(1 + text.length);
-    this.#bytes[start] = Type.fixString + text.length;
-    for (let index = 0; index < text.length; index++) {
+  #stringHead(size: number): void {
+    if (size > Max.fixString) this.#unsigned(Type.string8, size);
+    else this.#head(Type.fixString + size);
+  }
+
+  /** Writes a text if it is short and ASCII, and returns whether it did. */
+  shortAscii(text: string): boolean {
+    const size = text.length;
+    if (size > Max.shortText) return false;
+    const before = this.#length;
+    this.#stringHead(size);
+    const start = this.#reserve(size);
+    const bytes = this.#bytes;
+    for (let index = 0; index < size; index++) {
       const code = text.charCodeAt(index);
-      if (code > ASCII_MAX) {
-        this.#length = start;
+      if (code > Max.ascii) {
+        this.#length = before;
         return false;
       }
-      this.#bytes[start + 1 + index] = code;
+      bytes[start + index] = code;
     }
     return true;
   }
 
+  /** Writes the encoded name of a field. For so few bytes, a loop is faster than `set`. */
+  key(key: number[]): void {
+    const start = this.#reserve(key.length);
+    const bytes = this.#bytes;
+    for (let index = 0; index < key.length; index++) bytes[start + index] = key[index];
+  }
+
   #number(value: number): void {
-    if (!Number.isSafeInteger(value)) this.#float(new Float(value));
+    if (!Number.isSafeInteger(value)) this.float(value, 8);
     else if (value < -(2 ** 31) || value >= 2 ** 32) this.#bigint(BigInt(value));
     else if (value >= Type.fixMap) this.#unsigned(Type.uint8, value);
     else if (value >= FIX_INTEGER_MIN) this.#head(value);
@@ -146,49 +178,44 @@ class Packer {
     this.#view.setBigUint64(start, value);
   }
 
-  #float(value: Float): void {
-    const isSingle = value instanceof Float32;
-    this.#head(isSingle ? Type.float32 : Type.float64);
-    const start = this.#reserve(isSingle ? 4 : 8);
-    if (isSingle) this.#view.setFloat32(start, value.valueOf());
-    else this.#view.setFloat64(start, value.valueOf());
-  }
-
-  #floats(items: Floats, depth: number): void {
-    if (depth === DEPTH_MAX) throw tooDeep();
-    this.#count(Type.fixArray, Type.array16, items.length);
-    const isSingle = items instanceof Float32Array;
-    const step = 1 + items.BYTES_PER_ELEMENT;
-    const start = this.#reserve(step * items.length);
-    for (let index = 0; index < items.length; index++) {
-      const position = start + step * index;
-      this.#bytes[position] = isSingle ? Type.float32 : Type.float64;
-      if (isSingle) this.#view.setFloat32(position + 1, items[index]);
-      else this.#view.setFloat64(position + 1, items[index]);
-    }
+  float(value: number, size: 4 | 8): true {
+    const start = this.#reserve(1 + size);
+    this.#bytes[start] = size === 4 ? Type.float32 : Type.float64;
+    if (size === 4) this.#view.setFloat32(start + 1, value);
+    else this.#view.setFloat64(start + 1, value);
+    return true;
   }
 
   #array(items: Wire[], depth: number): void {
-    this.#count(Type.fixArray, Type.array16, items.length);
-    for (const item of items) this.#value(item, depth + 1);
+    this.arrayHead(items.length);
+    for (const item of items) this.write(wire, item, depth + 1);
   }
 
-  #map(entries: Entries, depth: number): void {
-    this.#count(Type.fixMap, Type.map16, entries.size);
+  map<T>(values: Codec<T>, entries: Map<Wire, T>, depth: number): true {
+    this.mapHead(entries.size);
     for (const [key, value] of entries) {
-      this.#value(key, depth + 1);
-      this.#value(value, depth + 1);
+      this.write(wire, key, depth + 1);
+      this.write(values, value, depth + 1);
     }
+    return true;
+  }
+
+  arrayHead(count: number): void {
+    this.#count(Type.fixArray, Type.array16, count);
+  }
+
+  mapHead(count: number): void {
+    this.#count(Type.fixMap, Type.map16, count);
   }
 
   #count(fixType: number, type16: number, count: number): void {
-    if (count <= FIX_ITEMS_MAX) this.#head(fixType + count);
+    if (count <= Max.fixItems) this.#head(fixType + count);
     else if (count < 2 ** 16) this.#head(type16, 2, count);
     else this.#head(type16 + 1, 4, count);
   }
 
-  #sized(type8: number, bytes: Uint8Array): void {
-    this.#unsigned(type8, bytes.length);
+  #binary(bytes: Uint8Array): void {
+    this.#unsigned(Type.binary8, bytes.length);
     this.#append(bytes);
   }
 
@@ -226,27 +253,128 @@ class Packer {
 }
 
 /** Reads one message. It allocates nothing for a length before the values have been read. */
-class Unpacker {
+export class Unpacker {
   readonly #bytes: Uint8Array;
+  readonly #lists: Lists;
   #position = 0;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, lists: Lists) {
     this.#bytes = bytes;
+    this.#lists = lists;
   }
 
-  unpack(): Wire {
-    const value = this.#value(0);
+  unpack<T>(codec: Codec<T>): T {
+    while (this.skip(LIST_START)) this.#list();
+    const value = this.read(codec, 0);
     if (this.#position < this.#bytes.length) throw new Error("bytes follow the value");
+    if (this.#lists.bytes > Max.keptListBytes) Object.assign(this.#lists, new Lists());
     return value;
   }
 
+  /** Reads a value directly if its codec can, and otherwise as a wire value. */
+  read<T>(codec: Codec<T>, depth: number): T {
+    if (depth > Max.depth) throw tooDeep();
+    const start = this.#position;
+    const value = codec.read?.(this, depth);
+    if (value !== undefined) return value;
+    this.#position = start;
+    return codec.decode(this.#value(depth));
+  }
+
+  /** Skips `bytes` if they come next, and returns whether it did. */
+  skip(bytes: number[]): boolean {
+    for (let index = 0; index < bytes.length; index++) {
+      if (this.#bytes[this.#position + index] !== bytes[index]) return false;
+    }
+    this.#position += bytes.length;
+    return true;
+  }
+
+  /** Skips a type if it comes next, and returns whether it did. */
+  #skipType(type: number): boolean {
+    if (this.#bytes[this.#position] !== type) return false;
+    this.#position++;
+    return true;
+  }
+
+  // The methods for one kind of value return `undefined`, and read nothing, if another kind comes next.
+
+  float(): number | undefined {
+    if (this.#skipType(Type.float64)) return this.#scalar(8).getFloat64(0);
+    if (this.#skipType(Type.float32)) return this.#scalar(4).getFloat32(0);
+  }
+
+  string(): string | undefined {
+    const size = this.#skipType(Type.string8)
+      ? this.#unsigned(1)
+      : this.#count(Type.fixString, Max.fixString, Type.string16);
+    if (size === undefined) return undefined;
+    const start = this.#advance(size);
+    return this.#shortAscii(start, size) ?? strictUtf8.decode(this.#bytes.subarray(start, this.#position));
+  }
+
+  arrayHead(): number | undefined {
+    return this.#count(Type.fixArray, Max.fixItems, Type.array16);
+  }
+
+  mapHead(): number | undefined {
+    return this.#count(Type.fixMap, Max.fixItems, Type.map16);
+  }
+
+  /** Returns the names of the values that follow. */
+  rowHead(): string[] | undefined {
+    if (this.#skipType(Type.row)) return this.#lists.names[this.#unsigned(1)] ?? invalidList();
+  }
+
+  /** Reads a map or a row. */
+  map<T>(values: Codec<T>, depth: number): Map<Wire, T> | undefined {
+    const names = this.rowHead();
+    const count = names?.length ?? this.mapHead();
+    if (count === undefined) return undefined;
+    const entries = new Map<Wire, T>();
+    for (let index = 0; index < count; index++) {
+      const key = names ? names[index] : this.read(wire, depth + 1);
+      entries.set(key, this.read(values, depth + 1));
+    }
+    if (entries.size < count) throw new Error("a map repeats a key");
+    return entries;
+  }
+
+  #array(depth: number): Wire[] | undefined {
+    const count = this.arrayHead();
+    if (count === undefined) return undefined;
+    const items = [];
+    while (items.length < count) items.push(this.read(wire, depth + 1));
+    return items;
+  }
+
+  #count(fixType: number, fixMax: number, type16: number): number | undefined {
+    const count = this.#bytes[this.#position] - fixType;
+    if (count >= 0 && count <= fixMax) {
+      this.#position++;
+      return count;
+    }
+    if (this.#skipType(type16)) return this.#unsigned(2);
+    if (this.#skipType(type16 + 1)) return this.#unsigned(4);
+  }
+
+  #list(): void {
+    const count = this.arrayHead() ?? invalidList();
+    const names = [];
+    while (names.length < count) {
+      const start = this.#position;
+      names.push(this.string() ?? invalidList());
+      const size = this.#position - start;
+      if (size > Max.encodedNameBytes) invalidList();
+      this.#lists.bytes += size;
+    }
+    if (this.#lists.names.length === Max.lists) invalidList();
+    this.#lists.names.push(names);
+  }
+
   #value(depth: number): Wire {
-    if (depth > DEPTH_MAX) throw tooDeep();
-    const type = this.#unsigned(1);
+    const type = this.#bytes[this.#advance(1)];
     if (type < Type.fixMap) return type;
-    if (type < Type.fixArray) return this.#map(type - Type.fixMap, depth);
-    if (type < Type.fixString) return this.#array(type - Type.fixArray, depth);
-    if (type < Type.nil) return this.#string(type - Type.fixString);
     if (type >= Type.fixNegative) return type - 2 ** 8;
     if (type >= Type.extensionOf1 && type <= Type.extensionOf16)
       return this.#extension(1 << (type - Type.extensionOf1));
@@ -283,72 +411,22 @@ class Unpacker {
         return this.#scalar(4).getInt32(0);
       case Type.int64:
         return this.#scalar(8).getBigInt64(0);
-      case Type.string8:
-      case Type.string16:
-      case Type.string32:
-        return this.#string(this.#inFamily(type, Type.string8));
-      case Type.array16:
-      case Type.array32:
-        return this.#array(this.#unsigned(type === Type.array16 ? 2 : 4), depth);
-      case Type.map16:
-      case Type.map32:
-        return this.#map(this.#unsigned(type === Type.map16 ? 2 : 4), depth);
       default:
-        throw new Error(`unknown MessagePack type ${type}`);
+        this.#position--;
+        return this.string() ?? this.#array(depth) ?? this.map(wire, depth)!; // There is no other type.
     }
   }
 
-  /** Reads the items of an array if they are all floats of one size. */
-  #floats(count: number): Floats | undefined {
-    const start = this.#position;
-    const type = this.#bytes[start];
-    if (type !== Type.float32 && type !== Type.float64) return undefined;
-    const isSingle = type === Type.float32;
-    const Class = isSingle ? Float32Array : Float64Array;
-    const step = 1 + Class.BYTES_PER_ELEMENT;
-    for (let index = 1; index < count; index++) {
-      if (this.#bytes[start + step * index] !== type) return undefined;
+  #shortAscii(start: number, size: number): string | undefined {
+    if (size > Max.shortText) return undefined;
+    const bytes = this.#bytes;
+    const codes = codesBySize[size];
+    for (let index = 0; index < size; index++) {
+      const code = bytes[start + index];
+      if (code > Max.ascii) return undefined;
+      codes[index] = code;
     }
-    this.#advance(step * count);
-    const view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset + start + 1);
-    const items = new Class(count);
-    for (let index = 0; index < count; index++) {
-      items[index] = isSingle ? view.getFloat32(step * index) : view.getFloat64(step * index);
-    }
-    return items;
-  }
-
-  #array(count: number, depth: number): Wire[] | Floats {
-    const floats = count >= BULK_ITEMS_MIN && depth < DEPTH_MAX && this.#floats(count);
-    if (floats) return floats;
-    const items = [];
-    while (items.length < count) items.push(this.#value(depth + 1));
-    return items;
-  }
-
-  #map(count: number, depth: number): Entries {
-    const entries: Entries = new Map();
-    for (let index = 0; index < count; index++) {
-      const key = this.#value(depth + 1);
-      entries.set(key, this.#value(depth + 1));
-    }
-    if (entries.size < count) throw new Error("a map repeats a key");
-    return entries;
-  }
-
-  #string(size: number): string {
-    const start = this.#advance(size);
-    const ascii = size <= SHORT_TEXT_MAX ? this.#asciiFrom(start) : undefined;
-    return ascii ?? strictUtf8.decode(this.#bytes.subarray(start, this.#position));
-  }
-
-  #asciiFrom(start: number): string | undefined {
-    let text = "";
-    for (let index = start; index < this.#position; index++) {
-      if (this.#bytes[index] > ASCII_MAX) return undefined;
-      text += String.fromCharCode(this.#bytes[index]);
-    }
-    return text;
+    return String.fromCharCode(...codes);
   }
 
   #extension(size: number): Wire {
@@ -393,9 +471,25 @@ class Unpacker {
   }
 }
 
-const tooDeep = () => new Error(`values nest more than ${DEPTH_MAX} levels deep`);
+const tooDeep = () => new Error(`values nest more than ${Max.depth} levels deep`);
 const scalar = new DataView(new ArrayBuffer(8));
-const packer = new Packer();
+const codesBySize = Array.from({ length: Max.shortText + 1 }, (): number[] => []); // Reused for all short texts.
 const messages = new ByteQueue(); // Small messages share buffers, because each allocation is slow.
-export const pack = (value: Wire): Uint8Array => messages.push(packer.pack(value)).take();
-export const unpack = (bytes: Uint8Array): Wire => new Unpacker(bytes).unpack();
+const idlePackers: Packer[] = []; // A getter of a value may make a call, which needs a packer of its own.
+
+/** The codec of wire values themselves. */
+const wire: Codec<Wire> = { encode: (value) => value, decode: (value) => value };
+
+function invalidList(): never {
+  throw new Error("a row has no valid list of names");
+}
+
+export function pack<T = Wire>(value: T, codec = wire as Codec<T>): Uint8Array {
+  const packer = idlePackers.pop() ?? new Packer();
+  const message = messages.push(packer.pack(value, codec)).take();
+  idlePackers.push(packer);
+  return message;
+}
+
+export const unpack = <T = Wire>(bytes: Uint8Array, codec = wire as Codec<T>, lists = new Lists()): T =>
+  new Unpacker(bytes, lists).unpack(codec);

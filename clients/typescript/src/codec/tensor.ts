@@ -1,3 +1,4 @@
+// The entry point `rpcnet/tensor`, which only modules with a tensor import.
 // Converts between typed arrays and Rust's `Tensor<T>`, without converting single elements.
 
 import type { Wire } from "./msgpack.js";

@@ -1,7 +1,7 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
-import { BULK_ITEMS_MIN, Float, Float32, isFloats, SOME_NULL, strictUtf8 } from "./msgpack.js";
-import type { Entries, Floats, Wire } from "./msgpack.js";
+import { Float, Float32, SOME_NULL, strictUtf8 } from "./msgpack.js";
+import type { Entries, Packer, Unpacker, Wire } from "./msgpack.js";
 
 /** A typed array that can be sent in place of a `number[]`. */
 export type NumberArray =
@@ -22,6 +22,10 @@ export interface Codec<T> {
   encode(value: T): Wire;
   /** With `taken`, the value is flattened: it may use only some entries of `wire`, and adds their keys to the set. */
   decode(wire: Wire, taken?: Set<Wire>): T;
+  /** Does the work of `encode` without a wire value, and returns `true`. Otherwise it writes nothing. @internal */
+  write?(packer: Packer, value: T, depth: number): boolean | undefined;
+  /** Does the work of `decode` without a wire value. With `undefined`, it leaves the value to `decode`. @internal */
+  read?(unpacker: Unpacker, depth: number): T | undefined;
 }
 
 /** Throws the error for a value that does not fit its type. It leaves out the value, which may be secret. */
@@ -76,9 +80,13 @@ function big(min: bigint, end: bigint): Codec<bigint> {
 
 export const unit = checked<null>("null", (value) => value === null);
 export const bool = checked<boolean>("a boolean", (value) => typeof value === "boolean");
-export const string = checked<string>("a string without lone surrogates", isText, (wire) =>
-  reading === "rust" && wire instanceof Uint8Array ? strictUtf8.decode(wire) : wire,
-);
+export const string: Codec<string> = {
+  ...checked<string>("a string without lone surrogates", isText, (wire) =>
+    reading === "rust" && wire instanceof Uint8Array ? strictUtf8.decode(wire) : wire,
+  ),
+  write: (packer, value) => typeof value === "string" && packer.shortAscii(value),
+  read: (unpacker) => unpacker.string(),
+};
 export const char = checked<string>("one character", (value) => isText(value) && /^.$/su.test(value));
 export const [u8, u16, u32] = [8, 16, 32].map((bits) => small(0, 2 ** bits));
 export const [i8, i16, i32] = [7, 15, 31].map((bits) => small(-(2 ** bits), 2 ** bits));
@@ -95,13 +103,14 @@ export const f64: Codec<number> = {
     const fits = wire instanceof Float || isWhole(Number(i128.decode(wire))) || reading === "rust";
     return fits ? Number(wire) : expected("a float");
   },
+  write: (packer, value) => typeof value === "number" && packer.float(value, 8),
+  read: (unpacker) => unpacker.float(),
 };
+const overflowsF32 = (value: number) => Number.isFinite(value) && !Number.isFinite(Math.fround(value));
 export const f32: Codec<number> = {
-  encode(value) {
-    const overflows = Number.isFinite(value) && !Number.isFinite(Math.fround(value));
-    return overflows ? expected("a number in the range of f32") : new Float32(f64.encode(value));
-  },
-  decode: f64.decode,
+  ...f64,
+  encode: (value) => (overflowsF32(value) ? expected("a number in the range of f32") : new Float32(f64.encode(value))),
+  write: (packer, value) => typeof value === "number" && !overflowsF32(value) && packer.float(value, 4),
 };
 /** The codec of a decimal, which arrives as a string. */
 export const stringOrNumber: Codec<string | number> = {
@@ -126,11 +135,13 @@ export const option = <T>(content: Codec<T>): Codec<T | null> => ({
     if (value !== undefined) own.forEach((key) => taken.add(key));
     return value ?? null;
   },
+  write: (packer, value, depth) => value !== null && value !== undefined && content.write?.(packer, value, depth),
+  read: (unpacker, depth) => content.read?.(unpacker, depth), // It leaves null to `decode`.
 });
 
 /** Returns the codec of a "double option", for which Rust may write `Some(None)` in place of null. */
 export const clearable = <T>(single: Codec<T | null>): Codec<T | null> => ({
-  encode: single.encode,
+  ...single,
   decode: (wire) => (wire === SOME_NULL ? null : single.decode(wire)),
 });
 
@@ -144,88 +155,77 @@ export const nestedOption = <T>(content: Codec<T>): Codec<{ some: T } | null> =>
     decode: (wire, taken) => ({ some: content.decode(wire === SOME_NULL ? null : wire, taken) }),
   });
 
-const isList = (value: unknown): value is ArrayLike<unknown> & Iterable<unknown> =>
+const isList = (value: unknown): value is ArrayLike<unknown> =>
   Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
 
-/** Gives each item of `Floats` the form that it has on its own. */
-function withSingleItems(wire: Wire): Wire {
-  if (!isFloats(wire)) return wire;
-  const Item = wire instanceof Float32Array ? Float32 : Float;
-  return Array.from(wire, (item) => new Item(item));
+/** Returns the results of `convert` for each index. An error gets the index at which it has occurred. */
+function collect<T>(count: number, convert: (index: number) => T): T[] {
+  const items: T[] = [];
+  try {
+    while (items.length < count) items.push(convert(items.length));
+  } catch (error) {
+    within(items.length, error);
+  }
+  return items;
 }
 
 function sequence<T extends unknown[]>(at: (index: number) => Codec<unknown>, length?: number): Codec<T> {
-  function convert(items: unknown, direction: "encode" | "decode"): unknown[] {
-    if (!isList(items) || items.length !== (length ?? items.length)) expected(`an array of ${length ?? "any"} items`);
-    const converted: unknown[] = [];
-    try {
-      for (const item of items) converted.push(at(converted.length)[direction](item as Wire));
-    } catch (error) {
-      within(converted.length, error);
-    }
-    return converted;
-  }
+  const countOf = (items: unknown) =>
+    isList(items) && items.length === (length ?? items.length)
+      ? items.length
+      : expected(`an array of ${length ?? "any"} items`);
   return {
-    encode: (value) => convert(value, "encode") as Wire[],
-    decode: (wire) => convert(withSingleItems(wire), "decode") as T,
-  };
-}
-
-/** Copies `items` into `floats`. Returns `undefined` if one is not a number, or becomes infinite. */
-function toFloats(items: ArrayLike<unknown>, floats: Floats): Floats | undefined {
-  for (let index = 0; index < floats.length; index++) {
-    const item = items[index];
-    if (typeof item !== "number") return undefined;
-    floats[index] = item;
-    if (Number.isFinite(item) && !Number.isFinite(floats[index])) return undefined;
-  }
-  return floats;
-}
-
-/** Copies floats with a loop, which is faster than the iterator of `Array.from`. */
-function toNumbers(floats: Floats): number[] {
-  const numbers = new Array<number>(floats.length);
-  for (let index = 0; index < floats.length; index++) numbers[index] = floats[index];
-  return numbers;
-}
-
-/** Converts long lists of floats in bulk. `single` converts all others, and reports the errors. */
-function inBulk<T>(single: Codec<T[]>, Class: new (length: number) => Floats, length?: number): Codec<T[]> {
-  const fits = (items: ArrayLike<unknown>) =>
-    items.length >= BULK_ITEMS_MIN && items.length === (length ?? items.length);
-  return {
-    encode(value) {
-      const floats = isList(value) && fits(value) ? toFloats(value, new Class(value.length)) : undefined;
-      return floats ?? single.encode(value);
+    encode: (value) => collect(countOf(value), (index) => at(index).encode(value[index])),
+    decode: (wire) => collect(countOf(wire), (index) => at(index).decode((wire as Wire[])[index])) as T,
+    write(packer, value, depth) {
+      const count = countOf(value);
+      packer.arrayHead(count);
+      for (let index = 0; index < count; index++) {
+        try {
+          packer.write(at(index), value[index], depth + 1);
+        } catch (error) {
+          within(index, error);
+        }
+      }
+      return true;
     },
-    decode: (wire) => (isFloats(wire) && fits(wire) ? (toNumbers(wire) as T[]) : single.decode(wire)),
+    read(unpacker, depth) {
+      const count = unpacker.arrayHead();
+      if (count === undefined || count !== (length ?? count)) return undefined;
+      return collect(count, (index) => unpacker.read(at(index), depth + 1)) as T;
+    },
   };
 }
 
 /** Returns the codec of a sequence, or of an array with a fixed `length`. It also sends typed arrays. */
-export function list<T>(element: Codec<T>, length?: number): Codec<T[]> {
-  const single = sequence<T[]>(() => element, length);
-  if (Object.is(element, f32)) return inBulk(single, Float32Array, length);
-  if (Object.is(element, f64)) return inBulk(single, Float64Array, length);
-  return single;
-}
+export const list = <T>(element: Codec<T>, length?: number): Codec<T[]> => sequence(() => element, length);
 
 export const tuple = <T extends unknown[]>(...elements: { [I in keyof T]: Codec<T[I]> }): Codec<T> =>
   sequence((index) => elements[index], elements.length);
 
-export const map = <K, V>(keys: Codec<K>, values: Codec<V>): Codec<Map<K, V>> => ({
-  encode(value) {
+export function map<K, V>(keys: Codec<K>, values: Codec<V>): Codec<Map<K, V>> {
+  function withEncodedKeys(value: Map<K, V>): Map<Wire, V> {
     if (!(value instanceof Map)) expected("a Map");
-    const entries = new Map(Array.from(value, ([key, item]): [Wire, Wire] => [keys.encode(key), values.encode(item)]));
+    const entries = new Map(Array.from(value, ([key, item]): [Wire, V] => [keys.encode(key), item]));
     return entries.size === value.size ? entries : expected("a Map without equal keys");
-  },
-  decode: (wire) => new Map(Array.from(entriesOf(wire), ([key, item]) => [keys.decode(key), values.decode(item)])),
-});
+  }
+  return {
+    encode: (value) => new Map(Array.from(withEncodedKeys(value), ([key, item]) => [key, values.encode(item)])),
+    decode: (wire) => new Map(Array.from(entriesOf(wire), ([key, item]) => [keys.decode(key), values.decode(item)])),
+    write: (packer, value, depth) => packer.map(values, withEncodedKeys(value), depth),
+    read(unpacker, depth) {
+      const entries = unpacker.map(values, depth);
+      return entries && new Map(Array.from(entries, ([key, item]) => [keys.decode(key), item]));
+    },
+  };
+}
 
 /** Returns a codec that is created at its first use, so that types can refer to each other. */
 export const lazy = <T>(create: () => Codec<T>, codec?: Codec<T>): Codec<T> => ({
   encode: (value) => (codec ??= create()).encode(value),
   decode: (wire, taken) => (codec ??= create()).decode(wire, taken),
+  write: (packer, value, depth) => (codec ??= create()).write?.(packer, value, depth),
+  read: (unpacker, depth) => (codec ??= create()).read?.(unpacker, depth),
 });
 
 /** Returns a codec for types without a description. */

@@ -1,10 +1,11 @@
 // The calling half of a connection.
 
 import { EMPTY, type Reader } from "../bytes.js";
+import { Lists } from "../codec/msgpack.js";
 import { RpcError, tooLarge, Violation, withExecuted } from "../errors.js";
 import type { Stream } from "../qmux/stream.js";
 import { BIDIRECTIONAL } from "../qmux/wire.js";
-import type { Attempt, Call, Head } from "./call.js";
+import type { Attempt, Head } from "./call.js";
 import type { Connection } from "./connection.js";
 import {
   CANCEL,
@@ -16,6 +17,7 @@ import {
   putFrame,
   putMessage,
   readKind,
+  ROWS_FLAG,
 } from "./frames.js";
 import { readMessage, readResponse, Refused, REQUEST, RESPONSE, type Response, StreamKind } from "./frames.js";
 import { Permits } from "./permits.js";
@@ -25,7 +27,7 @@ import { Comparison } from "./schemas.js";
 type Pending = { resolve(response: Response): void; reject(error: unknown): void; end: number };
 
 /** An attempt on a stream of its own. The handler cannot start before the offset `end` was sent. */
-export type Exchange = { caller: Caller; stream: Stream; end: number; close(error?: RpcError): void };
+export type Exchange = { caller: Caller; stream: Stream; end: number; lists: Lists; close(error?: RpcError): void };
 
 const DRAINING = new RpcError("draining", "no", "the server shut down before it handled the request");
 const CONTROL_AND_LANE_STREAMS = 17;
@@ -75,7 +77,7 @@ export class Caller {
     const head = this.#admit(attempt, message, this.#unaryPermits);
     const lane = this.#lane;
     const id = this.#freeIds.pop() ?? this.#pending.length;
-    putRequest(lane, attempt.call, id, head, message);
+    putRequest(lane, attempt, id, head, message);
     try {
       return await new Promise((resolve, reject) => {
         const pending = { resolve, reject, end: lane.sent + lane.outgoing.length };
@@ -103,7 +105,7 @@ export class Caller {
     const head = this.#admit(attempt, message, permits);
     const stream = this.connection.mux.open(BIDIRECTIONAL);
     stream.write().uint(isUnary ? StreamKind.call : StreamKind.streaming, 1);
-    putRequest(stream, attempt.call, 0, head, EMPTY);
+    putRequest(stream, attempt, 0, head, EMPTY);
     putMessage(stream, message);
     const close = (error?: RpcError) => {
       if (stream.isClosed) return;
@@ -111,7 +113,7 @@ export class Caller {
       this.#leave(permits);
     };
     attempt.interrupt = (error) => close(withExecuted(error, "maybe"));
-    return { caller: this, stream, end: stream.outgoing.length, close };
+    return { caller: this, stream, end: stream.outgoing.length, lists: new Lists(), close };
   }
 
   /** If the server has another version of the service, returns a promise that rejects if the call would lose data. */
@@ -186,7 +188,19 @@ export class Caller {
   }
 }
 
-function putRequest(stream: Stream, call: Call, id: number, { timeLeft, fields }: Head, message: Uint8Array): void {
+function putRequest(
+  stream: Stream,
+  { call, caller }: Attempt,
+  id: number,
+  { timeLeft, fields }: Head,
+  message: Uint8Array,
+): void {
   const out = putFrame(stream, REQUEST, 16 + fields.length + message.length);
-  out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes).push(fields).push(message);
+  out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes);
+  // Only the response has rows, because the request is encoded before its connection is chosen.
+  // A method without a schema may have a raw handler, which refuses the flag.
+  const wantsRows = caller.peer.acceptsRows && call.method.definition.schema;
+  out.uint(fields[0] | (wantsRows ? ROWS_FLAG : 0), 1);
+  if (fields.length > 1) out.push(fields.subarray(1));
+  out.push(message);
 }

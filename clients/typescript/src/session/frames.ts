@@ -52,15 +52,17 @@ const MAGIC = utf8.encode("rpcn");
 const VERSION = 1;
 const NODE_BYTES = 8;
 const SCHEMAS = 1 << 1;
+const ROWS = 1 << 3;
 const DUPLEX = 1 << 4;
 const METADATA = 0x01;
 const ERROR_CLASS = 0x07;
+export const ROWS_FLAG = 1 << 1;
 export const NO_FIELDS = Uint8Array.of(0);
 
 export type Frame = { type: number; payload: Reader };
 export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boolean };
 /** The hello of a peer, with the fingerprint of each service that it lists. */
-export type PeerHello = Hello & { fingerprints: Map<bigint, bigint> };
+export type PeerHello = Hello & { acceptsRows: boolean; fingerprints: Map<bigint, bigint> };
 export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
@@ -133,9 +135,9 @@ export function putMessage(stream: Stream, message: Uint8Array): void {
   putFrame(stream, MESSAGE, message.length).push(message);
 }
 
-export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, wantsSchemas = false): void {
+export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, isClient = false): void {
   const out = putFrame(stream, HELLO, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
-  out.uint(messageBytesMax, 8).uint((isDuplex ? DUPLEX : 0) | (wantsSchemas ? SCHEMAS : 0), 4);
+  out.uint(messageBytesMax, 8).uint((isDuplex ? DUPLEX : 0) | (isClient ? SCHEMAS | ROWS : 0), 4);
 }
 
 /** Reads the peer's hello. Returns `undefined` if there is no common version. */
@@ -145,8 +147,10 @@ export async function readHello(stream: Stream): Promise<PeerHello | undefined> 
   if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
   const callsMax = payload.uint(4);
   const messageBytesMax = payload.uint(8);
-  const isDuplex = payload.left >= 4 && (payload.uint(4) & DUPLEX) !== 0;
-  return { callsMax, messageBytesMax, isDuplex, fingerprints: readFingerprints(payload) };
+  const features = payload.left >= 4 ? payload.uint(4) : 0;
+  const isDuplex = (features & DUPLEX) !== 0;
+  const acceptsRows = (features & ROWS) !== 0;
+  return { callsMax, messageBytesMax, isDuplex, acceptsRows, fingerprints: readFingerprints(payload) };
 }
 
 function readFingerprints(hello: Reader): Map<bigint, bigint> {

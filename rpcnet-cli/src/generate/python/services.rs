@@ -159,7 +159,7 @@ impl<'a> Module<'a> {
         Ok(())
     }
 
-    /// Returns the annotation of what a handler may send, which clients get as `received`.
+    /// Returns the annotation of the values that a handler may send, which clients get as `received`.
     fn handler_result(&self, method: &MethodDescription, received: &str) -> Result<String, String> {
         Ok(match (self.input.style, self.native_annotation(&method.response)?) {
             (Style::Native, Some(native)) => format!("{native} | {received}"),

@@ -121,7 +121,7 @@ impl<'a> Types<'a> {
             Type::TensorOf(element) => {
                 let big = if is_bigint(*element) { "Big" } else { "" };
                 let array = format!("globalThis.{big}{}Array", element_name(*element).ok_or(UNSUPPORTED)?);
-                Typed::new(format!("rpcnet.Tensor<{array}>"), format!("codec.tensor(\"{element}\")"))
+                Typed::new(format!("rpcnet.Tensor<{array}>"), format!("_tensor(\"{element}\")"))
             }
             Type::Binary => Typed::new("Uint8Array", "codec.bytes"),
             Type::List(element) if **element == BYTE => self.of(&Type::Binary)?,

@@ -9,7 +9,9 @@ mod tests;
 use self::definitions::Types;
 use super::{input::Input, names::Scope};
 
-const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n\nconst { codec } = rpcnet;\n";
+const IMPORTS: &str = "\nimport * as rpcnet from \"rpcnet\";\n";
+/// Bundlers keep all of `codec`, so this large and rare codec has an entry point of its own.
+const TENSOR_IMPORT: &str = "import { tensor as _tensor } from \"rpcnet/tensor\";\n";
 
 const API_COMMENT: &str = "/** The methods of the client. A mock can have this type as well. */";
 
@@ -19,12 +21,12 @@ const RESERVED: &str = "any arguments as async await bigint boolean break case c
     in infer instanceof interface intrinsic is keyof let never new null number object of package private protected \
     public readonly return static string super switch symbol this throw true try type typeof undefined unique unknown \
     var void while with yield AsyncIterable Map Object Promise Record Uint8Array args client codec context exports \
-    handler item options requests require rpcnet";
+    handler item options requests require rpcnet _tensor";
 
 pub(super) fn generate(input: &Input) -> Result<String, String> {
     let mut scope = Scope::new(RESERVED.split_whitespace());
     let types = Types::new(input, &mut scope);
-    let mut parts = vec![IMPORTS.to_owned(), types.declarations()?];
+    let mut parts = vec![types.declarations()?];
     let mut services = Vec::new();
     for (service, schema) in &input.services {
         services.push(service::generate(service, schema.as_ref(), &types, &mut scope)?);
@@ -35,5 +37,7 @@ pub(super) fn generate(input: &Input) -> Result<String, String> {
         parts.push(service.declarations);
         parts.push(format!("\n{API_COMMENT}\nexport interface {name} {}\n", service.api));
     }
-    Ok(parts.concat())
+    let body = parts.concat();
+    let tensor_import = if body.contains("_tensor(\"") { TENSOR_IMPORT } else { "" };
+    Ok(format!("{IMPORTS}{tensor_import}\nconst {{ codec }} = rpcnet;\n{body}"))
 }
