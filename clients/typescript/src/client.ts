@@ -16,9 +16,9 @@ import type { UrlSource } from "./url.js";
 
 /**
  * The state of a client. Calls wait while it is `"connecting"`, which includes a silent connection. While it is
- * `"unreachable"`, they wait for one attempt to connect. A client of `createClient` is `"idle"` until it is used.
+ * `"unreachable"`, they wait for one attempt to connect. A client of `createClient` starts as `"connecting"`.
  */
-export type ConnectionState = "idle" | "connected" | "connecting" | "unreachable" | "closed";
+export type ConnectionState = "connected" | "connecting" | "unreachable" | "closed";
 type Listener = (state: ConnectionState, error?: RpcError) => void;
 
 const PUBLIC_STATES: Record<State, ConnectionState> = {
@@ -32,7 +32,7 @@ const CLOSE_TIMEOUT = 10_000;
 
 /** A connection to a server, which is replaced when it is lost. Generated clients share it. */
 export class Client {
-  #state: ConnectionState = "idle";
+  #state: ConnectionState | "idle" = "idle";
   #demand: Demand = "none";
   readonly #settings: Settings;
   readonly #calls: Calls;
@@ -104,13 +104,13 @@ export class Client {
     if (this.#state === "idle") {
       // Only a process that serves nothing is left to exit between its calls.
       if (routes || !platform.keepAlive) this.#demand = "background";
-      this.#setState("connecting");
+      this.#state = "connecting";
     }
     platform.keepAlive?.(this.#demand !== "none" || this.#calls.size > 0);
   }
 
   get state(): ConnectionState {
-    return this.#state;
+    return this.#state === "idle" ? "connecting" : this.#state;
   }
 
   /** Calls `listener` when the state changes or an attempt to connect fails. Returns a function that stops this. */

@@ -2,6 +2,9 @@
 
 import { type ErrorKind, invalid, RpcError } from "./errors.js";
 import type { Call } from "./session/call.js";
+import { handled } from "./source.js";
+
+const ABANDONED = new RpcError("cancelled", "no", "the call was cancelled");
 
 /** How a call has ended. An exception of the application's own code counts as `"cancelled"`. */
 export type Outcome = "ok" | ErrorKind;
@@ -45,6 +48,7 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
   let latest: Promise<T>;
 
   async function sendOnce(): Promise<T> {
+    if (!call.calls.has(call)) throw call.error ?? ABANDONED;
     state = "running";
     try {
       const result = await send();
@@ -59,7 +63,7 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
   }
 
   const run = async (index: number): Promise<T> => {
-    if (index < interceptors.length) return interceptors[index](outgoing, () => run(index + 1));
+    if (index < interceptors.length) return interceptors[index](outgoing, () => handled(run(index + 1)));
     if (state === "new" || (state === "failed" && isRepeatable())) latest = sendOnce();
     return latest;
   };
@@ -70,7 +74,9 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
   }
 
   return new Promise((resolve, reject) => {
-    run(0).then(check).then(resolve, reject);
+    const returned = run(0).then(check).then(resolve, reject);
+    // The interceptors may have returned without waiting for `next`.
+    void returned.then(() => ended).then(() => state === "running" && call.stop(ABANDONED));
     // The timer lets the error of an interrupted attempt pass through the interceptors first.
     void ended.then(() => call.error && setTimeout(reject, 0, call.error));
   });

@@ -2,10 +2,11 @@
 
 import { ByteQueue, lossyUtf8, Reader, utf8 } from "./bytes.js";
 import { invalid } from "./errors.js";
+import { hasType, isBytes, isText } from "./guards.js";
 
 type Value = string | Uint8Array;
 
-/** The forms that `fetch` accepts as headers: an object, `Headers`, or pairs such as those of a `Map`. */
+/** The forms that `fetch` accepts as headers: an object, `Headers`, or pairs such as those of a `Map`. No iterator. */
 export type Entries<V> = Record<string, V> | Iterable<readonly [string, V] | string[]>;
 
 /** Metadata to send: up to 64 entries and 8 KiB. Names have 1 to 64 characters of `a-z 0-9 - _ .`, in any case. */
@@ -22,10 +23,7 @@ const NAME = /^[a-z0-9._-]{1,64}$/;
 const ENTRIES_MAX = 64;
 const BYTES_MAX = 8 * 1024;
 const NAME_LENGTH_MASK = 0x7f; // Bit 7 marks a propagated entry.
-const WRONG_FORM = "metadata and headers must be an object, Headers or pairs";
-
-/** Unlike `instanceof`, this also recognizes the values of another realm, such as jsdom's. */
-const hasType = (value: unknown, name: string) => Object.prototype.toString.call(value) === `[object ${name}]`;
+const WRONG_FORM = "metadata and headers must be an object, Headers or an array of pairs";
 
 /** Reads `Entries` as `fetch` does: names are in lower case, and the texts of a repeated name are joined. */
 export function entriesOf(init: unknown): Map<string, unknown> {
@@ -33,6 +31,7 @@ export function entriesOf(init: unknown): Map<string, unknown> {
   if (!init) return entries;
   const isIterable = Symbol.iterator in Object(init);
   if (!isIterable && !hasType(init, "Object")) throw invalid(WRONG_FORM);
+  if (isIterable && "next" in Object(init)) throw invalid(WRONG_FORM); // An iterator is empty at its second use.
   for (const pair of isIterable ? (init as Iterable<unknown>) : Object.entries(init)) {
     if (!Array.isArray(pair) || pair.length !== 2 || typeof pair[0] !== "string") throw invalid(WRONG_FORM);
     const name = pair[0].toLowerCase();
@@ -44,8 +43,8 @@ export function entriesOf(init: unknown): Map<string, unknown> {
 }
 
 function bytesOf(name: string, value: unknown): Uint8Array {
-  if (typeof value === "string" && !/\p{Surrogate}/u.test(value)) return utf8.encode(value);
-  if (hasType(value, "Uint8Array")) return value as Uint8Array;
+  if (isText(value)) return utf8.encode(value);
+  if (isBytes(value)) return value;
   throw invalid(`the metadata ${name} must be valid text or a Uint8Array`);
 }
 

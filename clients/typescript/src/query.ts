@@ -115,7 +115,20 @@ function numberKey(value: number): Json {
   return Number.isFinite(value) ? value : { $number: String(value) };
 }
 
+/** Returns whether codecs can read data that `Object.entries` leaves out, such as the getters of a class. */
+function hidesData(object: object): boolean {
+  for (let owner = object; owner !== null; owner = Object.getPrototypeOf(owner)) {
+    for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(owner))) {
+      const isHidden = owner === object ? get && !enumerable : typeof value !== "function";
+      if (isHidden && name !== "__proto__") return true;
+    }
+  }
+  return false;
+}
+
 function objectKey(object: object): Json {
+  if (hidesData(object))
+    throw new TypeError("a query key cannot contain getters or inherited data: pass a plain object");
   const entries = Object.entries(object).filter(([, item]) => item !== undefined);
   entries.sort(([left], [right]) => (left < right ? -1 : 1));
   return Object.fromEntries(entries.map(([name, item]) => [escaped(name), stableKey(item)]));

@@ -6,7 +6,7 @@ import type { LivenessSettings } from "./lifecycle/liveness.js";
 import type { LifecycleSettings } from "./lifecycle/states.js";
 import type { Entries, Metadata, MetadataInit } from "./metadata.js";
 import type { Route, Service } from "./session/handler.js";
-import type { Source } from "./source.js";
+import { handled, type Source } from "./source.js";
 import { DELAY_MAX } from "./timers.js";
 import type { UrlSource } from "./url.js";
 
@@ -102,6 +102,7 @@ const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Checks the options, and adds the defaults. @internal */
 export function settingsOf(url: UrlSource, platform: Platform, options: ClientOptions): Settings {
+  [url, options.metadata, options.headers].forEach(handled);
   const optional = (name: keyof ClientOptions) =>
     options[name] === undefined ? undefined : limit(name, options[name]);
   const tolerance = optional("silenceTimeout");

@@ -10,9 +10,20 @@ import { repeat, type Steps } from "./repeat.js";
 import { Requests } from "./requests.js";
 import { type Attempt, Call } from "./session/call.js";
 import type { Exchange } from "./session/caller.js";
-import { END, type Fields, FRAGMENT, type Frame, MESSAGE, nextFrame, PART_BYTES_MAX } from "./session/frames.js";
-import { putFrame, readFields, readMessage, readResponse, RESPONSE, type Response } from "./session/frames.js";
-import { STARTED, Status } from "./session/frames.js";
+import {
+  type Fields,
+  type Frame,
+  FrameKind,
+  nextFrame,
+  PART_BYTES_MAX,
+  putFrame,
+  readFields,
+  readMessage,
+  readResponse,
+  type Response,
+  Status,
+} from "./session/frames.js";
+import { handled } from "./source.js";
 
 /** The items that a method returns. The iteration ends regularly only if the stream is complete, or after `return`. */
 export interface ResponseStream<T> extends AsyncIterableIterator<T> {
@@ -50,7 +61,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     this.#call = call;
     this.#connector = connector;
     this.started = this.#start(args, requests).catch(this.#fail);
-    this.started.catch(() => {}); // The caller may only iterate.
+    handled(this.started); // The caller may only iterate.
     this.#turn = this.started;
   }
 
@@ -64,8 +75,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
       if (this.#call.error === RETURNED) return DONE;
       throw error;
     });
-    next.catch(() => {});
-    this.#turn = next;
+    this.#turn = handled(next);
     return next;
   }
 
@@ -104,8 +114,12 @@ export class StreamingCall<T> implements ResponseStream<T> {
     const exchange = await caller.open(attempt, message, isUnary);
     if (!isUnary) void this.#upload(call, exchange);
     try {
-      const frame = await nextFrame(exchange.stream, RESPONSE, streamsResponses ? STARTED : RESPONSE);
-      if (frame.type === STARTED) return { exchange, fields: readFields(frame.payload) };
+      const frame = await nextFrame(
+        exchange.stream,
+        FrameKind.response,
+        streamsResponses ? FrameKind.started : FrameKind.response,
+      );
+      if (frame.type === FrameKind.started) return { exchange, fields: readFields(frame.payload) };
       return { response: await readLast(exchange, frame) };
     } catch (error) {
       if (requests && !streamsResponses) call.limitWait(); // For the wait for the next connection.
@@ -118,7 +132,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     const { stream } = exchange;
     if (!call.method.definition.streamsResponses) call.unlimitWait();
     await this.#requests?.send(call, exchange);
-    putFrame(stream, END, 0);
+    putFrame(stream, FrameKind.end, 0);
     while (!stream.isClosed && this.#exchange !== exchange) {
       call.limitWait();
       if (stream.outgoing.length === 0) return;
@@ -167,8 +181,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #read(exchange: Exchange): Promise<IteratorResult<T>> {
     const { stream, caller } = exchange;
     const { response, resume } = this.#call.method.definition;
-    const frame = await nextFrame(stream, FRAGMENT, MESSAGE, RESPONSE);
-    if (frame.type === RESPONSE) {
+    const frame = await nextFrame(stream, FrameKind.fragment, FrameKind.message, FrameKind.response);
+    if (frame.type === FrameKind.response) {
       this.#finish(await readLast(exchange, frame));
       return DONE;
     }

@@ -139,3 +139,24 @@ export async function errors_have_the_stack_of_the_caller() {
     ensure(stack.includes(name) && stack.includes(message), stack);
   }
 }
+
+export async function an_iterator_is_refused_as_metadata() {
+  const metadata = new Map([["token", "a"]]).entries();
+  await fails(inMemory(HANDLER, { metadata }).echo({ data }), "configuration", "no");
+  equal(await inMemory(HANDLER, { metadata: { next: "a" } }).callBack({ text: "next" }), "a");
+}
+
+export async function a_call_that_an_interceptor_gives_up_is_not_sent() {
+  for (const size of [1, 100_000]) {
+    let pending, sendAgain;
+    function giveUp(_, next) {
+      pending = next(); // It waits for the connection.
+      sendAgain = next;
+      throw new Error("too slow");
+    }
+    const call = inMemory(HANDLER, { interceptors: [giveUp] }).echo({ data: pattern(size) });
+    equal(await call.catch((error) => error.message), "too slow");
+    await fails(pending, "cancelled", "no");
+    await fails(sendAgain(), "cancelled", "no");
+  }
+}

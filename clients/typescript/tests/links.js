@@ -132,7 +132,7 @@ export async function on_demand_a_client_outlasts_an_outage_at_its_start(setting
   }
   const connection = closeLater(createClient(lookUp));
   await control("refuse", 503);
-  equal([connection.state, lookups], ["idle", 0]);
+  equal([connection.state, lookups], ["connecting", 0]);
   const echo = new BehaviourClient(connection).echo({ data });
   await new Promise((resolve) => connection.watch(() => lookups > 2 && resolve()));
   await control("restore");

@@ -8,12 +8,12 @@ import net from "node:net";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 
-import { connect } from "rpcnet";
+import { codec, connect, createClient } from "rpcnet";
 import { WebSocketServer } from "ws";
 
 import { Behaviour } from "./generated/languages.js";
 import { proxyFor } from "./node_modules/rpcnet/dist/proxy.js";
-import { ensure, equal, event, fails, open } from "./support.js";
+import { closeLater, ensure, equal, event, fails, open } from "./support.js";
 
 const execute = promisify(execFile);
 
@@ -158,4 +158,17 @@ export async function errors_quote_the_close_reason() {
 export async function metadata_accepts_the_bytes_of_another_realm({ languages }) {
   const client = await open(languages.ws, { metadata: runInNewContext("({ token: new Uint8Array(1) })") });
   equal(await client.call(Behaviour.counter, { key: "unused" }), 0);
+}
+
+export function codecs_accept_the_bytes_of_another_realm() {
+  const bytes = runInNewContext("Uint8Array.of(7)");
+  for (const type of [codec.bytes, codec.opaque]) equal(type.decode(type.encode(bytes)), Uint8Array.of(7));
+}
+
+export async function a_rejected_option_fails_only_the_call({ languages }) {
+  const failure = new Error("no login");
+  const rejected = () => Promise.reject(failure);
+  closeLater(createClient(rejected(), { headers: rejected(), metadata: rejected() }));
+  const call = closeLater(createClient(languages.ws)).call(Behaviour.counter, { key: "" }, { metadata: rejected() });
+  ensure((await call.catch((error) => error)) === failure, "another error");
 }

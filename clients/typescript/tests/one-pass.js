@@ -140,3 +140,22 @@ export async function the_server_responds_with_rows({ arrays }) {
   const client = new ArraysClient(await open(arrays.ws, { maxMessageSize }));
   equal(await client.rows({ value }), value);
 }
+
+export function unknown_fields_at_each_level_take_linear_time() {
+  const levels = range(100);
+  let decoded = 0;
+  function decode(wire) {
+    decoded++;
+    return wire;
+  }
+  const chain = lazy(() =>
+    struct([
+      { name: "id", codec: { decode } },
+      { name: "next", codec: option(chain) },
+    ]),
+  );
+  const wire = levels.reduce((next, id) => map({ id, next, added: 1 }), null);
+  const expected = levels.reduce((next, id) => ({ id, next }), null);
+  equal(unpack(pack(wire), chain), expected);
+  ensure(decoded <= 4 * levels.length, `${decoded} values were decoded`);
+}

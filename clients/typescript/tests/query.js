@@ -56,3 +56,21 @@ export async function a_method_without_a_result_yields_null() {
   equal(api.ping.queryKey(), ["mock", "ping", {}]);
   equal(await newCache().fetchQuery(api.ping.queryOptions()), null);
 }
+
+export async function a_key_refuses_data_that_it_would_miss() {
+  class WithGetter {
+    get id() {
+      return 1;
+    }
+  }
+  class WithField {
+    id = 1;
+  }
+  equal(stableKey(new WithField()), { id: 1 });
+  for (const value of [new WithGetter(), Object.create({ id: 1 })]) {
+    const error = await Promise.resolve(value)
+      .then(stableKey)
+      .catch((error) => error);
+    ensure(error instanceof TypeError, "the value has a key");
+  }
+}

@@ -79,6 +79,7 @@ const enum Max {
 }
 const FIX_INTEGER_MIN = -32;
 const LIST_START = [Type.row, Max.lists];
+const START_OVER = new Error(); // It never leaves `Unpacker`.
 const FIRST_BUFFER_BYTES = 2048;
 
 /** Writes values with their shortest encoding. It reuses its buffer. */
@@ -257,6 +258,7 @@ export class Unpacker {
   readonly #bytes: Uint8Array;
   readonly #lists: Lists;
   #position = 0;
+  #wasted = 0; // The bytes that codecs have read directly before they gave up.
 
   constructor(bytes: Uint8Array, lists: Lists) {
     this.#bytes = bytes;
@@ -265,10 +267,23 @@ export class Unpacker {
 
   unpack<T>(codec: Codec<T>): T {
     while (this.skip(LIST_START)) this.#list();
-    const value = this.read(codec, 0);
+    const value = this.#root(codec);
     if (this.#position < this.#bytes.length) throw new Error("bytes follow the value");
     if (this.#lists.bytes > Max.keptListBytes) Object.assign(this.#lists, new Lists());
     return value;
+  }
+
+  /** Nested codecs that give up would read the same bytes at each level. The message then becomes one wire value. */
+  #root<T>(codec: Codec<T>): T {
+    const start = this.#position;
+    try {
+      return this.read(codec, 0);
+    } catch (error) {
+      if (error !== START_OVER) throw error;
+    }
+    this.#wasted = 0;
+    this.#position = start;
+    return codec.decode(this.#value(0));
   }
 
   /** Reads a value directly if its codec can, and otherwise as a wire value. */
@@ -277,6 +292,8 @@ export class Unpacker {
     const start = this.#position;
     const value = codec.read?.(this, depth);
     if (value !== undefined) return value;
+    this.#wasted += this.#position - start;
+    if (this.#wasted > this.#bytes.length) throw START_OVER;
     this.#position = start;
     return codec.decode(this.#value(depth));
   }

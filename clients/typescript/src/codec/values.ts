@@ -1,5 +1,6 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
+import { isBytes, isText } from "../guards.js";
 import { Float, Float32, SOME_NULL, strictUtf8 } from "./msgpack.js";
 import type { Entries, Packer, Unpacker, Wire } from "./msgpack.js";
 
@@ -56,7 +57,6 @@ export function attempt<T>(how: Reading, decode: () => T): T | undefined {
 }
 
 export const entriesOf = (wire: Wire): Entries => (wire instanceof Map ? wire : expected("a map"));
-const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Surrogate}/u.test(value);
 const isWhole = (value: number) => Number.isSafeInteger(value) && !Object.is(value, -0);
 
 function checked<T extends Wire>(what: string, fits: (value: T) => boolean, read = (wire: Wire) => wire): Codec<T> {
@@ -82,7 +82,7 @@ export const unit = checked<null>("null", (value) => value === null);
 export const bool = checked<boolean>("a boolean", (value) => typeof value === "boolean");
 export const string: Codec<string> = {
   ...checked<string>("a string without lone surrogates", isText, (wire) =>
-    reading === "rust" && wire instanceof Uint8Array ? strictUtf8.decode(wire) : wire,
+    reading === "rust" && isBytes(wire) ? strictUtf8.decode(wire) : wire,
   ),
   write: (packer, value) => typeof value === "string" && packer.shortAscii(value),
   read: (unpacker) => unpacker.string(),
@@ -118,8 +118,8 @@ export const stringOrNumber: Codec<string | number> = {
   decode: string.decode,
 };
 export const bytes: Codec<Uint8Array> = {
-  encode: (value) => (value instanceof Uint8Array ? value : expected("a Uint8Array")),
-  decode: (wire) => new Uint8Array(wire instanceof Uint8Array ? wire : list(u8).decode(wire)), // Frees the record.
+  encode: (value) => (isBytes(value) ? value : expected("a Uint8Array")),
+  decode: (wire) => new Uint8Array(isBytes(wire) ? wire : list(u8).decode(wire)), // Frees the record.
 };
 
 /** Returns the codec of the result of a method without one. It discards what a handler returns. */
@@ -233,7 +233,7 @@ function undescribed(readFloat: (float: Float) => unknown): Codec<unknown> {
   const any: Codec<unknown> = {
     encode(value) {
       if (value === null || value === SOME_NULL || typeof value === "boolean") return value;
-      if (value instanceof Float || value instanceof Uint8Array) return value;
+      if (value instanceof Float || isBytes(value)) return value;
       if (typeof value === "string") return string.encode(value);
       if (typeof value === "bigint") return (value < 0 ? i128 : u128).encode(value);
       if (typeof value === "number") return isWhole(value) ? BigInt(value) : new Float(value);
@@ -245,7 +245,7 @@ function undescribed(readFloat: (float: Float) => unknown): Codec<unknown> {
     decode(wire) {
       if (wire instanceof Float) return readFloat(wire);
       if (typeof wire === "bigint" && isWhole(Number(wire))) return Number(wire);
-      if (wire instanceof Uint8Array) return bytes.decode(wire);
+      if (isBytes(wire)) return bytes.decode(wire);
       if (!(wire instanceof Map)) return isList(wire) ? list(any).decode(wire) : wire;
       const entries = map(any, any).decode(wire);
       return [...entries.keys()].every((key) => typeof key === "string") ? Object.fromEntries(entries) : entries;

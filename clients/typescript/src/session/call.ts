@@ -6,7 +6,7 @@ import type { Outcome, OutgoingCall } from "../interceptors.js";
 import { decodeMetadata, encodeMetadata } from "../metadata.js";
 import { decode, type Method } from "../method.js";
 import type { CallOptions, ClientOptions } from "../settings.js";
-import { evaluate, isPromise } from "../source.js";
+import { evaluate, handled, isPromise } from "../source.js";
 import { Alarm } from "../timers.js";
 import type { Caller } from "./caller.js";
 import { encodeFields, type Fields, NO_FIELDS, type Response, Status } from "./frames.js";
@@ -140,6 +140,7 @@ export class Call extends Interruptible {
     predecessor?: Call,
   ) {
     super();
+    handled(options.metadata);
     const { requests, streamsResponses, timeout: ofMethod } = method.definition;
     const timeout = options.timeout ?? ofMethod ?? (requests || streamsResponses ? Infinity : calls.defaults.timeout);
     this.deadline = predecessor?.deadline ?? performance.now() + timeout;
@@ -180,8 +181,12 @@ export class Call extends Interruptible {
   }
 
   abort(error: RpcError): void {
-    if (!this.end(error)) return;
-    this.#error = error;
+    if (this.end(error)) this.stop(error);
+  }
+
+  /** Stops the attempts of a call that has ended. */
+  stop(error: RpcError): void {
+    this.#error ??= error;
     this.interrupt?.(error);
   }
 

@@ -8,18 +8,21 @@ import { BIDIRECTIONAL } from "../qmux/wire.js";
 import type { Attempt, Head } from "./call.js";
 import type { Connection } from "./connection.js";
 import {
-  CANCEL,
   eachFrame,
   Failed,
-  LANE,
+  FrameKind,
   nextFrame,
   type PeerHello,
   putFrame,
   putMessage,
   readKind,
+  readMessage,
+  readResponse,
+  Refused,
+  type Response,
   ROWS_FLAG,
+  StreamKind,
 } from "./frames.js";
-import { readMessage, readResponse, Refused, REQUEST, RESPONSE, type Response, StreamKind } from "./frames.js";
 import { Permits } from "./permits.js";
 import { Comparison } from "./schemas.js";
 
@@ -84,7 +87,7 @@ export class Caller {
         this.#pending[id] = pending;
         attempt.interrupt = (error) => {
           // The id and the permit stay in use until the response arrives.
-          if (this.#pending[id] === pending) putFrame(lane, CANCEL, 4).uint(id, 4);
+          if (this.#pending[id] === pending) putFrame(lane, FrameKind.cancel, 4).uint(id, 4);
           reject(withExecuted(error, "maybe"));
         };
       });
@@ -157,7 +160,7 @@ export class Caller {
     const lane = this.#lane;
     lane.onEnd = this.drain;
     const onResponse = (payload: Reader) => this.#complete(readResponse(payload));
-    const reading = eachFrame(lane, { [RESPONSE]: onResponse }, { isLane: true });
+    const reading = eachFrame(lane, { [FrameKind.response]: onResponse }, { isLane: true });
     const error = await reading.then(() => DRAINING, this.connection.check);
     lane.close();
     // The response streams that have arrived are read first.
@@ -177,8 +180,9 @@ export class Caller {
   /** Reads a large response to a call on the lane. If the stream is reset, the response follows on the lane. */
   async accept(stream: Stream): Promise<void> {
     if ((await readKind(stream)) !== StreamKind.response) throw new Violation("it opened a stream of an unknown kind");
-    if ((await nextFrame(stream, LANE)).payload.uint(8) !== this.#lane.id) throw new Violation("unknown lane");
-    const response = readResponse((await nextFrame(stream, RESPONSE)).payload);
+    if ((await nextFrame(stream, FrameKind.lane)).payload.uint(8) !== this.#lane.id)
+      throw new Violation("unknown lane");
+    const response = readResponse((await nextFrame(stream, FrameKind.response)).payload);
     const pending = this.#pending[response.id];
     if (!pending) return;
     response.message = await readMessage(stream, this.connection.settings.maxMessageSize).catch((error) => {
@@ -195,7 +199,7 @@ function putRequest(
   { timeLeft, fields }: Head,
   message: Uint8Array,
 ): void {
-  const out = putFrame(stream, REQUEST, 16 + fields.length + message.length);
+  const out = putFrame(stream, FrameKind.request, 16 + fields.length + message.length);
   out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes);
   // Only the response has rows, because the request is encoded before its connection is chosen.
   // A method without a schema may have a raw handler, which refuses the flag.

@@ -9,7 +9,7 @@ import { BIDIRECTIONAL } from "../qmux/wire.js";
 import { livenessSettings, type Settings } from "../settings.js";
 import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
-import { eachFrame, GO_AWAY, putHello, readHello, StreamKind } from "./frames.js";
+import { eachFrame, FrameKind, putHello, readHello, StreamKind } from "./frames.js";
 import { Server } from "./server.js";
 import { closeDetail, lost, Socket, type SocketEvents } from "./socket.js";
 
@@ -135,7 +135,7 @@ export class Connection implements MuxEvents, SocketEvents {
     if (routes && hello.isDuplex) this.#server = new Server(this);
     this.caller = new Caller(this, hello, peer.bidirectionalStreams);
     const { drain } = this.caller;
-    const reading = eachFrame(this.#control, { [GO_AWAY]: drain });
+    const reading = eachFrame(this.#control, { [FrameKind.goAway]: drain });
     void reading.catch(this.check).then(drain);
     this.onChange();
   }

@@ -12,18 +12,20 @@ export const enum StreamKind {
   streaming = 5,
 }
 
-export const HELLO = 0x81;
-export const PING = 0x02;
-export const PONG = 0x03;
-export const GO_AWAY = 0x84;
-export const CANCEL = 0x12;
-export const REQUEST = 0x90;
-export const RESPONSE = 0x91;
-export const LANE = 0x92;
-export const STARTED = 0x93;
-export const FRAGMENT = 0xa0;
-export const MESSAGE = 0xa1;
-export const END = 0xa2;
+export const enum FrameKind {
+  hello = 0x81,
+  ping = 0x02,
+  pong = 0x03,
+  goAway = 0x84,
+  cancel = 0x12,
+  request = 0x90,
+  response = 0x91,
+  lane = 0x92,
+  started = 0x93,
+  fragment = 0xa0,
+  message = 0xa1,
+  end = 0xa2,
+}
 const CRITICAL = 0x80; // Unknown frames and fields from this number on cannot be ignored.
 
 export const enum Status {
@@ -71,7 +73,7 @@ function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
   if (incoming.length < 4) return undefined;
   const type = incoming.peek(0);
   const size = incoming.peek(1) | (incoming.peek(2) << 8) | (incoming.peek(3) << 16);
-  const mayContainMessage = isLane || type === FRAGMENT || type === MESSAGE;
+  const mayContainMessage = isLane || type === FrameKind.fragment || type === FrameKind.message;
   if (size > (mayContainMessage ? PAYLOAD_BYTES_MAX : HEAD_BYTES_MAX)) throw new Violation("a frame is too long");
   if (incoming.length < 4 + size) return undefined;
   return { type, payload: new Reader(stream.read(4 + size).subarray(4)) };
@@ -118,9 +120,9 @@ export async function readKind(stream: Stream): Promise<number> {
 /** Reads a message of up to `limit` bytes, whose first frame may have been read. */
 export async function readMessage(stream: Stream, limit: number, frame?: Frame): Promise<Uint8Array> {
   for (const parts = new ByteQueue(); ; frame = undefined) {
-    const { type, payload } = frame ?? (await nextFrame(stream, FRAGMENT, MESSAGE));
+    const { type, payload } = frame ?? (await nextFrame(stream, FrameKind.fragment, FrameKind.message));
     if (parts.length + payload.left > limit) throw tooLarge(limit, "yes");
-    if (type === MESSAGE) return parts.length > 0 ? parts.push(payload.bytes).take() : payload.bytes;
+    if (type === FrameKind.message) return parts.length > 0 ? parts.push(payload.bytes).take() : payload.bytes;
     parts.push(payload.bytes);
   }
 }
@@ -130,19 +132,19 @@ export const putFrame = (stream: Stream, type: number, size: number) => stream.w
 
 export function putMessage(stream: Stream, message: Uint8Array): void {
   for (; message.length > PART_BYTES_MAX; message = message.subarray(PART_BYTES_MAX)) {
-    putFrame(stream, FRAGMENT, PART_BYTES_MAX).push(message.subarray(0, PART_BYTES_MAX));
+    putFrame(stream, FrameKind.fragment, PART_BYTES_MAX).push(message.subarray(0, PART_BYTES_MAX));
   }
-  putFrame(stream, MESSAGE, message.length).push(message);
+  putFrame(stream, FrameKind.message, message.length).push(message);
 }
 
 export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, isClient = false): void {
-  const out = putFrame(stream, HELLO, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
+  const out = putFrame(stream, FrameKind.hello, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
   out.uint(messageBytesMax, 8).uint((isDuplex ? DUPLEX : 0) | (isClient ? SCHEMAS | ROWS : 0), 4);
 }
 
 /** Reads the peer's hello. Returns `undefined` if there is no common version. */
 export async function readHello(stream: Stream): Promise<PeerHello | undefined> {
-  const { payload } = await nextFrame(stream, HELLO);
+  const { payload } = await nextFrame(stream, FrameKind.hello);
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
   if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
   const callsMax = payload.uint(4);

@@ -6,9 +6,23 @@ import { decode, encode, type Method } from "../method.js";
 import type { Stream } from "../qmux/stream.js";
 import { UNIDIRECTIONAL } from "../qmux/wire.js";
 import type { Connection } from "./connection.js";
-import { CANCEL, eachFrame, END, Failed, FRAGMENT, GO_AWAY, LANE, MESSAGE, nextFrame, PING, PONG } from "./frames.js";
-import { NO_FIELDS, PART_BYTES_MAX, putFrame, putHello, putMessage, readHello, readKind } from "./frames.js";
-import { readMessage, Refused, REQUEST, RESPONSE, STARTED, Status, StreamKind } from "./frames.js";
+import {
+  eachFrame,
+  Failed,
+  FrameKind,
+  nextFrame,
+  NO_FIELDS,
+  PART_BYTES_MAX,
+  putFrame,
+  putHello,
+  putMessage,
+  readHello,
+  readKind,
+  readMessage,
+  Refused,
+  Status,
+  StreamKind,
+} from "./frames.js";
 import { Invocation, iteratorOf } from "./handler.js";
 
 const CALLS_MAX = 4096;
@@ -45,7 +59,9 @@ export class Server {
     if (this.#responseBytesMax === undefined) throw new Violation("it opened a stream before the hellos");
     if (kind === StreamKind.lane) return this.#serveLane(stream);
     if (kind !== StreamKind.call && kind !== StreamKind.streaming) throw new Violation("unexpected kind of stream");
-    const call = new Invocation((await nextFrame(stream, REQUEST)).payload, (...reply) => replyOn(stream, 0, ...reply));
+    const call = new Invocation((await nextFrame(stream, FrameKind.request)).payload, (...reply) =>
+      replyOn(stream, 0, ...reply),
+    );
     // A reset or a stop cancels any call. The regular end of the peer's direction cancels only a unary one.
     stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
     if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
@@ -68,8 +84,8 @@ export class Server {
     this.#responseBytesMax = hello.messageBytesMax;
     putHello(control, { callsMax: CALLS_MAX, messageBytesMax, isDuplex: true });
     if (this.#goAway !== undefined) putGoAway(control, this.#goAway);
-    const onPing = ({ bytes }: Reader) => putFrame(control, PONG, bytes.length).push(bytes);
-    await eachFrame(control, { [PING]: onPing }, { replies: true });
+    const onPing = ({ bytes }: Reader) => putFrame(control, FrameKind.pong, bytes.length).push(bytes);
+    await eachFrame(control, { [FrameKind.ping]: onPing }, { replies: true });
     this.isDone = true;
     this.connection.update();
     await closed(control);
@@ -89,7 +105,11 @@ export class Server {
     };
     const onCancel = (payload: Reader) => calls.get(payload.uint(4))?.abort();
     try {
-      await eachFrame(lane, { [REQUEST]: onRequest, [CANCEL]: onCancel }, { isLane: true, replies: true });
+      await eachFrame(
+        lane,
+        { [FrameKind.request]: onRequest, [FrameKind.cancel]: onCancel },
+        { isLane: true, replies: true },
+      );
       await closed(lane); // A peer that has finished its direction still gets its responses.
     } finally {
       calls.forEach((call) => call.abort());
@@ -99,7 +119,7 @@ export class Server {
   async #replyLarge(lane: Stream, id: number, reply: (stream: Stream) => void): Promise<void> {
     const stream = this.connection.mux.open(UNIDIRECTIONAL);
     stream.write().uint(StreamKind.response, 1);
-    putFrame(stream, LANE, 8).uint(lane.id, 8);
+    putFrame(stream, FrameKind.lane, 8).uint(lane.id, 8);
     reply(stream);
     this.#running.unary++;
     while (stream.outgoing.length > 0) await stream.changed();
@@ -150,8 +170,12 @@ export class Server {
   #requests({ definition: { requests } }: Method, stream?: Stream): AsyncIterable<unknown> {
     const read = async (last: IteratorResult<unknown>): Promise<IteratorResult<unknown>> => {
       try {
-        const frame = !last.done && requests && stream && (await nextFrame(stream, FRAGMENT, MESSAGE, END));
-        if (!frame || frame.type === END) return { done: true, value: undefined };
+        const frame =
+          !last.done &&
+          requests &&
+          stream &&
+          (await nextFrame(stream, FrameKind.fragment, FrameKind.message, FrameKind.end));
+        if (!frame || frame.type === FrameKind.end) return { done: true, value: undefined };
         const message = await readMessage(stream, this.connection.settings.maxMessageSize, frame);
         return { done: false, value: decode(requests, message) };
       } catch (error) {
@@ -166,7 +190,7 @@ export class Server {
   async #sendItems(call: Invocation, { definition }: Method, stream: Stream, items: unknown): Promise<void> {
     const iterator = iteratorOf(items);
     const fields = call.takeFields();
-    putFrame(stream, STARTED, fields.length).push(fields);
+    putFrame(stream, FrameKind.started, fields.length).push(fields);
     try {
       while (await stream.writable()) {
         const { done, value } = await iterator.next();
@@ -185,11 +209,11 @@ async function closed(stream: Stream): Promise<void> {
 }
 
 function putGoAway(control: Stream, timeLeft: number): void {
-  putFrame(control, GO_AWAY, 4).uint(timeLeft, 4);
+  putFrame(control, FrameKind.goAway, 4).uint(timeLeft, 4);
 }
 
 function putResponse(stream: Stream, id: number, status: number, fields: Uint8Array, message: Uint8Array): void {
-  putFrame(stream, RESPONSE, 5 + fields.length + message.length)
+  putFrame(stream, FrameKind.response, 5 + fields.length + message.length)
     .uint(id, 4)
     .uint(status, 1)
     .push(fields)
