@@ -5,12 +5,13 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use rpcnet::{
     __channel::{Connection, Line, Need, Supplier},
-    RpcError,
+    Executed, RpcError,
 };
-use tokio::task::yield_now;
+use tokio::task::{unconstrained, yield_now};
 
 use super::{
     attempts::Attempts,
@@ -51,8 +52,16 @@ impl ClusterChannel {
         let _place = place.map_err(|error| attempts.state.with_executed(error))?;
         // A waiting call must not keep the connection of a draining worker open.
         let worker = picked.worker.clone();
+        let drained = picked.connection.drained();
         drop(picked);
-        self.wait_in_line(attempts, &need).await.map_err(|error| attempts.state.named(error, &worker))
+        self.wait_in_line(attempts, &need).await.map_err(|error| attempts.state.named(error, &worker))?;
+        if attempts.next.is_none()
+            && let Some(reason) = unconstrained(drained).now_or_never()
+        {
+            // This is the call's error if no other worker appears.
+            attempts.state.skip(&worker, reason.with_executed(Executed::No));
+        }
+        Ok(())
     }
 
     /// Lets the strategy choose among the workers that have room.

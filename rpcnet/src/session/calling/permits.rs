@@ -153,7 +153,7 @@ impl CallPermit<'_> {
         mem::forget(self);
     }
 
-    /// `permits` must be those that have issued this permit.
+    /// This permit must be one of `permits`.
     pub(super) fn detach(self, permits: &Arc<CallPermits>) -> OwnedCallPermit {
         self.forget();
         OwnedCallPermit(Some(Arc::clone(permits)))
@@ -161,7 +161,7 @@ impl CallPermit<'_> {
 }
 
 impl OwnedCallPermit {
-    /// `permits` must be those that have issued this permit.
+    /// This permit must be one of `permits`.
     pub(super) fn attach(mut self, permits: &CallPermits) -> CallPermit<'_> {
         self.0 = None;
         CallPermit(permits)
