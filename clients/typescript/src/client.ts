@@ -135,8 +135,9 @@ export class Client {
     const { definition } = method;
     if (definition.requests) return this.stream(method, args, options, items).started as Promise<R>;
     const call = new Call(this.#calls, method, options);
+    let message: Uint8Array;
     try {
-      const message = encode(definition.args, args, "no");
+      message = encode(definition.args, args, "no");
       if (message.length <= PART_BYTES_MAX) {
         const steps: Steps<Response, R> = {
           send: (attempt) => attempt.caller.unary(attempt, message),
@@ -150,7 +151,9 @@ export class Client {
     } finally {
       call.end();
     }
-    return this.stream(method, args, options).started as Promise<R>; // A large request needs a stream of its own.
+    // A large request needs a stream of its own.
+    const large = new Call(this.#calls, method, options);
+    return new StreamingCall(large, this.#connector, args, items, message).started as Promise<R>;
   }
 
   /** Calls a method that returns a stream. Generated clients call this. */

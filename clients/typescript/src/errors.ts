@@ -17,7 +17,7 @@ const STATUSES = {
   0x22: ["deadlineExceeded", "the deadline passed and the handler was stopped"],
   0x23: ["messageTooLarge", "the response is too large"],
   0x24: ["connection", "the server stopped before the handler had finished"],
-  0x25: ["overloaded", "the server discarded the response, because too many bytes were waiting for this client"],
+  0x25: ["overloaded", "the server discarded the response: the client reads too slowly"],
 } as const;
 type KnownStatus = keyof typeof STATUSES;
 const SERVER_STOPPED = 0x24;

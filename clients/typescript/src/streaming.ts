@@ -57,11 +57,11 @@ export class StreamingCall<T> implements ResponseStream<T> {
   #exchange?: Exchange; // Set while items can be read.
   #turn: Promise<unknown>; // The start, or the last call of `next`. The next one waits, and shares its error.
 
-  constructor(call: Call, connector: Connector, args: unknown, requests: unknown) {
+  /** `message` has the encoded `args`, if the caller has encoded them already. */
+  constructor(call: Call, connector: Connector, args: unknown, requests: unknown, message?: Uint8Array) {
     this.#call = call;
     this.#connector = connector;
-    this.started = this.#start(args, requests).catch(this.#fail);
-    handled(this.started); // The caller may only iterate.
+    this.started = handled(this.#start(args, requests, message).catch(this.#fail)); // The caller may only iterate.
     this.#turn = this.started;
   }
 
@@ -85,10 +85,10 @@ export class StreamingCall<T> implements ResponseStream<T> {
     return DONE;
   }
 
-  async #start(args: unknown, requests: unknown): Promise<unknown> {
+  async #start(args: unknown, requests: unknown, message?: Uint8Array): Promise<unknown> {
     const { definition } = this.#call.method;
     if (definition.requests) this.#requests = new Requests(definition.requests, requests);
-    const message = encode(definition.args, args, "no");
+    message ??= encode(definition.args, args, "no");
     if (definition.resume) this.#args = decode(definition.args, message); // The caller may change its own object.
     const value = await this.#open(args, message);
     if (!definition.streamsResponses) this.#end();
