@@ -62,6 +62,17 @@ pub(super) async fn call<'a>(
         while attempts.has_attempts_left()
             && let Some((second, room)) = channel.pick(attempts).or_else(|| Some((replacement.take()?, None)))
         {
+            // The only further attempt must not go to a worker that was lost together with the first one.
+            if is_overdue {
+                let answers = match unless_ready(second.connection.answers(call.deadline()), &mut sent).await {
+                    Ok(answers) => answers,
+                    Err(answer) => return (None, attempt.finish(answer, IDEMPOTENT)),
+                };
+                if !answers {
+                    break;
+                }
+                attempts.refresh_clock();
+            }
             // Leaving an overdue worker adds no load to the others, and so needs no permit.
             let permit = match hedge {
                 _ if is_overdue => None,

@@ -46,7 +46,10 @@ impl ClusterChannel {
                 Box::pin(self.wait_for_worker(&mut attempts, Need::streaming(call), bytes)).await?;
                 continue;
             };
-            if picked.connection.health().is_silent() {
+            // The only attempt beside a silent worker must not go to one that was lost together with it.
+            let is_lost =
+                call.silent_attempts() > 0 && !Box::pin(picked.connection.answers(call.start_deadline())).await;
+            if is_lost || picked.connection.health().is_silent() {
                 // A stream that leaves this worker learns of its silence before the snapshot does.
                 attempts.skip(&picked, silent_error());
                 yield_now().await;

@@ -166,6 +166,21 @@ impl Connection {
         &self.shared.health
     }
 
+    /// Probes the peer. Returns `false` if it turns out to be silent before `deadline`.
+    pub async fn answers(&self, deadline: Instant) -> bool {
+        let health = self.health();
+        let heard = health.path.heard();
+        // The ping leaves at once. The probe repeats it, and decides when the peer is silent.
+        self.shared.carrier.ping();
+        health.probe();
+        tokio::select! {
+            biased;
+            _ = timeout_at(deadline, health.path.heard_after(heard)) => true,
+            () = health.closed() => true,
+            () = health.silent() => false,
+        }
+    }
+
     /// Closes the connection. Calls in flight fail with `reason`.
     pub fn close(&self, reason: &RpcError) {
         self.shared.close(reason);

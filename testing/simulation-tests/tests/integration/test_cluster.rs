@@ -2,8 +2,11 @@
 
 use std::{cell::RefCell, panic, rc::Rc, time::Duration};
 
-use rpcnet::{Server, ServerConfig};
-use rpcnet_cluster::{ClusterConfig, ServerBuilderExt, TestCluster, TestClusterBuilder, TestResult};
+use rpcnet::{Server, ServerConfig, prelude::Stream};
+use rpcnet_cluster::{
+    ClusterConfig, ServerBuilderExt, TestCluster, TestClusterBuilder, TestResult,
+    balance::{Balancer, Candidates, PickRequest, Worker},
+};
 use tokio::time::{sleep, timeout};
 
 use crate::tokens::{MyTokens, TokensClient, TokensServer, workers};
@@ -34,6 +37,48 @@ fn gossip_notices_each_fault_and_its_end() {
         cluster.drain("worker-3").await;
         timeout(Duration::from_secs(1), members(&cluster, 3)).await?
     });
+}
+
+#[rpcnet::service]
+trait Repeatable {
+    #[rpc(idempotent, timeout = "3s")]
+    async fn one(&self) -> Result<(), String>;
+    #[rpc(idempotent, timeout = "3s")]
+    async fn many(&self) -> Result<impl Stream<Item = Result<(), String>>, String>;
+}
+
+impl Repeatable for () {
+    async fn one(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn many(&self) -> Result<impl Stream<Item = Result<(), String>>, String> {
+        Ok(rpcnet::stream::empty())
+    }
+}
+
+/// Picks the eligible worker with the lowest name.
+#[derive(Debug)]
+struct InOrder;
+
+impl Balancer for InOrder {
+    fn pick<'a>(&self, candidates: &'a Candidates, request: &PickRequest<'_>) -> Option<&'a Worker> {
+        candidates.eligible(request).next()
+    }
+}
+
+#[test]
+fn idempotent_call_passes_two_workers_that_were_lost_together() {
+    for is_stream in [false, true] {
+        let workers = TestCluster::builder().with_workers(3, |server| server.service(RepeatableServer::new(())));
+        workers.with_seed(1).run(async move |cluster| {
+            let client = RepeatableClient::new(cluster.channel("role=worker").with_strategy(InOrder));
+            // Unacknowledged packets of the handshake would reveal the second loss.
+            sleep(Duration::from_secs(1)).await;
+            cluster.partition(&["worker-1", "worker-2"]).await;
+            Ok(if is_stream { client.many().await.map(drop) } else { client.one().await }?)
+        });
+    }
 }
 
 #[test]
