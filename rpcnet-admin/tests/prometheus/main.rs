@@ -173,8 +173,27 @@ async fn metrics_in_prometheus_equal_the_counts_of_the_load_generator() -> Resul
     for side in ["server", "client"] {
         prometheus.expect(&format!("count(rpcnet_{side}_authority_expiry_seconds > time())"), &[], &only(1.0)).await?;
     }
+    check_queue(&prometheus, &cluster.client_config).await?;
     check_existence(&prometheus).await?;
     Ok(())
+}
+
+/// Makes five endless calls to a server with two slots, and then cancels them.
+async fn check_queue(prometheus: &Prometheus, config: &ClientConfig) -> Result<(), Box<dyn Error>> {
+    let endless = |_| std::future::pending::<Result<&'static str, rpcnet::RpcError>>();
+    let server = Server::builder(ServerConfig::development().build()?).register("endless", endless);
+    let server = server.slots(2, ["endless"]).start().await?;
+    let client = Client::connect(server.local_addr(), config.clone()).await?;
+    let mut calls = JoinSet::new();
+    for client in vec![client; 5] {
+        calls.spawn(async move { client.call("endless", "").await });
+    }
+    let only = |value: f64| Series::from([(String::new(), value)]);
+    for (metric, value) in [("slots", 2.0), ("used_slots", 2.0), ("queued_calls", 3.0)] {
+        prometheus.expect(&format!("sum(rpcnet_client_{metric})"), &[], &only(value)).await?;
+    }
+    calls.shutdown().await;
+    prometheus.expect(r#"sum(rpcnet_client_queue_duration_seconds_count{rpc_method=""})"#, &[], &only(3.0)).await
 }
 
 /// Makes calls that fail only at one worker, so that the client ejects this worker.
