@@ -50,6 +50,9 @@ impl Server {
         let mut process = Command::new(program)
             .args(["--ignored", "--exact", "slow_consumer::runs_the_server_for_other_tests", "--nocapture"])
             .env(IS_SERVER, "1")
+            // By default, glibc keeps freed memory for each thread. The same send buffer would then count once for
+            // every thread that has ever run the stream.
+            .env("MALLOC_ARENA_MAX", "1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
