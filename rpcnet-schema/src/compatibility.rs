@@ -470,7 +470,7 @@ impl<'a, 'f> Comparison<'a, 'f> {
     }
 }
 
-/// The fields of a struct or variant, or those of the struct or tuple that is its only field.
+/// The fields of a struct or variant, or of the struct or tuple that is its only field.
 enum Inlined<'a> {
     Unit,
     Tuple(Vec<&'a Type>),

@@ -7,7 +7,7 @@ use crate::{
 };
 
 impl<'a> Comparison<'a, '_> {
-    /// Compares the variants of a tagged enum by their names on the wire. `aliases` are those of the writer.
+    /// Compares the variants of a tagged enum by their names on the wire. `aliases` belong to the writer.
     pub(super) fn tagged_variants(
         &mut self,
         writer: &'a [Variant],

@@ -50,7 +50,7 @@ const VALUES_MAX: usize = 100_000;
 /// Remembers which sample value to use for each type.
 #[derive(Default)]
 pub(super) struct Samples {
-    /// The index of the value to use for each visitor. Those that are not in this map get the first value.
+    /// The index of the value to use for each visitor. Visitors that are not in this map get the first value.
     choices: RefCell<BTreeMap<&'static str, usize>>,
     /// A valid value for each enum that is encoded as an integer, and does not accept 1.
     integers: RefCell<BTreeMap<&'static str, i64>>,

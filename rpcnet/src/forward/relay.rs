@@ -176,7 +176,7 @@ impl Relay {
     fn copy_response_metadata(&self) {
         let Some(context) = Context::current() else { return };
         for (name, value) in self.response_metadata.get().iter() {
-            // An entry is left out if it does not fit beside those of the director's interceptors.
+            // An entry is left out if it does not fit beside the entries of the director's interceptors.
             let _ = context.insert_response_metadata(name, value.clone());
         }
     }

@@ -82,7 +82,7 @@ impl<'a> Module<'a> {
         let constant = self.scope.add_private(&format!("_{}_{name}", service.name));
         self.members.reserve(&constant);
         let values = self.attributes(&method.arguments);
-        // The parameters of a handler, and those of a client, which also takes native values.
+        // The parameters of a handler and of a client. A client also takes native values.
         let mut received = String::new();
         let mut parameters = Vec::new();
         let mut fields = Vec::new();

@@ -42,7 +42,7 @@ impl<'a> Module<'a> {
         self.spell_as(ty, self.input.style)
     }
 
-    /// Returns the annotation of the native values that can be sent as `ty`, if they are not those that are received.
+    /// Returns the annotation of the native values that can be sent as `ty`, if received values have another type.
     pub(super) fn native_annotation(&self, ty: &Type) -> Result<Option<String>, String> {
         let native = self.spell_as(ty, Style::Native)?.annotation;
         Ok(self.or_arrays((native != self.spell(ty)?.annotation).then_some(native), ty))

@@ -19,7 +19,7 @@ struct Parts {
 
 /// The code of a service.
 pub(super) struct Code {
-    /// The identifier from which those of the declarations are derived.
+    /// The stem of the declarations' identifiers.
     pub(super) name: String,
     pub(super) declarations: String,
     /// The body of the interface with the client's methods.

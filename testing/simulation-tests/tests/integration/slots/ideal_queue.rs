@@ -1,4 +1,4 @@
-//! Compares the times of calls with those of one ideal queue, which has no network. `--nocapture` prints the ratios.
+//! Compares the times of calls with one ideal queue, which has no network. `--nocapture` prints the ratios.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 
