@@ -1,0 +1,1 @@
+//! Serves rpcnet services to gRPC, gRPC-Web and Connect clients.
