@@ -1,1 +1,32 @@
-//! Protobuf for rpcnet services.
+//! Protobuf for rpcnet services. Applications use it through `rpcnet-grpc` and `rpcnet gen proto`.
+//!
+//! [`generate()`] writes a `.proto` file for described services. [`bind()`] matches a generated or hand-written
+//! [`Proto`] with such services by name. Each resulting [`BoundMethod`] converts its messages between Protobuf and
+//! rpcnet's MessagePack. `docs/PROTOBUF.md` specifies the mapping.
+
+mod bind;
+mod decode;
+mod descriptors;
+mod encode;
+mod error;
+mod generate;
+mod json_form;
+mod json_text;
+mod limits;
+mod method;
+mod msgpack;
+mod names;
+mod plan;
+mod proto;
+mod resume;
+mod shape;
+mod time;
+mod typed_error;
+mod wire;
+
+pub use bind::bind;
+pub use error::{ProtoError, TranscodeError};
+pub use generate::generate;
+pub use method::{BoundMethod, Format};
+pub use proto::Proto;
+pub use typed_error::TypedError;

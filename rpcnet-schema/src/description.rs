@@ -175,7 +175,7 @@ pub enum Primitive {
 
 impl Primitive {
     /// Returns whether an integer type is signed, and its number of bits. `None` for other types.
-    pub(crate) fn integer(self) -> Option<(bool, u32)> {
+    pub fn integer(self) -> Option<(bool, u32)> {
         Some(match self {
             Self::I8 => (true, 8),
             Self::I16 => (true, 16),

@@ -100,7 +100,8 @@ impl Type {
         Self::Opaque { name: ANY_VALUE.to_owned(), reason: "it accepts any value".to_owned() }
     }
 
-    pub(crate) fn is_any_value(&self) -> bool {
+    /// Returns whether this is `serde_json::Value`, which accepts all values.
+    pub fn is_any_value(&self) -> bool {
         matches!(self, Self::Opaque { name, .. } if name == ANY_VALUE)
     }
 }

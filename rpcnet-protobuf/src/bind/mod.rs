@@ -1,0 +1,186 @@
+//! Matches the declarations of a `.proto` file with described services, and makes the plan for their messages.
+//!
+//! A mismatch is recorded, and binding continues with a placeholder, so that one error lists all of them.
+
+mod enums;
+mod fields;
+mod messages;
+mod methods;
+mod structs;
+mod well_known;
+
+use std::{collections::HashMap, sync::Arc};
+
+use prost_reflect::{DescriptorPool, ServiceDescriptor};
+use rpcnet_schema::ServiceDescription;
+
+use crate::{
+    BoundMethod, Proto, ProtoError, names,
+    plan::{Message, MessageId},
+    shape::Types,
+};
+
+/// Finds the partner of each method of `proto` in `services`.
+///
+/// Names match regardless of case and underscores, and a trait `Shop` also matches a service `ShopService`. Services
+/// and methods that only Rust has are not served.
+///
+/// # Errors
+///
+/// Lists all mismatches with their remedies, and the [exclusions](Proto::exclude) that name nothing.
+pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundMethod>, ProtoError> {
+    let mut findings = Findings::default();
+    let mut bound = Vec::new();
+    for descriptor in proto.pool.services().filter(|service| !proto.exclusions.contains(service.full_name())) {
+        match partner(&descriptor, services) {
+            Some(service) => bound.extend(bind_service(proto, &descriptor, service, &mut findings)),
+            None if needs_partner(proto, &descriptor) => {
+                let name = descriptor.full_name();
+                let known = list(services.iter().map(|service| &*service.name));
+                findings.problems.push(format!(
+                    "the service `{name}` has no trait (there are: {known}): serve a trait with its name, {}",
+                    or_exclude(name)
+                ));
+            }
+            None => {}
+        }
+    }
+    for name in &proto.exclusions {
+        if !findings.rust_exclusions.contains(name) && !is_declared(&proto.pool, name) {
+            findings.problems.push(format!(
+                "the exclusion `{name}` names no service, method, field or enum value: give the full name, such as \
+                 `package.Message.field`, or remove it"
+            ));
+        }
+    }
+    if proto.pool.services().len() == 0 {
+        findings.problems.push("it declares no service: pass the file that does".to_owned());
+    }
+    ProtoError::check("the .proto file does not match the services", &findings.problems)?;
+    Ok(bound)
+}
+
+fn partner<'a>(descriptor: &ServiceDescriptor, services: &'a [ServiceDescription]) -> Option<&'a ServiceDescription> {
+    let own: Vec<_> = services.iter().filter(|service| !service.name.starts_with("rpcnet.")).collect();
+    let spellings =
+        [descriptor.full_name(), descriptor.name()].map(|it| [it, it.strip_suffix("Service").unwrap_or(it)]);
+    let spellings = spellings.as_flattened();
+    let by_whole_name = |name: &&str| names::find(&own, |service| &service.name, name);
+    let by_last_part = |name: &&str| names::find(&own, |it| it.name.rsplit('.').next().unwrap_or_default(), name);
+    spellings.iter().find_map(by_whole_name).or_else(|| spellings.iter().find_map(by_last_part))
+}
+
+/// Returns `false` for imported services, and for those that each gateway has.
+fn needs_partner(proto: &Proto, service: &ServiceDescriptor) -> bool {
+    let is_standard = ["grpc.health.", "grpc.reflection."].iter().any(|start| service.full_name().starts_with(start));
+    !is_standard && !proto.imports.contains(service.parent_file().name())
+}
+
+fn bind_service(
+    proto: &Proto,
+    descriptor: &ServiceDescriptor,
+    service: &ServiceDescription,
+    findings: &mut Findings,
+) -> Vec<BoundMethod> {
+    let types = &Types::new(service);
+    let mut binder = Binder {
+        proto,
+        types,
+        findings,
+        plan: Vec::new(),
+        known: HashMap::new(),
+        direction: Direction::Request,
+        depth: 0,
+    };
+    let served = descriptor.methods().filter(|method| !proto.exclusions.contains(method.full_name()));
+    let methods: Vec<_> = served.filter_map(|method| binder.method(&method)).collect();
+    let plan = Arc::from(binder.plan);
+    methods.into_iter().map(|method| BoundMethod { plan: Arc::clone(&plan), method: Arc::new(method) }).collect()
+}
+
+fn is_declared(pool: &DescriptorPool, name: &str) -> bool {
+    let (parent, part) = name.rsplit_once('.').unwrap_or_default();
+    pool.get_service_by_name(name).is_some()
+        || pool.get_extension_by_name(name).is_some()
+        || pool.get_service_by_name(parent).is_some_and(|service| service.methods().any(|it| it.name() == part))
+        || pool.get_message_by_name(parent).is_some_and(|message| message.get_field_by_name(part).is_some())
+        || pool.get_enum_by_name(parent).is_some_and(|enumeration| enumeration.get_value_by_name(part).is_some())
+}
+
+fn or_exclude(name: &str) -> String {
+    format!("or call `.exclude({name:?})`")
+}
+
+fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let quoted: Vec<_> = names.map(|name| format!("`{name}`")).collect();
+    if quoted.is_empty() { "none".to_owned() } else { quoted.join(", ") }
+}
+
+#[derive(Default)]
+struct Findings {
+    problems: Vec<String>,
+    /// The exclusions that name a field or a variant of Rust.
+    rust_exclusions: Vec<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Direction {
+    Request,
+    Response,
+}
+
+/// Binds the methods of one service.
+struct Binder<'a> {
+    proto: &'a Proto,
+    types: &'a Types,
+    findings: &'a mut Findings,
+    plan: Vec<Message>,
+    /// The messages of the plan, by their full name and their Rust type.
+    known: HashMap<(String, String, Direction), MessageId>,
+    direction: Direction,
+    /// The number of messages that are being bound.
+    depth: usize,
+}
+
+/// The two ways in which a message can stand for a value.
+#[derive(Clone, Copy)]
+enum Reading {
+    /// A field of the message has the value.
+    Wrapped,
+    /// The fields of the message are those of the value.
+    Whole,
+}
+
+impl Binder<'_> {
+    fn report(&mut self, problem: String) {
+        self.findings.problems.push(problem);
+    }
+
+    /// Returns whether the user has excluded a field or a variant of Rust from the declaration `parent`.
+    fn excludes_rust_part(&mut self, parent: &str, part: &str) -> bool {
+        let names_part = |exclusion: &&String| {
+            let name = exclusion.strip_prefix(parent).and_then(|rest| rest.strip_prefix('.'));
+            name.is_some_and(|name| !name.contains('.') && names::key(name) == names::key(part))
+        };
+        let exclusion = self.proto.exclusions.iter().find(names_part);
+        self.findings.rust_exclusions.extend(exclusion.cloned());
+        exclusion.is_some()
+    }
+
+    /// Uses the first reading that matches. If neither does, reports the mismatches of the `likely` one.
+    fn either<T>(&mut self, likely: Reading, bind: impl Fn(&mut Self, Reading) -> T) -> T {
+        let messages = self.plan.len();
+        let (problems, exclusions) = (self.findings.problems.len(), self.findings.rust_exclusions.len());
+        for reading in [Reading::Wrapped, Reading::Whole] {
+            let bound = bind(self, reading);
+            if self.findings.problems.len() == problems {
+                return bound;
+            }
+            self.plan.truncate(messages);
+            self.known.retain(|_, id| *id < messages);
+            self.findings.problems.truncate(problems);
+            self.findings.rust_exclusions.truncate(exclusions);
+        }
+        bind(self, likely)
+    }
+}

@@ -1,0 +1,160 @@
+//! Converts MessagePack to Protobuf, in one pass.
+//!
+//! Each function gets the first token of its value, and reads the rest. So a caller can look at the token, or replace
+//! it: the data beside a tag is a map with one entry less.
+
+mod enums;
+mod flattened;
+mod structs;
+mod values;
+
+use prost::encoding::WireType;
+
+use crate::{
+    error::{TranscodeError, Transcoded, invalid},
+    limits::{Depth, Effort},
+    msgpack::{Container, Reader, Token},
+    plan::{Field, Label, Message, MessageId, Node},
+    wire::{self, PendingLength},
+};
+
+/// Permits dozens of untagged variants for the smallest values.
+const EFFORT_PER_BYTE: usize = 64;
+/// The effort of copying a byte, which also takes memory.
+const COPY_EFFORT: usize = 4;
+
+pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transcoded<Vec<u8>> {
+    /// Room for the key and the length of a value that is not a struct.
+    const WRAPPER_BYTES: usize = 16;
+    let mut encoder = Encoder {
+        plan,
+        out: Vec::with_capacity(value.len() + WRAPPER_BYTES),
+        seen: Vec::new(),
+        depth: Depth::default(),
+        effort: Effort::new(value, EFFORT_PER_BYTE),
+        unknown: UnknownKeys::Log,
+    };
+    let mut reader = Reader(value);
+    encoder.message(root, reader.token()?, &mut reader)?;
+    if !reader.0.is_empty() {
+        return Err(invalid("the value is followed by more bytes"));
+    }
+    Ok(encoder.out)
+}
+
+struct Encoder<'p> {
+    plan: &'p [Message],
+    out: Vec<u8>,
+    /// A stack that says which members have occurred, for the structs whose entries are not in order.
+    seen: Vec<bool>,
+    depth: Depth,
+    effort: Effort,
+    unknown: UnknownKeys,
+}
+
+/// The treatment of entries that the plan lacks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum UnknownKeys {
+    /// A newer worker may have added them, which must not fail calls during an upgrade.
+    Log,
+    /// Another untagged variant may have them.
+    Refuse,
+}
+
+impl<'p> Encoder<'p> {
+    fn message(&mut self, id: MessageId, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
+        let outer = self.depth;
+        self.depth = outer.deeper()?;
+        let written = self.node(&self.plan[id].body, token, reader);
+        self.depth = outer;
+        written
+    }
+
+    fn node(&mut self, node: &'p Node, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
+        match (node, token) {
+            (Node::Single(field), _) => self.single(field, token, reader),
+            (Node::Optional(_), Token::Nil) | (Node::Unit, Token::Nil | Token::Map(0)) => Ok(()),
+            (Node::Optional(inner), Token::SomeNil) => self.node(inner, Token::Nil, reader),
+            (Node::Optional(inner), _) => self.node(inner, token, reader),
+            (Node::Struct(plan), Token::Map(count)) => self.structure(plan, count, reader),
+            (Node::Repeated(field, container, length), _) => self.repeated(field, *container, *length, token, reader),
+            (Node::Entry(fields), _) => {
+                let [key, value] = &**fields;
+                self.single(key, token, reader)?;
+                self.single(value, reader.token()?, reader)
+            }
+            (Node::Tuple(parts), Token::Array(count)) if count == parts.len() => {
+                parts.iter().try_for_each(|part| self.node(part, reader.token()?, reader))
+            }
+            (Node::Oneof(plan), _) => self.oneof(plan, token, reader),
+            (Node::Time(time), _) => time.encode(token, reader, &mut self.out),
+            (Node::Constant(text), _) if token.text() == Some(text.text()) => Ok(()),
+            _ => Err(wrong_type()),
+        }
+    }
+
+    #[inline]
+    fn single(&mut self, field: &Field, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
+        let record = self.out.len();
+        wire::write_key(&mut self.out, field.number, field.wire_type);
+        let payload = self.out.len();
+        self.value(field, token, reader).map_err(|error| error.within(&field.name))?;
+        if field.label == Label::Implicit && self.out[payload..].iter().all(|byte| *byte == 0) {
+            self.out.truncate(record);
+        }
+        Ok(())
+    }
+
+    fn repeated(
+        &mut self,
+        field: &Field,
+        container: Container,
+        length: Option<usize>,
+        token: Token<'_>,
+        reader: &mut Reader<'_>,
+    ) -> Transcoded {
+        let count = match (container, token) {
+            (Container::Array, Token::Array(count)) | (Container::Map, Token::Map(count)) => Some(count),
+            // rpcnet writes every sequence of `u8` as binary data, also a set.
+            (Container::Array, Token::Bin(bytes)) => Some(bytes.len()),
+            _ => None,
+        };
+        let count = count.filter(|count| length.is_none_or(|length| length == *count));
+        let count = count.ok_or_else(|| wrong_type().within(&field.name))?;
+        let mut packed = None;
+        if field.label == Label::Packed && count > 0 {
+            wire::write_key(&mut self.out, field.number, WireType::LengthDelimited);
+            packed = Some(PendingLength::start(&mut self.out));
+        }
+        for index in 0..count {
+            let element = match token {
+                Token::Bin(bytes) => Token::Unsigned(bytes[index].into()),
+                _ => reader.token()?,
+            };
+            if packed.is_none() {
+                wire::write_key(&mut self.out, field.number, field.wire_type);
+            }
+            self.value(field, element, reader).map_err(|error| error.within(&field.name))?;
+        }
+        if let Some(length) = packed {
+            length.finish(&mut self.out);
+        }
+        Ok(())
+    }
+
+    fn copy(&mut self, bytes: &[u8], to: &mut Vec<u8>) -> Transcoded {
+        self.effort.spend(bytes.len().saturating_mul(COPY_EFFORT))?;
+        to.extend_from_slice(bytes);
+        Ok(())
+    }
+}
+
+#[cold]
+fn wrong_type() -> TranscodeError {
+    invalid("the value does not have the type that its service describes")
+}
+
+#[cold]
+fn unknown_variant() -> TranscodeError {
+    invalid("the .proto file lacks this variant of the enum: update the file")
+}

@@ -1,0 +1,223 @@
+//! Reads and writes the records of Protobuf's wire format.
+
+use prost::encoding::{WireType, encode_varint, encoded_len_varint};
+
+use crate::{
+    error::{TranscodeError, Transcoded, invalid},
+    limits::Depth,
+};
+
+/// The bit of a varint's byte that announces another byte.
+const CONTINUES: u8 = 0x80;
+const VARINT_BYTES_MAX: usize = 10;
+const WIRE_TYPE_BITS: u32 = 3;
+
+/// The value of a record: a number, or bytes with their length as the number. The default is the zero of all types.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Payload<'a> {
+    pub(crate) number: u64,
+    pub(crate) bytes: &'a [u8],
+}
+
+impl<'a> Payload<'a> {
+    pub(crate) fn of(bytes: &'a [u8]) -> Self {
+        Self { number: bytes.len() as u64, bytes }
+    }
+}
+
+/// One occurrence of a field.
+pub(crate) struct Record<'a> {
+    pub(crate) field: u32,
+    pub(crate) wire_type: WireType,
+    pub(crate) payload: Payload<'a>,
+}
+
+/// The unread part of a message.
+pub(crate) struct Records<'a>(pub(crate) &'a [u8]);
+
+impl<'a> Records<'a> {
+    #[inline(always)]
+    pub(crate) fn read(&mut self) -> Transcoded<Option<Record<'a>>> {
+        if self.0.is_empty() {
+            return Ok(None);
+        }
+        let (field, wire_type) = self.key()?;
+        let payload = match wire_type {
+            WireType::StartGroup => self.group(field, Depth::default())?,
+            _ => self.payload(wire_type)?,
+        };
+        Ok(Some(Record { field, wire_type, payload }))
+    }
+
+    #[inline(always)]
+    fn key(&mut self) -> Transcoded<(u32, WireType)> {
+        let key = u32::try_from(self.varint()?).map_err(|_| malformed())?;
+        let wire_type = WireType::try_from(u64::from(key % (1 << WIRE_TYPE_BITS))).map_err(|_| malformed())?;
+        match key >> WIRE_TYPE_BITS {
+            0 => Err(malformed()),
+            field => Ok((field, wire_type)),
+        }
+    }
+
+    #[inline(always)]
+    pub(crate) fn payload(&mut self, wire_type: WireType) -> Transcoded<Payload<'a>> {
+        let number = match wire_type {
+            WireType::Varint => self.varint()?,
+            WireType::SixtyFourBit => u64::from_le_bytes(self.array()?),
+            WireType::ThirtyTwoBit => u32::from_le_bytes(self.array()?).into(),
+            WireType::LengthDelimited => {
+                let length = usize::try_from(self.varint()?).map_err(|_| malformed())?;
+                return self.0.split_off(..length).map(Payload::of).ok_or_else(malformed);
+            }
+            WireType::StartGroup | WireType::EndGroup => return Err(malformed()),
+        };
+        Ok(Payload { number, bytes: &[] })
+    }
+
+    /// Reads a group of proto2, whose start has been read.
+    #[cold]
+    fn group(&mut self, field: u32, depth: Depth) -> Transcoded<Payload<'a>> {
+        let start = self.0;
+        loop {
+            let length = start.len() - self.0.len();
+            match self.key()? {
+                (ended, WireType::EndGroup) if ended == field => return Ok(Payload::of(&start[..length])),
+                (inner, WireType::StartGroup) => self.group(inner, depth.deeper()?)?,
+                (_, wire_type) => self.payload(wire_type)?,
+            };
+        }
+    }
+
+    #[inline(always)]
+    fn varint(&mut self) -> Transcoded<u64> {
+        if let [byte @ ..CONTINUES, rest @ ..] = self.0 {
+            self.0 = rest;
+            return Ok((*byte).into());
+        }
+        prost::encoding::decode_varint(&mut self.0).map_err(|_| malformed())
+    }
+
+    #[inline]
+    fn array<const N: usize>(&mut self) -> Transcoded<[u8; N]> {
+        let (bytes, rest) = self.0.split_first_chunk().ok_or_else(malformed)?;
+        self.0 = rest;
+        Ok(*bytes)
+    }
+}
+
+#[cold]
+fn malformed() -> TranscodeError {
+    invalid("the message is truncated, or is not Protobuf")
+}
+
+#[inline]
+pub(crate) fn write_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= CONTINUES.into() {
+        out.push(number as u8 | CONTINUES);
+        number >>= CONTINUES.trailing_zeros();
+    }
+    out.push(number as u8);
+}
+
+#[inline]
+pub(crate) fn write_key(out: &mut Vec<u8>, field: u32, wire_type: WireType) {
+    write_varint(out, u64::from((field << WIRE_TYPE_BITS) | wire_type as u32));
+}
+
+#[inline]
+pub(crate) fn write_number(out: &mut Vec<u8>, wire_type: WireType, number: u64) {
+    match wire_type {
+        WireType::ThirtyTwoBit => out.extend_from_slice(&(number as u32).to_le_bytes()),
+        WireType::SixtyFourBit => out.extend_from_slice(&number.to_le_bytes()),
+        _ => write_varint(out, number),
+    }
+}
+
+#[inline]
+pub(crate) fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    write_varint(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+/// The position of a length that is known only after its bytes have been written.
+pub(crate) struct PendingLength(usize);
+
+impl PendingLength {
+    #[inline]
+    pub(crate) fn start(out: &mut Vec<u8>) -> Self {
+        out.push(0);
+        Self(out.len() - 1)
+    }
+
+    #[inline]
+    pub(crate) fn finish(self, out: &mut Vec<u8>) {
+        let length = (out.len() - self.0 - 1) as u64;
+        if length < CONTINUES.into() {
+            out[self.0] = length as u8;
+            return;
+        }
+        let mut varint = [0; VARINT_BYTES_MAX];
+        encode_varint(length, &mut &mut varint[..]);
+        out.splice(self.0..=self.0, varint[..encoded_len_varint(length)].iter().copied());
+    }
+}
+
+/// The integer types of Protobuf.
+#[derive(Clone, Copy)]
+pub(crate) enum IntegerType {
+    Int32,
+    Int64,
+    Uint32,
+    Uint64,
+    Sint32,
+    Sint64,
+}
+
+impl IntegerType {
+    /// Returns the type of a field. The types of fixed size differ from these only in their wire type.
+    pub(crate) fn of(kind: &prost_reflect::Kind) -> Option<Self> {
+        use prost_reflect::Kind;
+        Some(match kind {
+            Kind::Int32 | Kind::Sfixed32 | Kind::Enum(_) => Self::Int32,
+            Kind::Int64 | Kind::Sfixed64 => Self::Int64,
+            Kind::Uint32 | Kind::Fixed32 => Self::Uint32,
+            Kind::Uint64 | Kind::Fixed64 => Self::Uint64,
+            Kind::Sint32 => Self::Sint32,
+            Kind::Sint64 => Self::Sint64,
+            _ => return None,
+        })
+    }
+
+    /// Returns the value of a record. The types with 32 bits ignore the upper ones, as in all Protobuf libraries.
+    #[inline]
+    pub(crate) fn decode(self, number: u64) -> i128 {
+        let from_zigzag = |number: u64| (number >> 1) as i64 ^ -((number & 1) as i64);
+        match self {
+            Self::Int32 => (number as i32).into(),
+            Self::Int64 => (number as i64).into(),
+            Self::Uint32 => (number as u32).into(),
+            Self::Uint64 => number.into(),
+            Self::Sint32 => from_zigzag((number as u32).into()).into(),
+            Self::Sint64 => from_zigzag(number).into(),
+        }
+    }
+
+    /// Returns the number in the record of a value, which must be in the type's range.
+    #[inline]
+    pub(crate) fn encode(self, value: i128) -> u64 {
+        match self {
+            Self::Sint32 | Self::Sint64 => ((value << 1) ^ (value >> (i128::BITS - 1))) as u64,
+            _ => value as u64,
+        }
+    }
+
+    /// Returns the smallest and the largest value.
+    pub(crate) fn range(self) -> (i128, i128) {
+        match self {
+            Self::Int32 | Self::Sint32 => (i32::MIN.into(), i32::MAX.into()),
+            Self::Int64 | Self::Sint64 => (i64::MIN.into(), i64::MAX.into()),
+            Self::Uint32 => (0, u32::MAX.into()),
+            Self::Uint64 => (0, u64::MAX.into()),
+        }
+    }
+}

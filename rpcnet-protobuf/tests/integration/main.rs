@@ -1,0 +1,4 @@
+//! Binds, transcodes and generates through the public interface.
+
+mod common;
+mod random;
