@@ -1,7 +1,5 @@
 //! Refuses the requests of foreign web pages, and sets the CORS headers for allowed ones.
 
-use std::net::IpAddr;
-
 use hyper::{
     HeaderMap, StatusCode,
     header::{
@@ -18,11 +16,9 @@ use crate::{position::LAST_EVENT_ID, problem::Problem, state::Settings};
 /// Refuses the requests of web pages, unless their origin is allowed.
 pub(crate) fn check_caller(settings: &Settings, request: &Parts) -> Result<(), Problem> {
     let denied = |message| Err(Problem::new(StatusCode::FORBIDDEN, ErrorKind::PermissionDenied, message));
-    // Prevents DNS rebinding, where the domain of a web page resolves to the gateway's address.
-    let checks_host = settings.is_local || !settings.hosts.is_empty();
     // HTTP/2 has the host in the URI.
     let host = request.uri.host().or_else(|| Some(request.headers.get(HOST)?.to_str().unwrap_or_default()));
-    if checks_host && !host.is_none_or(|host| is_known(settings, host)) {
+    if !host.is_none_or(|host| settings.browsers.allows_host(host, settings.is_local)) {
         return denied("the gateway does not know this host name: see `GatewayBuilder::with_allowed_host`");
     }
     if !request.headers.get(ORIGIN).is_none_or(|origin| is_allowed(settings, origin)) {
@@ -52,24 +48,6 @@ pub(crate) fn permit(settings: &Settings, request: &HeaderMap, response: &mut He
     response.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600"));
 }
 
-/// Returns an origin as browsers send it: in lower case, and without a final slash or the default port.
-pub(crate) fn normalize_origin(origin: &str) -> String {
-    let origin = origin.trim_end_matches('/').to_ascii_lowercase();
-    let default_port = if origin.starts_with("https:") { ":443" } else { ":80" };
-    origin.strip_suffix(default_port).unwrap_or(&origin).to_owned()
-}
-
 fn is_allowed(settings: &Settings, origin: &HeaderValue) -> bool {
-    settings.origins.iter().any(|allowed| allowed.as_bytes().eq_ignore_ascii_case(origin.as_bytes()))
-}
-
-/// Returns whether a `Host` header names this machine or one of the configured hosts.
-fn is_known(settings: &Settings, host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => rest.split(']').next().unwrap_or_default(),
-        None => host.split(':').next().unwrap_or_default(),
-    };
-    let mut known = settings.hosts.iter().map(String::as_str).chain(["localhost"]);
-    known.any(|known| name.eq_ignore_ascii_case(known))
-        || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    settings.browsers.allows_origin(origin.as_bytes())
 }

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
-use hyper::{HeaderMap, Response, StatusCode};
+use hyper::{Response, StatusCode, http::request::Parts};
+use rpcnet::__channel::gateway::Phase;
 use rpcnet::{
-    Channel, ErrorKind, Executed, JsonClient, JsonStream,
+    Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},
 };
 
 use crate::{
     binary,
     body::{self, Text},
-    drain::Phase,
     events, headers,
     position::Position,
     problem::Problem,
@@ -92,7 +92,7 @@ async fn forward<C: Channel>(
     if has_binary {
         binary::check(service, method, &arguments)?;
     }
-    let mut client = client(state, &exchange.head.headers)?.with_idempotent(method.idempotent);
+    let mut client = client(state, &exchange.head)?.with_idempotent(method.idempotent);
     if let Some(argument) = &method.resume {
         client = client.with_resume(argument, method.cursor.as_deref());
     }
@@ -141,7 +141,9 @@ async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<
     Ok(json(hyper::body::Bytes::from_owner(array)))
 }
 
-/// Returns a client that sends the forwarded headers of a request as metadata.
-pub(crate) fn client<C: Channel>(state: &State<C>, headers: &HeaderMap) -> Result<JsonClient<C>, Problem> {
-    Ok(state.client.with_metadata(headers::metadata(&state.settings.headers, headers)?))
+/// Returns a client for the caller of a request, which sends the forwarded headers as metadata.
+pub(crate) fn client<C: Channel>(state: &State<C>, head: &Parts) -> Result<JsonClient<C>, Problem> {
+    let metadata = headers::metadata(&state.settings.headers, &head.headers)?;
+    let channel = state.channel.for_caller(head.extensions.get().unwrap_or(&RemoteCaller::default()));
+    Ok(JsonClient::new(channel).with_raw_errors().with_metadata(metadata))
 }

@@ -8,39 +8,14 @@ use std::{
 
 use hyper::body::Bytes;
 use parking_lot::Mutex;
+use rpcnet::__channel::gateway::Source;
 use rpcnet::{
-    CallError, Channel, ErrorKind, Metadata, RpcError,
-    reflection::{MethodDescription, ReflectionClient, ReflectionError, ServiceDescription},
+    Channel, ErrorKind, RpcError,
+    reflection::{MethodDescription, ServiceDescription},
 };
 use tokio::time::{Instant, sleep_until};
 
 use crate::{binary, openapi, state::Settings};
-
-/// Reads descriptions from the server.
-pub(crate) struct Source<C> {
-    reflection: ReflectionClient<C>,
-    /// The services to describe. If empty, all except built-in ones, such as `rpcnet.Reflection`.
-    names: Vec<String>,
-}
-
-impl<C: Channel> Source<C> {
-    pub(crate) fn new(channel: C, metadata: Metadata, names: Vec<String>) -> Self {
-        Self { reflection: ReflectionClient::new(channel).with_metadata(metadata), names }
-    }
-
-    pub(crate) async fn describe(&self) -> Result<Vec<ServiceDescription>, CallError<ReflectionError>> {
-        let mut names = self.names.clone();
-        if names.is_empty() {
-            names = self.reflection.services().await?;
-            names.retain(|name| !name.starts_with("rpcnet."));
-        }
-        let mut services = Vec::new();
-        for name in names {
-            services.push(self.reflection.describe(name).await?);
-        }
-        Ok(services)
-    }
-}
 
 /// The services of the server at one time.
 pub(crate) struct Snapshot {

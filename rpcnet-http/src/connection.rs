@@ -15,8 +15,9 @@ use futures::FutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
+use rpcnet::__channel::gateway::{InFlight, Phase, UNREAD_MIN};
 use rpcnet::__channel::{limit_unacknowledged, limit_unsent};
-use rpcnet::Channel;
+use rpcnet::{Channel, RemoteCaller};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
@@ -26,12 +27,10 @@ use tokio::{
 
 use crate::{
     body,
-    drain::{InFlight, Phase},
     idle::IdleTimeout,
     linger,
     meters::{self, Gauge},
     routes,
-    stalled::UNREAD_MIN,
     state::State,
 };
 
@@ -64,8 +63,8 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
         };
         while connections.try_join_next().is_some() {}
         oldest_first.retain(|(connection, _)| !connection.is_finished());
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
+        let (stream, addr) = match accepted {
+            Ok(accepted) => accepted,
             Err(error) if is_connection_error(&error) => continue,
             Err(error) => {
                 tracing::warn!(%error, "the HTTP gateway cannot accept a connection");
@@ -81,7 +80,8 @@ pub(crate) async fn accept<C: Channel>(listener: TcpListener, state: Arc<State<C
         }
         set_socket_options(&stream, state.settings.idle_timeout);
         let busy = Busy::default();
-        oldest_first.push((connections.spawn(serve(stream, Arc::clone(&state), busy.clone())), busy));
+        let connection = serve(stream, RemoteCaller::new(addr), Arc::clone(&state), busy.clone());
+        oldest_first.push((connections.spawn(connection), busy));
     }
     drop(listener);
     while connections.join_next().await.is_some() {}
@@ -123,12 +123,14 @@ fn longest_unread(connections: &[(AbortHandle, Busy)]) -> Option<usize> {
 /// Serves the requests on one connection.
 pub(crate) async fn serve<C: Channel>(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    caller: RemoteCaller,
     state: Arc<State<C>>,
     busy: Busy,
 ) {
     let (idle_timeout, mut in_flight) = (state.settings.idle_timeout, state.drain.begin());
     let _counted = meters::count(Gauge::Connections);
-    let service = service_fn(|request: Request<Incoming>| {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(caller.clone());
         routes::respond(Arc::clone(&state), request.map(body::boxed), busy.clone()).map(Ok::<_, Infallible>)
     });
     let mut http = http1::Builder::new();

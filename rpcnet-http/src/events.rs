@@ -9,13 +9,13 @@ use hyper::{
     body::{Bytes, Frame},
     header::{CONTENT_TYPE, HeaderName, HeaderValue},
 };
+use rpcnet::__channel::gateway::Phase;
 use rpcnet::{Channel, ErrorKind, Executed, JsonStream};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 
 use crate::{
     body,
     call::Form,
-    drain::Phase,
     meters::{self, Gauge},
     position::{NO_POSITION, Position},
     problem::Problem,

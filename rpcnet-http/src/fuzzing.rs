@@ -11,6 +11,7 @@ use std::{
     },
 };
 
+use rpcnet::__channel::gateway::Source;
 use rpcnet::{Context, InProcess, Metadata, prelude::*, reflection::describe, stream};
 use serde_json::Value;
 use tokio::{
@@ -20,7 +21,7 @@ use tokio::{
 };
 
 use crate::{
-    catalog::{Catalog, Source},
+    catalog::Catalog,
     connection::{Busy, serve},
     state::{Settings, State},
 };
@@ -102,7 +103,8 @@ async fn exchange(data: &[u8]) -> (usize, Vec<u8>) {
         let _ = client.read_to_end(&mut received).await;
         received
     };
-    let ((), received) = tokio::join!(serve(server, state, Busy::default()), send_and_receive);
+    let ((), received) =
+        tokio::join!(serve(server, rpcnet::RemoteCaller::default(), state, Busy::default()), send_and_receive);
     (counter.0.load(Ordering::Relaxed), received)
 }
 

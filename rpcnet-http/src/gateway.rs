@@ -7,15 +7,14 @@ use std::{
     time::Duration,
 };
 
+use rpcnet::__channel::gateway::{Drain, Source};
 use rpcnet::{CallError, Channel, Metadata, RpcError, reflection::ReflectionError};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::{
     GatewayService,
-    catalog::{Catalog, Source},
-    connection,
-    drain::Drain,
-    meters,
+    catalog::Catalog,
+    connection, meters,
     state::{Settings, State},
 };
 
@@ -62,6 +61,9 @@ pub enum StartError {
 
 impl Gateway {
     /// Returns a builder for a gateway to the server that `channel` is connected to.
+    ///
+    /// With [`Server::channel`](rpcnet::Server::channel), the server sees the address of each HTTP client, and the
+    /// gateway shuts down with it.
     ///
     /// Interceptors of the channel apply to the calls of all HTTP clients, and do not see the names of the methods. So
     /// do not add a [`SendBearerToken`](rpcnet::interceptors::SendBearerToken): it would authenticate every HTTP
@@ -125,7 +127,7 @@ impl<C: Channel> GatewayBuilder<C> {
     /// Allows the web pages of an origin, such as `https://app.example`, to call methods (default: none). They may
     /// send cookies, which reach the server after `with_forwarded_header("cookie")`.
     pub fn with_allowed_origin(mut self, origin: impl Into<String>) -> Self {
-        self.settings.origins.push(crate::browsers::normalize_origin(&origin.into()));
+        self.settings.browsers.allow_origin(&origin.into());
         self
     }
 
@@ -133,7 +135,7 @@ impl<C: Channel> GatewayBuilder<C> {
     /// loopback, and otherwise all names). Behind a proxy that forwards the `Host` header, add the name that clients
     /// use for the proxy.
     pub fn with_allowed_host(mut self, name: impl Into<String>) -> Self {
-        self.settings.hosts.push(name.into());
+        self.settings.browsers.allow_host(name.into());
         self
     }
 

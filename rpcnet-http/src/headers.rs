@@ -1,105 +1,27 @@
 //! Converts the forwarded headers of a request to metadata.
 
 use hyper::{HeaderMap, StatusCode, header::HeaderValue};
-use rpcnet::{ErrorKind, Metadata, RpcError};
+use rpcnet::{
+    __channel::gateway::headers::{combined, is_telemetry, to_metadata},
+    ErrorKind, Metadata,
+};
 
 use crate::problem::Problem;
 
 /// Returns the headers with the given `names` as metadata. Telemetry that is ambiguous or too large is left out.
 pub(crate) fn metadata(names: &[String], headers: &HeaderMap) -> Result<Metadata, Problem> {
-    let mut metadata = Metadata::new();
-    let present = || names.iter().filter(|name| headers.contains_key(*name));
-    for name in present().filter(|name| !is_telemetry(name)) {
-        let Some(value) = combined(name, headers) else {
+    let mut present = Vec::new();
+    for name in names.iter().filter(|name| headers.contains_key(*name)) {
+        let value = combined(name, headers.get_all(name).iter().map(HeaderValue::as_bytes));
+        if value.is_none() && !is_telemetry(name) {
             let message = format!("the header `{name}` occurs more than once");
             return Err(Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Protocol, message));
-        };
-        let value = if name == "authorization" { with_usual_scheme(value) } else { value };
-        insert(&mut metadata, name, value)
-            .map_err(|error| Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Configuration, error.to_string()))?;
-    }
-    for name in present().filter(|name| is_telemetry(name)) {
-        // The state belongs to the parent, so W3C Trace Context discards both.
-        if name == "tracestate" && headers.contains_key("traceparent") && metadata.get("traceparent").is_none() {
-            continue;
         }
-        let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
-        let room = (Metadata::MAX_BYTES - RESERVED_BYTES).saturating_sub(used + name.len());
-        let value = combined(name, headers).map(|value| match value.len() > room && LISTS.contains(&name.as_str()) {
-            true => members_within(&value, room),
-            false => value,
-        });
-        if let Some(value) = value.filter(|value| (1..=room).contains(&value.len())) {
-            // This fails only if the metadata has too many entries.
-            let _ = insert(&mut metadata, name, value);
-        }
+        present.push((name.clone(), value.unwrap_or_default()));
     }
-    Ok(metadata)
+    to_metadata(present)
+        .map_err(|error| Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Configuration, error.to_string()))
 }
-
-fn insert(metadata: &mut Metadata, name: &str, value: Vec<u8>) -> Result<(), RpcError> {
-    if name.starts_with("trace") { metadata.insert_propagated(name, value) } else { metadata.insert(name, value) }
-}
-
-fn is_telemetry(name: &str) -> bool {
-    name.contains("trace") || name.starts_with("x-b3-") || ["b3", "baggage", "x-request-id"].contains(&name)
-}
-
-/// Returns the value of a header that may have several lines.
-///
-/// Returns `None` if they differ and the header is no list. One line may come from the client and another one from a
-/// proxy, so it is unclear which one to trust.
-fn combined(name: &str, headers: &HeaderMap) -> Option<Vec<u8>> {
-    let mut lines: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
-    let separator: &[u8] = match name {
-        "cookie" => b"; ",
-        _ if LISTS.contains(&name) => b",",
-        _ => return lines.iter().all(|line| *line == lines[0]).then(|| lines.first().map(|line| line.to_vec()))?,
-    };
-    lines.retain(|line| !line.is_empty());
-    Some(lines.join(separator))
-}
-
-/// Returns the members of a list that fit into `room` bytes, in their order.
-fn members_within(list: &[u8], room: usize) -> Vec<u8> {
-    let mut kept = Vec::new();
-    for member in list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).filter(|member| !member.is_empty()) {
-        if kept.len() + member.len() <= room {
-            kept.extend_from_slice(member);
-            kept.push(b',');
-        }
-    }
-    kept.pop();
-    kept
-}
-
-/// Writes the scheme `Bearer` as interceptors expect it. HTTP permits any case, and several spaces after it.
-fn with_usual_scheme(value: Vec<u8>) -> Vec<u8> {
-    const SCHEME: &[u8] = b"Bearer ";
-    match value.split_at_checked(SCHEME.len()) {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case(SCHEME) => [SCHEME, token.trim_ascii_start()].concat(),
-        _ => value,
-    }
-}
-
-/// The headers whose lines are parts of one list.
-const LISTS: &[&str] = &[
-    "accept",
-    "accept-encoding",
-    "accept-language",
-    "baggage",
-    "cache-control",
-    "forwarded",
-    "if-match",
-    "if-none-match",
-    "prefer",
-    "tracestate",
-    "via",
-    "x-forwarded-for",
-];
-
-/// The part of the metadata that telemetry leaves free, because interceptors fail if they cannot add their entries.
-const RESERVED_BYTES: usize = 2048;
 
 #[cfg(test)]
 mod tests {

@@ -109,7 +109,6 @@ mod browsers;
 mod call;
 mod catalog;
 mod connection;
-mod drain;
 mod events;
 mod gateway;
 mod headers;
@@ -123,7 +122,6 @@ mod position;
 mod problem;
 mod routes;
 mod service;
-mod stalled;
 mod state;
 
 pub use gateway::{Gateway, GatewayBuilder, StartError};

@@ -10,6 +10,7 @@ use hyper::{
     http::request::Parts,
 };
 use percent_encoding::percent_decode_str;
+use rpcnet::__channel::gateway::{LocalServer, Phase};
 use rpcnet::{Channel, ErrorKind};
 use tokio::time::Instant;
 
@@ -18,7 +19,6 @@ use crate::{
     browsers,
     call::{self, Form, Target},
     connection::Busy,
-    drain::Phase,
     events, linger, meters,
     problem::Problem,
     state::State,
@@ -124,11 +124,15 @@ async fn resource<C: Channel>(state: &State<C>, head: &Parts, path: &str) -> Res
     match path {
         "livez" => probe(StatusCode::OK, "ok\n"),
         "readyz" if state.drain.phase() > Phase::Serving => probe(StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+        "readyz" if let Some(server) = LocalServer::of(&state.channel) => match server.is_ready() {
+            true => probe(StatusCode::OK, "ok\n"),
+            false => probe(StatusCode::SERVICE_UNAVAILABLE, "the server is not ready\n"),
+        },
         "readyz" if state.catalog.refresh().await => probe(StatusCode::OK, "ok\n"),
         "readyz" => probe(StatusCode::SERVICE_UNAVAILABLE, "the server is unreachable\n"),
         _ => {
             // Callers that may not use the server's reflection service do not get the document either.
-            call::client(state, &head.headers)?.unary("rpcnet.Reflection.services", "{}").await?;
+            call::client(state, head)?.unary("rpcnet.Reflection.services", "{}").await?;
             state.catalog.refresh().await;
             Ok(json(state.catalog.current().openapi(&state.settings)))
         }

@@ -20,7 +20,8 @@ use crate::{connection::Busy, routes, state::State};
 /// A gateway inside another HTTP server, such as axum or hyper. [`GatewayBuilder::into_service`] creates it.
 ///
 /// It expects paths without a prefix, as axum's `nest_service` passes them. The HTTP server should set `TCP_NODELAY`,
-/// and runs on tokio. Clones share their limits.
+/// and runs on tokio. Clones share their limits. A [`RemoteCaller`](rpcnet::RemoteCaller) in the extensions of a
+/// request names its client to a [`ServerChannel`](rpcnet::ServerChannel).
 ///
 /// ```
 /// # async fn example(client: rpcnet::Client) -> Result<(), rpcnet_http::StartError> {

@@ -2,10 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rpcnet::{Channel, JsonClient};
-use tokio::sync::Semaphore;
+use rpcnet::__channel::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams};
+use rpcnet::Channel;
+use tokio::{sync::Semaphore, task::JoinSet};
 
-use crate::{catalog::Catalog, drain::Drain, stalled::StalledStreams};
+use crate::catalog::Catalog;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -15,10 +16,7 @@ pub(crate) struct Settings {
     pub(crate) streams_max: usize,
     pub(crate) stalled_streams_max: usize,
     pub(crate) idle_timeout: Duration,
-    /// The origins whose web pages may call the gateway.
-    pub(crate) origins: Vec<String>,
-    /// The names of this host, besides `localhost`.
-    pub(crate) hosts: Vec<String>,
+    pub(crate) browsers: BrowserPolicy,
     /// The headers that become metadata.
     pub(crate) headers: Vec<String>,
     /// Whether only programs on this machine can connect.
@@ -37,8 +35,7 @@ impl Default for Settings {
             streams_max: 1000,
             stalled_streams_max: 16,
             idle_timeout: Duration::from_secs(30),
-            origins: Vec::new(),
-            hosts: Vec::new(),
+            browsers: BrowserPolicy::default(),
             headers: ["authorization", "traceparent", "tracestate"].map(str::to_owned).into(),
             is_local: true,
             title: None,
@@ -56,10 +53,11 @@ impl Settings {
 /// The data that all requests share.
 pub(crate) struct State<C> {
     pub(crate) channel: C,
-    pub(crate) client: JsonClient<C>,
     pub(crate) catalog: Catalog<C>,
     pub(crate) settings: Settings,
     pub(crate) drain: Drain,
+    /// The task that shuts the gateway down with a server in the same process.
+    _attached: Option<JoinSet<()>>,
     /// A permit for each stream that can still be started.
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) stalled: StalledStreams,
@@ -76,11 +74,12 @@ impl<C: Channel> State<C> {
     pub(crate) fn new(channel: C, catalog: Catalog<C>, settings: Settings) -> Self {
         let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
         let body_bytes_max = BODY_BYTES_MAX.max(settings.request_bytes_max);
+        let drain = Drain::default();
         Self {
-            client: JsonClient::new(channel.clone()).with_raw_errors(),
+            _attached: LocalServer::of(&channel).map(|server| server.attach(drain.clone())),
             channel,
             catalog,
-            drain: Drain::default(),
+            drain,
             streams: permits(settings.streams_max),
             stalled: StalledStreams::new(settings.stalled_streams_max),
             request_memory: permits(body_bytes_max),

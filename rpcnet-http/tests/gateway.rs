@@ -4,6 +4,8 @@
 mod failover;
 #[path = "gateway/lifecycle.rs"]
 mod lifecycle;
+#[path = "gateway/local.rs"]
+mod local;
 #[path = "gateway/openapi.rs"]
 mod openapi;
 #[path = "gateway/semantics.rs"]

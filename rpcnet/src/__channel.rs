@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{ConfigError, Pem, RpcError, codec, proto::Encoding};
 
 #[cfg(feature = "json")]
-pub use crate::channel::{JsonPosition, NextRequest, call_encoded_stream};
+pub use crate::channel::JsonPosition;
 #[cfg(feature = "json")]
 pub use crate::codec::json::NOT_REPRESENTABLE;
 #[cfg(feature = "reflection")]
@@ -14,7 +14,10 @@ pub use crate::reflection::internal::schema_lock;
 pub use crate::{
     backoff::{Backoff, Pause},
     call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
-    channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+    channel::{
+        AdvanceRequest, CallOptions, Channel, DynamicClient, EncodedStream, NextRequest, RequestSink, ResponseReceiver,
+        StreamObserver, call_encoded_stream, sealed::Sealed,
+    },
     client::{Attempts, Change, Established, History, Owner, State, StateMachine, keep_connected},
     config::{PemRole, PemText, Places, in_range},
     input_file::{read_bytes, read_text, secret_file_name, text_of},
@@ -27,6 +30,12 @@ pub use crate::{
     sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     target::split_host_and_port,
 };
+
+/// The parts that the gateways for HTTP and gRPC share.
+#[cfg(feature = "reflection")]
+pub mod gateway {
+    pub use crate::gateway::*;
+}
 
 /// Returns PEM text. Reads it from its file if `pem` is a path. Does not check that the content matches `role`.
 pub fn read_pem(pem: &Pem, role: PemRole) -> Result<PemText, ConfigError> {

@@ -519,6 +519,14 @@ pub(crate) fn executed_by(status: Status) -> Executed {
     }
 }
 
+impl RpcError {
+    /// Returns the message without the method, the worker and the source.
+    #[doc(hidden)]
+    pub fn message(&self) -> &str {
+        &self.inner.message
+    }
+}
+
 impl fmt::Display for RpcError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(method) = self.method() {

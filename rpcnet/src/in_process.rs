@@ -3,19 +3,14 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::{
-    Context, Executed, Metadata, PeerIdentity, RpcError, Service,
-    call::{
-        Encode, Origin, Reply, Response, StreamingCall, UnaryCall, UserValue, deadline_exceeded, debug_fields,
-        expired_unsent,
-    },
-    channel::{Channel, RequestSink, ResponseReceiver, ResponseSource, sealed::Sealed},
-    codec::Body,
+    Context, Metadata, PeerIdentity, RpcError, Service,
+    call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, UserValue, debug_fields, expired_unsent},
+    channel::{Channel, LocalStream, RequestSink, ResponseReceiver, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
-    dispatch::{Arrival, Gate, Route, Router},
-    interceptors::{Attempt, Call, ended_by_interceptor},
+    dispatch::{Arrival, Gate, Route, Router, local},
     proto::RequestHead,
     service::EncodedCall,
 };
@@ -157,9 +152,8 @@ impl InProcess {
         };
         let context = self.context(route, Some(call.deadline), metadata);
         let encoded = EncodedCall::new(call.method_id, message, call.encoding);
-        let mut task = gate.start_unary(gate.prepare(route, encoded, context, Instant::now()), |reply| reply);
-        // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
-        timeout_at(call.deadline, task.reply()).await.map_err(|_| deadline_exceeded(Executed::Maybe))
+        let handler = gate.prepare(route, encoded, context, Instant::now());
+        local::run_as_task(&gate, handler, call.deadline, ()).await
     }
 }
 
@@ -167,21 +161,7 @@ impl Sealed for InProcess {}
 
 impl Channel for InProcess {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        let mut message = Vec::new();
-        request.encode(call.encoding, &mut message)?;
-        let attempt = match &call.interceptors {
-            None => None,
-            Some(interceptors) => match interceptors.start(Call::unary(call), None, call.deadline).await {
-                Ok(attempt) => Some(attempt),
-                Err(result) => return result,
-            },
-        };
-        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
-        let response = async {
-            let reply = self.run(call, metadata, message.into()).await?;
-            Ok(Response::new(reply.head(0), reply.message.into_bytes()))
-        };
-        Attempt::run(attempt, response).await
+        local::unary(call, request, |metadata, message| self.run(call, metadata, message)).await
     }
 
     async fn streaming(
@@ -189,34 +169,17 @@ impl Channel for InProcess {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        call.time_left_ms().ok_or_else(expired_unsent)?;
         let gate = Gate::in_process(&self.router, self.identity.clone());
-        let admitted = gate.admit(&RequestHead::new(0, 0, call.method_id), Arrival::Streaming);
-        let (route, _) =
-            admitted.map_err(|refusal| RpcError::from_status(refusal.status, refusal.message.into_bytes()))?;
-        let (message, request) = match first {
-            Some(first) if route.raw => (Body::default(), Some(Bytes::copy_from_slice(first))),
-            first => (Bytes::copy_from_slice(first.unwrap_or_default()).into(), None),
+        let start = |route: &Arc<Route>, message, metadata| {
+            let context = self.context(route, call.deadline, metadata);
+            let handler = gate.start_streaming(route, (message, call.encoding), context, ());
+            Ok(Arc::new(LocalStream { handler, meter: None }))
         };
-        let attempt = match &call.interceptors {
-            None => None,
-            Some(interceptors) => match interceptors.start(Call::streaming(call), None, call.start_deadline).await {
-                Ok(attempt) => Some(attempt),
-                Err(result) => {
-                    return Err(result.map_or_else(|error| error, |response| ended_by_interceptor(&response)));
-                }
-            },
-        };
-        let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
-        let handler =
-            gate.start_streaming(route, (message, call.encoding), self.context(route, call.deadline, metadata), ());
-        if let Some(request) = request {
-            handler.requests.push(request);
-        }
-        let handler = Arc::new(handler);
-        let sink = RequestSink::in_process(Arc::clone(&handler), call.encoding);
-        let receiver = ResponseReceiver::new(ResponseSource::InProcess(handler), usize::MAX).with_attempt(attempt);
-        Ok((sink, receiver))
+        local::streaming(&gate, call, first, start).await
+    }
+
+    fn is_available(&self, _: &StreamingCall) -> bool {
+        true
     }
 
     fn default_timeout(&self) -> Duration {

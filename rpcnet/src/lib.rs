@@ -59,6 +59,8 @@ mod deprecated;
 mod dispatch;
 mod error;
 mod forward;
+#[cfg(feature = "reflection")]
+mod gateway;
 pub mod health;
 mod in_process;
 mod input_file;
@@ -97,7 +99,8 @@ pub use call::{
     PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, fallible_requests,
 };
 pub use channel::{
-    Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, ResponseStream, StreamingCallResult,
+    Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
+    StreamingCallResult,
 };
 #[cfg(feature = "json")]
 pub use channel::{JsonClient, JsonStream};
@@ -240,7 +243,8 @@ pub use proto::ErrorClass;
 /// ```
 pub use rpcnet_macros::service;
 pub use server::{
-    ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerLoad, ServerMonitor, ShutdownOutcome, User,
+    ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerChannel, ServerLoad, ServerMonitor, ShutdownOutcome,
+    User,
 };
 #[cfg(feature = "websocket")]
 pub use server::{UpgradeHook, UpgradeRequest, WebSocketService};

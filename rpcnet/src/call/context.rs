@@ -109,6 +109,11 @@ pub(crate) type CallerHandle = Weak<dyn Any + Send + Sync>;
 pub(crate) struct CancelHandle(Weak<Inner>);
 
 impl CancelHandle {
+    /// Returns whether the context of the call still exists.
+    pub(crate) fn is_alive(&self) -> bool {
+        self.0.strong_count() > 0
+    }
+
     pub(crate) fn cancel(&self) {
         if let Some(call) = self.0.upgrade() {
             call.cancel();
@@ -268,7 +273,8 @@ impl Context {
     }
 
     /// Adds metadata to the response, which the caller reads from its [`CapturedMetadata`](crate::CapturedMetadata). If
-    /// the handler returns a stream, it must call this before it returns.
+    /// the handler returns a stream, it must call this before it returns. Later entries reach only gRPC clients, as
+    /// trailers.
     ///
     /// # Errors
     ///

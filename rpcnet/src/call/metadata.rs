@@ -313,7 +313,13 @@ impl fmt::Debug for Metadata {
 /// response. Clones share their content.
 #[derive(Clone, Debug, Default)]
 pub struct CapturedMetadata {
-    received: Arc<Mutex<Metadata>>,
+    received: Arc<Mutex<Received>>,
+}
+
+#[derive(Debug, Default)]
+struct Received {
+    at_start: Metadata,
+    at_end: Metadata,
 }
 
 impl CapturedMetadata {
@@ -324,7 +330,20 @@ impl CapturedMetadata {
 
     /// Returns the metadata of the last response.
     pub fn get(&self) -> Metadata {
-        self.received.lock().clone()
+        self.received.lock().at_start.clone()
+    }
+
+    /// Returns the metadata that a handler has added after it had returned its stream, once that stream has ended.
+    #[doc(hidden)]
+    pub fn at_end(&self) -> Metadata {
+        self.received.lock().at_end.clone()
+    }
+
+    /// Stores the metadata of the response that ends a stream.
+    pub(crate) fn store_at_end(target: &Option<Self>, field: Option<&Bytes>) {
+        if let Some((target, field)) = target.as_ref().zip(field) {
+            target.received.lock().at_end = Metadata::decode(field).unwrap_or_default();
+        }
     }
 
     /// Stores the encoded metadata of a response in `target`, if there is one. `None` removes the metadata of an
@@ -332,7 +351,8 @@ impl CapturedMetadata {
     #[inline]
     pub(crate) fn store(target: &Option<Self>, field: Option<&Bytes>) {
         if let Some(target) = target {
-            *target.received.lock() = field.and_then(|field| Metadata::decode(field)).unwrap_or_default();
+            let at_start = field.and_then(|field| Metadata::decode(field)).unwrap_or_default();
+            *target.received.lock() = Received { at_start, at_end: Metadata::default() };
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Runs interceptors around each attempt of a call.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{any::Any, future::Future, sync::Arc, time::Duration};
 
-use super::{Channel, RequestSink, ResponseReceiver, sealed::Sealed};
+use super::{Channel, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     RpcError,
     call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
@@ -59,6 +59,14 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
 
     fn server_address(&self) -> Option<&Arc<str>> {
         self.channel.server_address()
+    }
+
+    fn for_caller(&self, caller: &RemoteCaller) -> Self {
+        Self { channel: self.channel.for_caller(caller), interceptors: Arc::clone(&self.interceptors) }
+    }
+
+    fn server_channel(&self) -> Option<&dyn Any> {
+        self.channel.server_channel()
     }
 
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

@@ -22,10 +22,10 @@ use crate::{
 /// A channel with the settings that a generated client applies to its calls.
 #[derive(Clone, Debug)]
 pub struct Caller<C> {
-    pub(super) channel: C,
-    pub(super) timeout: Option<Duration>,
-    pub(super) metadata: Option<Metadata>,
-    pub(super) response_metadata: Option<CapturedMetadata>,
+    channel: C,
+    timeout: Option<Duration>,
+    metadata: Option<Metadata>,
+    response_metadata: Option<CapturedMetadata>,
     errors: ApplicationErrors,
 }
 
@@ -212,7 +212,7 @@ impl<C: Channel> Caller<C> {
     }
 
     /// Describes a streaming call to `callee`.
-    pub(super) fn streaming_call(&self, callee: Callee) -> StreamingCall {
+    fn streaming_call(&self, callee: Callee) -> StreamingCall {
         CapturedMetadata::store(&self.response_metadata, None);
         let mut call = StreamingCall::new(callee, self.timeout, self.channel.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);

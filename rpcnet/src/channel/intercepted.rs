@@ -1,6 +1,7 @@
 //! Runs interceptors around the calls of typed clients.
 
 use std::{
+    any::Any,
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::{
@@ -14,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use tokio::time::{sleep_until, timeout_at};
 
-use super::{Channel, RawResponseStream, RequestSink, ResponseReceiver, sealed::Sealed};
+use super::{Channel, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     Executed, RpcError,
     call::{Encode, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
@@ -89,6 +90,14 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
 
     fn server_address(&self) -> Option<&Arc<str>> {
         self.channel.server_address()
+    }
+
+    fn for_caller(&self, caller: &RemoteCaller) -> Self {
+        Self { channel: self.channel.for_caller(caller), interceptor: Arc::clone(&self.interceptor) }
+    }
+
+    fn server_channel(&self) -> Option<&dyn Any> {
+        self.channel.server_channel()
     }
 
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

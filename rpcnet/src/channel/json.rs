@@ -8,18 +8,13 @@ use std::{
 use bytes::Bytes;
 
 use super::{
-    Caller, Channel, ResponseStream,
-    intercepted::{intercept_response, intercept_responses},
+    CallOptions, Channel, DynamicClient, ResponseStream,
+    dynamic::Decoders,
     json_position::{JsonArguments, ResumeOptions},
-    resume::Resumer,
-    streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
 };
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, Metadata, Requests, RpcError,
-    call::{
-        Callee, Raw, StreamingCall, UnaryCall,
-        error_traits::{Implemented, register},
-    },
+    call::error_traits::{Implemented, register},
     codec::json::{json_text, response_text},
     proto::Encoding,
 };
@@ -66,9 +61,9 @@ use crate::{
 /// ```
 #[derive(Clone, Debug)]
 pub struct JsonClient<C> {
-    caller: Caller<C>,
+    channel: C,
+    options: CallOptions,
     convert_error: fn(RpcError) -> CallError<String>,
-    is_idempotent: bool,
     resume: Option<Arc<ResumeOptions>>,
 }
 
@@ -78,7 +73,7 @@ pub type JsonStream = ResponseStream<String, String>;
 impl<C: Channel> JsonClient<C> {
     /// Creates a client that makes its calls over `channel`, such as a [`Client`](crate::Client).
     pub fn new(channel: C) -> Self {
-        Self { caller: Caller::new(channel), convert_error: json_error, is_idempotent: false, resume: None }
+        Self { channel, options: CallOptions::default(), convert_error: json_error, resume: None }
     }
 
     /// Returns a client that reports the handler's errors as [`CallError::Rpc`], which keeps their
@@ -99,26 +94,29 @@ impl<C: Channel> JsonClient<C> {
     /// Timeouts that are set in the trait do not apply.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { caller: self.caller.with_timeout(timeout), ..self.clone() }
+        Self { options: CallOptions { timeout: Some(timeout), ..self.options.clone() }, ..self.clone() }
     }
 
     /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {
-        Self { caller: self.caller.with_metadata(metadata), ..self.clone() }
+        Self { options: CallOptions { metadata: Some(metadata), ..self.options.clone() }, ..self.clone() }
     }
 
     /// Returns a client that stores the metadata of each response in `metadata`.
     #[must_use]
     pub fn with_response_metadata(&self, metadata: &CapturedMetadata) -> Self {
-        Self { caller: self.caller.with_response_metadata(metadata), ..self.clone() }
+        Self {
+            options: CallOptions { response_metadata: Some(metadata.clone()), ..self.options.clone() },
+            ..self.clone()
+        }
     }
 
     /// Returns a client for methods that are `idempotent`, or are not (default: not). It retries their calls like a
     /// typed client.
     #[must_use]
     pub fn with_idempotent(&self, is_idempotent: bool) -> Self {
-        Self { is_idempotent, ..self.clone() }
+        Self { options: CallOptions { is_idempotent, ..self.options.clone() }, ..self.clone() }
     }
 
     /// Returns a client for methods with the option [`resume`](macro@crate::service#resumable-streams), which names
@@ -126,7 +124,7 @@ impl<C: Channel> JsonClient<C> {
     #[must_use]
     pub fn with_resume(&self, argument: &str, cursor: Option<&str>) -> Self {
         let options = ResumeOptions { argument: argument.to_owned(), cursor: cursor.map(str::to_owned) };
-        Self { is_idempotent: true, resume: Some(Arc::new(options)), ..self.clone() }
+        Self { resume: Some(Arc::new(options)), ..self.with_idempotent(true) }
     }
 
     /// Calls a unary method, such as `Greeting.greet`, and returns its value.
@@ -140,14 +138,7 @@ impl<C: Channel> JsonClient<C> {
     ///
     /// Dropping the future cancels the call.
     pub async fn unary(&self, method: &str, arguments: impl Into<String>) -> Result<String, CallError<String>> {
-        let timeout = self.caller.timeout.unwrap_or_else(|| self.caller.channel.default_timeout());
-        CapturedMetadata::store(&self.caller.response_metadata, None);
-        let mut call = UnaryCall::new(Callee::named(method, Encoding::Json), timeout, self.caller.metadata.clone());
-        call.idempotent = self.is_idempotent;
-        let response = self.caller.channel.unary(&call, Raw(arguments.into().into())).await.and_then(|response| {
-            CapturedMetadata::store(&self.caller.response_metadata, response.metadata.as_deref());
-            response.into_result()
-        });
+        let response = self.client(method).unary(arguments.into().into_bytes()).await;
         response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
     }
 
@@ -166,19 +157,9 @@ impl<C: Channel> JsonClient<C> {
         method: &str,
         arguments: impl Into<String>,
     ) -> Result<JsonStream, CallError<String>> {
-        let channel = &self.caller.channel;
         let arguments = arguments.into();
-        let call = self.streaming_call(method);
         let position = self.resume.as_ref().and_then(|options| JsonArguments::new(&arguments, options));
-        let resumer = position.map(|at| Resumer::new(channel.clone(), method.to_owned().into(), call.clone(), at));
-        let resumer = resumer.map(Box::new);
-        let start = |call| server_streaming(channel, method.to_owned().into(), call, arguments.into_bytes());
-        let items = intercept_responses(channel, call, start).await;
-        let items = ResponseStream::new(items, response_text, 0, self.convert_error)?;
-        Ok(match resumer {
-            Some(resumer) => items.with_resume(resumer),
-            None => items,
-        })
+        self.client(method).server_streaming_with(arguments.into_bytes(), position, self.decoders()).await
     }
 
     /// Calls a method that takes a stream of requests, and returns its value.
@@ -196,9 +177,7 @@ impl<C: Channel> JsonClient<C> {
         arguments: impl Into<String>,
         requests: impl Requests<String>,
     ) -> Result<String, CallError<String>> {
-        let arguments = Some(arguments.into().into_bytes());
-        let start = |call| client_streaming(&self.caller.channel, call, arguments, requests, put_bytes);
-        let response = intercept_response(&self.caller.channel, self.streaming_call(method), start).await;
+        let response = self.client(method).client_streaming(arguments.into().into_bytes(), requests).await;
         response.and_then(json_text).map_err(|error| (self.convert_error)(error.in_call(method.to_owned())))
     }
 
@@ -219,16 +198,15 @@ impl<C: Channel> JsonClient<C> {
         arguments: impl Into<String>,
         requests: impl Requests<String>,
     ) -> Result<JsonStream, CallError<String>> {
-        let (name, arguments) = (method.to_owned().into(), Some(arguments.into().into_bytes()));
-        let start = |call| bidirectional(&self.caller.channel, name, call, arguments, requests, put_bytes);
-        let items = intercept_responses(&self.caller.channel, self.streaming_call(method), start).await;
-        ResponseStream::new(items, response_text, 0, self.convert_error)
+        self.client(method).bidirectional_with(arguments.into().into_bytes(), requests, self.decoders()).await
     }
 
-    fn streaming_call(&self, method: &str) -> StreamingCall {
-        let mut call = self.caller.streaming_call(Callee::named(method, Encoding::Json));
-        call.idempotent = self.is_idempotent;
-        call
+    fn client<'a>(&'a self, name: &'a str) -> DynamicClient<'a, C> {
+        DynamicClient { channel: &self.channel, name, options: &self.options, encoding: Encoding::Json }
+    }
+
+    fn decoders(&self) -> Decoders<String, String> {
+        Decoders { item: response_text, error: self.convert_error }
     }
 }
 

@@ -5,34 +5,36 @@
 
 mod attempts;
 mod caller;
-#[cfg(feature = "json")]
-mod encoded;
+mod dynamic;
 mod intercepted;
 #[cfg(feature = "json")]
 mod json;
 #[cfg(feature = "json")]
 mod json_position;
+mod local_stream;
 mod pump;
 mod receiver;
+mod remote_caller;
 mod responses;
 pub(crate) mod resume;
 mod sink;
 pub(crate) mod streaming;
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{any::Any, future::Future, sync::Arc, time::Duration};
 
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
-#[cfg(feature = "json")]
-pub use encoded::{NextRequest, call_encoded_stream};
+pub use dynamic::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream, NextRequest, call_encoded_stream};
 pub use intercepted::InterceptedChannel;
 #[cfg(feature = "json")]
 pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
 pub use json_position::JsonPosition;
+pub(crate) use local_stream::{LocalStream, StreamMeter};
 use pump::{RequestError, pump};
 pub(crate) use receiver::{ConnectionHealth, ResponseSource, StreamConnection};
 pub use receiver::{ResponseReceiver, StreamObserver};
+pub use remote_caller::RemoteCaller;
 pub use responses::{RawResponseStream, ResponseStream, StreamingCallResult};
 pub use sink::RequestSink;
 
@@ -95,6 +97,20 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     /// Returns the host name or address of the server, if the channel has only one.
     #[doc(hidden)]
     fn server_address(&self) -> Option<&Arc<str>> {
+        None
+    }
+
+    /// Returns the channel on which a gateway makes the calls of one client.
+    #[doc(hidden)]
+    #[must_use]
+    fn for_caller(&self, caller: &RemoteCaller) -> Self {
+        let _ = caller;
+        self.clone()
+    }
+
+    /// Returns the `ServerChannel` that this channel is or wraps.
+    #[doc(hidden)]
+    fn server_channel(&self) -> Option<&dyn Any> {
         None
     }
 

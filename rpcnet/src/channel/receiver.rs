@@ -9,9 +9,10 @@ use std::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
+use super::LocalStream;
 use crate::{
     RpcError,
-    call::{Queue, Response, StreamingCall, StreamingHandler, Timeline, debug_fields},
+    call::{Response, StreamingCall, Timeline, debug_fields},
     carrier::{
         ReceiveStream,
         frames::{FRAMES_PER_TURN, join, truncated},
@@ -28,7 +29,7 @@ pub(crate) enum ResponseSource {
         /// The connection of the stream. Holding it keeps the connection open.
         connection: Box<dyn StreamConnection>,
     },
-    InProcess(Arc<StreamingHandler>),
+    InProcess(Arc<LocalStream>),
 }
 
 /// The connection that a stream belongs to.
@@ -290,7 +291,7 @@ impl ResponseSource {
     fn poll_chunk(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<Option<Bytes>, RpcError>> {
         match self {
             Self::Stream { stream, connection } => stream.poll_receive(cx).map_err(|error| connection.explain(error)),
-            Self::InProcess(handler) => Queue::poll_next(&handler.responses, cx).map(Option::transpose),
+            Self::InProcess(stream) => stream.poll_frames(cx).map(Option::transpose),
         }
     }
 
@@ -323,7 +324,7 @@ mod tests {
     use super::*;
     use crate::{
         Context, Metadata,
-        call::Origin,
+        call::{Origin, Queue, StreamingHandler},
         proto::{frame_header, put_message},
     };
 
@@ -334,7 +335,8 @@ mod tests {
             let responses = Arc::new(Queue::new(1));
             let context = Context::new("", None, true, Origin::default(), Metadata::default());
             let handler = StreamingHandler::new(Arc::new(Queue::new(1)), Arc::clone(&responses), context);
-            let mut receiver = ResponseReceiver::new(ResponseSource::InProcess(Arc::new(handler)), 1);
+            let mut receiver =
+                ResponseReceiver::new(ResponseSource::InProcess(Arc::new(LocalStream { handler, meter: None })), 1);
             for _ in 0..10 {
                 responses.push(frame.repeat(FRAMES_PER_TURN).into());
             }

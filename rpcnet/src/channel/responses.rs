@@ -64,6 +64,7 @@ pub(super) struct Active {
     timer: Option<Pin<Box<Sleep>>>,
     /// How many times the receiver has yielded to other tasks since the deadline although more events had arrived.
     late_turns: u32,
+    metadata: Option<CapturedMetadata>,
 }
 
 /// The sending end of a call. It stays open until the call ends, because the server treats closing it as a
@@ -122,7 +123,9 @@ impl RawResponseStream {
             event => Some(event),
         };
         let deadline = call.deadline;
-        let active = Active { receiver, first, requests, request_error, deadline, timer: None, late_turns: 0 };
+        let metadata = call.response_metadata.clone();
+        let active =
+            Active { receiver, first, requests, request_error, deadline, timer: None, late_turns: 0, metadata };
         let messages = call.messages.clone();
         Ok(Self { method, server: Some(server), messages, active: Some(active), interception: None })
     }
@@ -170,6 +173,7 @@ impl RawResponseStream {
             return Poll::Ready(None);
         };
         active.requests.finish();
+        CapturedMetadata::store_at_end(&active.metadata, response.metadata.as_deref());
         let error = match response.status {
             Status::Ok if response.message.is_empty() => return Poll::Ready(None),
             Status::Ok => {
@@ -314,7 +318,7 @@ pub struct ResponseStream<T, E> {
 }
 
 /// Decodes an item. The last argument is the size of the largest message that the client accepts.
-type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, usize) -> Result<T, RpcError>;
+pub(super) type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, usize) -> Result<T, RpcError>;
 
 impl<T, E> ResponseStream<T, E> {
     /// Converts the result of a raw call. The given functions decode its items and errors.

@@ -8,9 +8,10 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
+use super::LocalStream;
 use crate::{
     Executed, RpcError,
-    call::{Closed, StreamingHandler, call_cancelled, debug_fields},
+    call::{Closed, call_cancelled, debug_fields},
     carrier::SendStream,
     proto::{Encoding, begin_message, end_message, put_end},
 };
@@ -52,8 +53,8 @@ impl RequestSink {
         Self { target, encoding, message_bytes_max, has_sent: false }
     }
 
-    pub(crate) fn in_process(handler: Arc<StreamingHandler>, encoding: Encoding) -> Self {
-        let target = Target::InProcess(LocalHandler { handler, is_finished: false });
+    pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
+        let target = Target::InProcess(LocalHandler { stream, is_finished: false });
         Self { target, encoding, message_bytes_max: usize::MAX, has_sent: true }
     }
 
@@ -87,11 +88,10 @@ impl RequestSink {
                 }
                 encoded
             }
-            Target::InProcess(LocalHandler { handler, .. }) => {
+            Target::InProcess(LocalHandler { stream, .. }) => {
                 let mut message = Vec::new();
                 encode(&mut message)?;
-                handler.requests.push(message.into());
-                Ok(())
+                stream.push_request(message.into())
             }
         }
     }
@@ -100,7 +100,7 @@ impl RequestSink {
     pub(super) fn end(&mut self) {
         match &mut self.target {
             Target::Stream { batch, .. } => put_end(batch),
-            Target::InProcess(LocalHandler { handler, .. }) => handler.requests.end(Ok(())),
+            Target::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.end(Ok(())),
         }
     }
 
@@ -130,7 +130,7 @@ impl RequestSink {
                 self.has_sent = true;
                 ready!(send.poll_send(unsent, cx)).map_err(|_| Closed)?;
             },
-            Target::InProcess(LocalHandler { handler, .. }) => handler.requests.poll_room(cx),
+            Target::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.poll_room(cx),
         }
     }
 
@@ -145,14 +145,14 @@ impl RequestSink {
 
 /// The handler of an in-process call. Dropping it before the final response cancels the call.
 struct LocalHandler {
-    handler: Arc<StreamingHandler>,
+    stream: Arc<LocalStream>,
     is_finished: bool,
 }
 
 impl Drop for LocalHandler {
     fn drop(&mut self) {
         if !self.is_finished {
-            self.handler.cancel(call_cancelled());
+            self.stream.handler.cancel(call_cancelled());
         }
     }
 }

@@ -180,6 +180,15 @@ struct Checks {
 }
 
 impl CurrentCertificates {
+    /// Checks the certificates of a listener at intervals. Never completes.
+    pub(crate) async fn keep_checking(self: &Arc<Self>) {
+        self.check_expiry();
+        loop {
+            tokio::time::sleep(self.next_check()).await;
+            self.check().await;
+        }
+    }
+
     pub(super) fn new(certificates: Certificates, check_interval: Option<Duration>) -> Self {
         let checks = Checks {
             last: Instant::now(),

@@ -35,6 +35,9 @@ pub(crate) struct ServerSettings {
     pub(crate) first_identity: Identity,
     pub(crate) client_auth: ClientAuth,
     pub(crate) bind_addr: SocketAddr,
+    /// Whether gateways, too, may listen only on loopback.
+    #[cfg(feature = "reflection")]
+    pub(crate) is_for_development: bool,
     pub(crate) limits: ServerLimits,
     pub(crate) handshake_timeout: Duration,
     /// The number of IO threads, if it is set.
@@ -56,7 +59,6 @@ impl ServerSettings {
     }
 
     /// Returns whether a client that has made no TLS handshake with this server may connect.
-    #[cfg(feature = "tcp")]
     pub(crate) fn admits_without_tls(&self, identity: Option<&crate::PeerIdentity>) -> bool {
         let ClientAuth { optional, allowed } = &self.client_auth;
         (identity.is_some() || *optional || !self.verifies_clients())
@@ -514,6 +516,8 @@ impl ServerConfigBuilder {
             certificates: Arc::new(CurrentCertificates::new(certificates, connection.certificate_reload_interval)),
             client_auth: self.client_auth,
             bind_addr,
+            #[cfg(feature = "reflection")]
+            is_for_development: self.development,
             limits: self.limits,
             handshake_timeout: self.handshake_timeout,
             io_threads: self.io_threads,

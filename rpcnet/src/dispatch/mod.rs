@@ -5,6 +5,7 @@
 mod computing;
 mod dispatcher;
 mod handler_task;
+pub(crate) mod local;
 mod offload;
 mod router;
 mod streaming_handler;
@@ -38,7 +39,7 @@ use router::is_optional_method;
 /// The way in which a call has arrived.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Arrival {
-    /// A unary call on a lane, whose message has this many bytes.
+    /// A unary call on a lane or a server's channel, whose message has this many bytes.
     Lane(usize),
     /// A unary call whose message is still to be read.
     Unary,

@@ -63,6 +63,11 @@ impl Registry {
         &self.versions
     }
 
+    /// Returns the complete descriptions of all services that have one.
+    pub(crate) fn descriptions(&self) -> impl Iterator<Item = &super::ServiceDescription> {
+        self.services.iter().flatten().filter_map(|service| service.schema?.complete())
+    }
+
     pub(super) fn find(&self, name: &str) -> Option<&Registered> {
         self.services.iter().flatten().find(|service| service.descriptor.name() == name)
     }

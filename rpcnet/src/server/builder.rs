@@ -14,7 +14,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Server, ServerShared, certificates, hooks::Hooks, io, peers::Peers};
+use super::{Server, ServerShared, certificates, channel::LocalSessions, hooks::Hooks, io, peers::Peers};
 use crate::{
     ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
     dispatch::Router,
@@ -89,6 +89,8 @@ impl ServerBuilder {
             config,
             peers: Peers::new(&host.accounts),
             logins: Arc::default(),
+            local_sessions: LocalSessions::new(),
+            gateways: Default::default(),
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
             host,

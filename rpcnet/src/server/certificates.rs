@@ -10,15 +10,8 @@ use crate::{carrier::tls::ClientCertificate, proto::CloseCode, session::serving:
 /// Loads changed certificate files and warns before the certificate expires, until the server stops.
 pub(super) async fn check(server: Arc<ServerShared>) {
     let certificates = &server.config.settings().certificates;
-    let checks = async {
-        certificates.check_expiry();
-        loop {
-            sleep(certificates.next_check()).await;
-            certificates.check().await;
-        }
-    };
     tokio::select! {
-        () = checks => {}
+        () = certificates.keep_checking() => {}
         () = server.life().stopped() => {}
     }
 }

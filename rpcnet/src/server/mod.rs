@@ -2,6 +2,7 @@
 
 mod builder;
 mod certificates;
+mod channel;
 mod connection;
 mod hooks;
 mod io;
@@ -19,7 +20,11 @@ mod users;
 #[cfg(feature = "websocket")]
 mod websocket;
 
-use std::{fmt, net::SocketAddr, sync::Arc};
+use std::{
+    fmt,
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicUsize},
+};
 
 use tokio::{
     sync::{Semaphore, watch},
@@ -27,6 +32,7 @@ use tokio::{
 };
 
 pub use builder::ServerBuilder;
+pub use channel::ServerChannel;
 pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
 pub use peers::Peer;
@@ -50,6 +56,9 @@ pub(crate) struct ServerShared {
     io_runtimes: io::IoRuntimes,
     #[cfg(feature = "tcp")]
     rescuers: crate::sys::PerRuntime<crate::carrier::qmux::Rescuer>,
+    local_sessions: channel::LocalSessions,
+    /// The number of gateways that shut down with the server and have not finished.
+    pub(crate) gateways: AtomicUsize,
     peers: peers::Peers,
     logins: Arc<users::Logins>,
     /// The hook of the server's own listeners.
@@ -58,7 +67,7 @@ pub(crate) struct ServerShared {
 }
 
 impl ServerShared {
-    fn life(&self) -> &Lifecycle {
+    pub(crate) fn life(&self) -> &Lifecycle {
         &self.host.accounts.life
     }
 

@@ -1,6 +1,6 @@
 //! Shuts a server down, gracefully or immediately.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use tokio::{
     task::JoinSet,
@@ -49,6 +49,8 @@ impl Server {
     /// Handlers that do not end by themselves, such as subscriptions, can wait for
     /// [`Context::draining`](crate::Context::draining).
     ///
+    /// Gateways on the server's [channel](Server::channel) shut down with it.
+    ///
     /// Further or concurrent calls of this method have no additional effect, except that the earliest timeout applies.
     ///
     /// # Cancel safety
@@ -71,10 +73,14 @@ impl Server {
         // If the server was already stopped, no calls are left. If it is stopped during this shutdown, the calls in
         // flight are cut off.
         let stopped_before = life.is_stopped();
+        let drained = async {
+            self.wait_for_gateways().await;
+            self.wait_for_in_flight().await;
+        };
         let complete = tokio::select! {
             biased;
             () = life.stopped(), if !stopped_before => false,
-            () = self.wait_for_in_flight() => true,
+            () = drained => true,
             () = sleep_until(cut_off) => false,
         };
         let (calls, connections) = (self.calls_in_flight(), life.connections());
@@ -82,6 +88,7 @@ impl Server {
         // A handler that blocks an IO thread must not delay the shutdown indefinitely.
         let late = end.max(Instant::now() + STOP_TIME);
         let stopped = timeout_at(late, self.stopped()).await.is_ok();
+        let _ = timeout_at(late, self.wait_for_gateways()).await;
         self.run_stop_hooks(late).await;
         if complete && stopped { ShutdownOutcome::Complete } else { ShutdownOutcome::CutOff { calls, connections } }
     }
@@ -129,6 +136,11 @@ impl Server {
         self.shared.life().stop();
         self.stopped().await;
         self.run_stop_hooks(Instant::now() + STOP_TIME).await;
+    }
+
+    /// Waits until the gateways on the server's channel have sent their last responses.
+    async fn wait_for_gateways(&self) {
+        self.shared.life().wait_for(|| self.shared.gateways.load(Ordering::SeqCst) == 0).await;
     }
 
     /// Runs the `on_stopped` hooks, and waits for them until `deadline`.

@@ -4,7 +4,7 @@ use std::io;
 
 use rustls::{AlertDescription, CommonState};
 use tokio::time::timeout;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, server::TlsStream};
 
 use super::{LINGER_TIME, Socket, linger, socket_error};
 use crate::{
@@ -58,14 +58,38 @@ pub(crate) async fn accept(
         #[cfg(feature = "websocket")]
         super::websocket::HTTP.as_bytes(),
     ];
-    let (settings, rejection) = tls::server_tls(config, &protocols).ok()?;
+    let mut stream = handshake(socket, &protocols, config, accounts, peer).await?;
+    let session = stream.get_mut().1;
+    let is_qmux = session.alpn_protocol() == Some(PROTOCOL.as_bytes());
+    established(session, peer);
+    Some((Box::pin(stream), is_qmux))
+}
+
+/// Makes the handshake with the client of a gateway, and also returns its certificate chain. The send buffer keeps its
+/// limit, because HTTP relies on the socket for backpressure.
+#[cfg(feature = "reflection")]
+pub(crate) async fn accept_http(
+    socket: Socket,
+    config: &ServerConfig,
+    accounts: &Accounts,
+    addr: std::net::SocketAddr,
+) -> Option<(Socket, Vec<Vec<u8>>)> {
+    let peer = Peer::new(crate::Carrier::Tcp, addr);
+    let stream = handshake(socket, &[b"h2", b"http/1.1"], config, accounts, &peer).await?;
+    let chain = peer_chain(stream.get_ref().1);
+    Some((Box::pin(stream), chain))
+}
+
+async fn handshake(
+    socket: Socket,
+    protocols: &[&[u8]],
+    config: &ServerConfig,
+    accounts: &Accounts,
+    peer: &Peer,
+) -> Option<TlsStream<Socket>> {
+    let (settings, rejection) = tls::server_tls(config, protocols).ok()?;
     match TlsAcceptor::from(settings).accept(socket).into_fallible().await {
-        Ok(mut stream) => {
-            let session = stream.get_mut().1;
-            let is_qmux = session.alpn_protocol() == Some(PROTOCOL.as_bytes());
-            established(session, peer);
-            Some((Box::pin(stream), is_qmux))
-        }
+        Ok(stream) => Some(stream),
         Err((error, mut stream)) => {
             let alert = match cause(&error) {
                 Some(rustls::Error::NoCertificatesPresented) => AlertDescription::CertificateRequired,
@@ -106,8 +130,11 @@ fn may_lack_tls13(error: &io::Error) -> bool {
 fn established<D>(session: &mut rustls::ConnectionCommon<D>, peer: &mut Peer) {
     // The driver writes one batch at a time. Without a limit, it takes one system call.
     session.set_buffer_limit(None);
-    let chain = CommonState::peer_certificates(session).unwrap_or_default();
-    peer.certificates = chain.iter().map(|certificate| certificate.to_vec()).collect();
+    peer.certificates = peer_chain(session);
+}
+
+fn peer_chain(session: &CommonState) -> Vec<Vec<u8>> {
+    session.peer_certificates().unwrap_or_default().iter().map(|certificate| certificate.to_vec()).collect()
 }
 
 /// Converts an error of TLS. Returns `None` for other errors.

@@ -12,7 +12,7 @@ pub(crate) struct MessageBytes {
 }
 
 impl MessageBytes {
-    pub(super) fn add(&self, received: usize, sent: usize) {
+    pub(crate) fn add(&self, received: usize, sent: usize) {
         for (total, bytes) in [(&self.received, received), (&self.sent, sent)] {
             if bytes > 0 {
                 total.fetch_add(bytes as u64, Ordering::Relaxed);

@@ -36,6 +36,7 @@ use tokio::{
 pub(crate) use drain::stop_grace;
 pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
 pub(crate) use duplex::Duplex;
+pub(crate) use message_bytes::MessageBytes;
 
 use crate::{
     MethodKind, PeerIdentity, ServerConfig,
@@ -48,7 +49,6 @@ use crate::{
     sys::PerThread,
 };
 use drain::Drain;
-use message_bytes::MessageBytes;
 use streams::Streams;
 
 /// The services and limits that all serving sessions of a program share.

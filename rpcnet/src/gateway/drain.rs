@@ -2,10 +2,15 @@
 
 use std::time::Duration;
 
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
+/// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Phase {
+pub enum Phase {
+    /// No shutdown has begun.
     #[default]
     Serving,
     /// The gateway reports that it is not ready, but serves all requests.
@@ -18,47 +23,58 @@ pub(crate) enum Phase {
 
 /// Controls the shutdown of a gateway.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Drain(watch::Sender<Phase>);
+pub struct Drain(watch::Sender<Phase>);
 
 /// A connection or a call. A shutdown waits until all of them are dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct InFlight(watch::Receiver<Phase>);
+pub struct InFlight(watch::Receiver<Phase>);
 
 impl Drain {
-    pub(crate) fn phase(&self) -> Phase {
+    /// Returns the current phase.
+    pub fn phase(&self) -> Phase {
         *self.0.borrow()
     }
 
-    pub(crate) fn begin(&self) -> InFlight {
+    /// Counts a connection or a call.
+    pub fn begin(&self) -> InFlight {
         InFlight(self.0.subscribe())
     }
 
-    pub(crate) fn start(&self) {
+    /// Makes the gateway report that it is not ready.
+    pub fn start(&self) {
         self.advance(Phase::NotReady);
     }
 
     /// Returns whether all work has ended within `limit`.
-    pub(crate) async fn shutdown(&self, limit: Duration) -> bool {
+    pub async fn shutdown(&self, limit: Duration) -> bool {
+        self.shutdown_until(sleep(limit)).await
+    }
+
+    /// Returns whether all work has ended before `cut_off` has completed.
+    pub(super) async fn shutdown_until(&self, cut_off: impl Future<Output = ()>) -> bool {
         self.advance(Phase::Closing);
-        if timeout(limit, self.0.closed()).await.is_ok() {
-            return true;
+        tokio::select! {
+            biased;
+            () = self.0.closed() => return true,
+            () = cut_off => {}
         }
         self.advance(Phase::Cancelling);
         let _ = timeout(LAST_WRITES, self.0.closed()).await;
         false
     }
 
-    fn advance(&self, next: Phase) {
+    /// Enters a phase, unless a later one has begun.
+    pub fn advance(&self, next: Phase) {
         self.0.send_modify(|phase| *phase = next.max(*phase));
     }
 }
 
 impl InFlight {
     /// Waits until the shutdown has reached `phase`, or the gateway is gone.
-    pub(crate) async fn reached(&mut self, phase: Phase) {
+    pub async fn reached(&mut self, phase: Phase) {
         let _ = self.0.wait_for(|current| *current >= phase).await;
     }
 }
 
 /// How long clients have to read the errors of their cancelled calls.
-const LAST_WRITES: Duration = Duration::from_secs(1);
+pub const LAST_WRITES: Duration = Duration::from_secs(1);

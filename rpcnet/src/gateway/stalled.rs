@@ -1,4 +1,4 @@
-//! Limits the number of event streams whose clients do not read.
+//! Limits the number of streams whose clients do not read.
 //!
 //! The server continues to send until the window of such a stream is full. All calls share the window of the channel's
 //! connection, so too many of these streams would block the others.
@@ -8,20 +8,22 @@ use std::{collections::VecDeque, pin::pin, time::Duration};
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::timeout};
 
+/// The streams that wait for their clients.
 #[derive(Debug)]
-pub(crate) struct StalledStreams {
+pub struct StalledStreams {
     max: usize,
     /// Dropping a sender evicts its stream.
     oldest_first: Mutex<VecDeque<oneshot::Sender<()>>>,
 }
 
 impl StalledStreams {
-    pub(crate) fn new(max: usize) -> Self {
+    /// Permits `max` waiting streams.
+    pub fn new(max: usize) -> Self {
         Self { max, oldest_first: Mutex::default() }
     }
 
     /// Waits until a client has `read`. Returns `None` if its stream is evicted first.
-    pub(crate) async fn wait<T>(&self, read: impl Future<Output = T>) -> Option<T> {
+    pub async fn wait<T>(&self, read: impl Future<Output = T>) -> Option<T> {
         let mut read = pin!(read);
         if let Ok(output) = timeout(UNREAD_MIN, &mut read).await {
             return Some(output);
@@ -47,7 +49,7 @@ impl StalledStreams {
 
 /// If a client has read nothing of its response for this long, it can be evicted in favour of others. Clients that
 /// receive a large response usually pause for less time.
-pub(crate) const UNREAD_MIN: Duration = Duration::from_secs(1);
+pub const UNREAD_MIN: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {

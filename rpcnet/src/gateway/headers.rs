@@ -1,0 +1,98 @@
+//! Converts the headers of a request to metadata.
+
+use crate::{Metadata, RpcError};
+
+/// Returns headers as metadata. Telemetry that is empty or too large is left out. `traceparent` must precede
+/// `tracestate`.
+pub fn to_metadata(headers: Vec<(String, Vec<u8>)>) -> Result<Metadata, RpcError> {
+    let mut metadata = Metadata::new();
+    let mut telemetry = Vec::new();
+    for (name, value) in headers {
+        match name.as_str() {
+            "authorization" => metadata.insert(name, with_usual_scheme(value))?,
+            other if is_telemetry(other) => telemetry.push((name, value)),
+            _ => metadata.insert(name, value)?,
+        }
+    }
+    let has_parent = telemetry.iter().any(|(name, _)| name == "traceparent");
+    for (name, value) in telemetry {
+        // The state belongs to the parent, so W3C Trace Context discards both.
+        if name == "tracestate" && has_parent && metadata.get("traceparent").is_none() {
+            continue;
+        }
+        let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let room = (Metadata::MAX_BYTES - RESERVED_BYTES).saturating_sub(used + name.len());
+        let is_long_list = value.len() > room && LISTS.contains(&name.as_str());
+        let value = if is_long_list { members_within(&value, room) } else { value };
+        if (1..=room).contains(&value.len()) {
+            // This fails only if the metadata has too many entries.
+            let _ = insert(&mut metadata, &name, value);
+        }
+    }
+    Ok(metadata)
+}
+
+fn insert(metadata: &mut Metadata, name: &str, value: Vec<u8>) -> Result<(), RpcError> {
+    if name.starts_with("trace") { metadata.insert_propagated(name, value) } else { metadata.insert(name, value) }
+}
+
+/// Returns whether a call should rather lose this header than fail.
+pub fn is_telemetry(name: &str) -> bool {
+    name.contains("trace") || name.starts_with("x-b3-") || ["b3", "baggage", "x-request-id"].contains(&name)
+}
+
+/// Returns the value of a header that may have several lines.
+///
+/// Returns `None` if they differ and the header is no list. One line may come from the client and another one from a
+/// proxy, so it is unclear which one to trust.
+pub fn combined<'a>(name: &str, lines: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
+    let mut lines: Vec<_> = lines.collect();
+    let separator: &[u8] = match name {
+        "cookie" => b"; ",
+        _ if LISTS.contains(&name) => b",",
+        _ => return lines.iter().all(|line| *line == lines[0]).then(|| lines.first().map(|line| line.to_vec()))?,
+    };
+    lines.retain(|line| !line.is_empty());
+    Some(lines.join(separator))
+}
+
+/// Returns the members of a list that fit into `room` bytes, in their order.
+fn members_within(list: &[u8], room: usize) -> Vec<u8> {
+    let mut kept = Vec::new();
+    for member in list.split(|byte| *byte == b',').map(<[u8]>::trim_ascii).filter(|member| !member.is_empty()) {
+        if kept.len() + member.len() <= room {
+            kept.extend_from_slice(member);
+            kept.push(b',');
+        }
+    }
+    kept.pop();
+    kept
+}
+
+/// Writes the scheme `Bearer` as interceptors expect it. HTTP permits any case, and several spaces after it.
+fn with_usual_scheme(value: Vec<u8>) -> Vec<u8> {
+    const SCHEME: &[u8] = b"Bearer ";
+    match value.split_at_checked(SCHEME.len()) {
+        Some((scheme, token)) if scheme.eq_ignore_ascii_case(SCHEME) => [SCHEME, token.trim_ascii_start()].concat(),
+        _ => value,
+    }
+}
+
+/// The headers whose lines are parts of one list.
+const LISTS: &[&str] = &[
+    "accept",
+    "accept-encoding",
+    "accept-language",
+    "baggage",
+    "cache-control",
+    "forwarded",
+    "if-match",
+    "if-none-match",
+    "prefer",
+    "tracestate",
+    "via",
+    "x-forwarded-for",
+];
+
+/// The part of the metadata that telemetry leaves free, because interceptors fail if they cannot add their entries.
+const RESERVED_BYTES: usize = 2048;

@@ -1,0 +1,18 @@
+//! The parts that the gateways for HTTP and gRPC share. None of them needs an HTTP library.
+
+mod browsers;
+mod descriptions;
+mod drain;
+pub mod headers;
+mod local_server;
+mod stalled;
+#[cfg(feature = "tcp")]
+mod tls;
+
+pub use browsers::BrowserPolicy;
+pub use descriptions::Source;
+pub use drain::{Drain, InFlight, LAST_WRITES, Phase};
+pub use local_server::LocalServer;
+pub use stalled::{StalledStreams, UNREAD_MIN};
+#[cfg(feature = "tcp")]
+pub use tls::{TlsClient, TlsServer};

@@ -1,0 +1,119 @@
+//! A channel into a running server.
+
+mod link;
+mod session;
+mod sessions;
+
+use std::{any::Any, sync::Arc, time::Duration};
+
+use arc_swap::ArcSwapOption;
+
+pub(super) use sessions::LocalSessions;
+
+use super::{Server, ServerShared};
+use crate::{
+    RemoteCaller, RpcError,
+    call::{Encode, Response, StreamingCall, UnaryCall, debug_fields},
+    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
+    config::DEFAULT_TIMEOUT,
+    dispatch::local,
+    limits::Refusal,
+    target::NO_ADDR,
+};
+use session::LocalSession;
+
+/// A channel into a running [`Server`] of the same process, without a network. [`Server::channel`] creates it.
+///
+/// Its calls pass the server's interceptors, limits and slots, and [`Server::shutdown`] waits for them. They are
+/// accepted until the server has stopped. The calls of a typed client have no address and no identity, so methods with
+/// `allow` refuse them. The gateways for gRPC and HTTP pass on the [`RemoteCaller`] of each request.
+#[derive(Clone)]
+pub struct ServerChannel {
+    pub(crate) shared: Arc<ServerShared>,
+    /// `None` for the calls of this program.
+    caller: Option<RemoteCaller>,
+    /// Opened by the first call, and again after an eviction.
+    session: Arc<ArcSwapOption<LocalSession>>,
+}
+
+impl Server {
+    /// Returns a channel to the services of this server, for a gateway or a typed client. It does not keep the server
+    /// running. The default timeout of its calls is 30 s.
+    pub fn channel(&self) -> ServerChannel {
+        ServerChannel { shared: Arc::clone(&self.shared), caller: None, session: Arc::default() }
+    }
+}
+
+impl ServerChannel {
+    fn session(&self) -> Result<Arc<LocalSession>, RpcError> {
+        if let Some(session) = self.session.load_full().filter(|session| !session.link.is_closed()) {
+            return Ok(session);
+        }
+        self.check_identity()?;
+        let session = LocalSessions::open(&self.shared, self.caller.clone().unwrap_or_default());
+        self.session.store(Some(Arc::clone(&session)));
+        Ok(session)
+    }
+
+    /// Refuses a remote caller whose own connection the server would refuse.
+    fn check_identity(&self) -> Result<(), RpcError> {
+        let Some(caller) = &self.caller else { return Ok(()) };
+        if self.shared.config.settings().admits_without_tls(caller.identity.as_ref()) {
+            return Ok(());
+        }
+        let reason = match caller.identity {
+            Some(_) => "the server does not allow the client's identity",
+            None => "the server requires a client certificate",
+        };
+        let accounts = &self.shared.host.accounts;
+        accounts.refusals.count(Refusal::PermissionDenied);
+        accounts.log(caller.addr.unwrap_or(NO_ADDR), "client of a gateway refused: ", reason);
+        Err(RpcError::permission_denied(reason))
+    }
+}
+
+impl Sealed for ServerChannel {}
+
+impl Channel for ServerChannel {
+    async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
+        let session = self.session()?;
+        local::unary(call, request, |metadata, message| session.unary(call, metadata, message)).await
+    }
+
+    async fn streaming(
+        &self,
+        call: &mut StreamingCall,
+        first: Option<&[u8]>,
+    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
+        let session = self.session()?;
+        let start = |route: &_, message, metadata| session.start_stream(route, call, message, metadata);
+        local::streaming(&session.gate, call, first, start).await
+    }
+
+    /// A draining server counts as closed, so that its streams do not resume on it.
+    fn is_closed(&self) -> bool {
+        self.shared.life().is_draining()
+    }
+
+    fn is_available(&self, _: &StreamingCall) -> bool {
+        self.shared.readiness().is_ok()
+    }
+
+    fn default_timeout(&self) -> Duration {
+        DEFAULT_TIMEOUT
+    }
+
+    fn response_bytes_max(&self) -> usize {
+        self.shared.host.accounts.limits.message_bytes_max
+    }
+
+    fn for_caller(&self, caller: &RemoteCaller) -> Self {
+        Self { shared: Arc::clone(&self.shared), caller: Some(caller.clone()), session: Arc::default() }
+    }
+
+    fn server_channel(&self) -> Option<&dyn Any> {
+        Some(self)
+    }
+}
+
+debug_fields!(ServerChannel { caller });

@@ -1,0 +1,48 @@
+//! Finds the session of a caller, and ends all sessions when the server stops.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Once, Weak},
+};
+
+use parking_lot::Mutex;
+
+use super::session::LocalSession;
+use crate::{RemoteCaller, server::ServerShared};
+
+/// The sessions of a server's channels. Concurrent calls of one caller share a session, even if a gateway asks for
+/// a channel for each of them.
+pub(crate) struct LocalSessions {
+    by_caller: Mutex<HashMap<RemoteCaller, Weak<LocalSession>>>,
+    stop_task: Once,
+}
+
+impl LocalSessions {
+    pub(crate) fn new() -> Self {
+        Self { by_caller: Mutex::default(), stop_task: Once::new() }
+    }
+
+    pub(super) fn open(server: &Arc<ServerShared>, caller: RemoteCaller) -> Arc<LocalSession> {
+        let Self { by_caller, stop_task } = &server.local_sessions;
+        stop_task.call_once(|| drop(server.host.application.spawn(cancel_when_stopped(Arc::clone(server)))));
+        let mut sessions = by_caller.lock();
+        let existing = sessions.get(&caller).and_then(Weak::upgrade);
+        if let Some(session) = existing.filter(|session| !session.link.is_closed()) {
+            return session;
+        }
+        if sessions.len() == sessions.capacity() {
+            sessions.retain(|_, session| session.strong_count() > 0);
+        }
+        let session = Arc::new(LocalSession::new(&server.host, &caller));
+        sessions.insert(caller, Arc::downgrade(&session));
+        session
+    }
+}
+
+async fn cancel_when_stopped(server: Arc<ServerShared>) {
+    server.life().stopped().await;
+    let sessions: Vec<_> = server.local_sessions.by_caller.lock().values().filter_map(Weak::upgrade).collect();
+    for session in sessions {
+        session.link.stop();
+    }
+}
