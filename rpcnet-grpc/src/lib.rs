@@ -1,1 +1,61 @@
-//! Serves rpcnet services to gRPC, gRPC-Web and Connect clients.
+//! Serves rpcnet services to stock gRPC, gRPC-Web and Connect clients.
+//!
+//! A [`GrpcGateway`] binds the services of a `.proto` file to traits by their names, and passes each call to a
+//! [`Channel`](rpcnet::Channel): that of a server in the same process, a connection, or a cluster. It also serves the
+//! standard services for health checks and reflection.
+//!
+//! ```
+//! use rpcnet::{Server, ServerConfig};
+//! use rpcnet_grpc::{GrpcGateway, Proto, Status};
+//!
+//! #[rpcnet::service]
+//! pub trait Greeting {
+//!     async fn greet(&self, name: String) -> Result<String, Status>;
+//! }
+//! # struct MyGreeting;
+//! # impl Greeting for MyGreeting {
+//! #     async fn greet(&self, name: String) -> Result<String, Status> { Ok(format!("Hello, {name}!")) }
+//! # }
+//!
+//! const PROTO: &str = r#"
+//!     syntax = "proto3";
+//!     service Greeting { rpc Greet(GreetRequest) returns (GreetResponse); }
+//!     message GreetRequest { string name = 1; }
+//!     message GreetResponse { string value = 1; }
+//! "#;
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let config = ServerConfig::development().build()?;
+//! let server = Server::builder(config).service(GreetingServer::new(MyGreeting)).start().await?;
+//! let grpc = GrpcGateway::builder(server.channel(), Proto::parse(PROTO)?).start("127.0.0.1:0").await?;
+//! println!("gRPC on {}", grpc.local_addr());
+//! # Ok(())
+//! # }
+//! ```
+
+mod activity;
+mod browsers;
+mod budget;
+mod builder;
+mod call;
+mod dispatcher;
+mod errors;
+mod exchange;
+mod gateway;
+mod items;
+mod listener;
+mod metadata;
+mod requests;
+mod response;
+mod service;
+mod standard;
+mod state;
+mod status;
+
+pub use builder::{GrpcGatewayBuilder, StartError};
+pub use gateway::GrpcGateway;
+pub use response::ResponseBody;
+pub use rpcnet_protobuf::{Proto, ProtoError};
+pub use service::GrpcService;
+pub use status::{Code, Status};

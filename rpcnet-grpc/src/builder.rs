@@ -1,0 +1,300 @@
+//! Configures and starts a gateway.
+
+use std::{fmt, io, net::SocketAddr, time::Duration};
+
+use rpcnet::{
+    __channel::{
+        gateway::{LocalServer, Source, TlsServer},
+        listen_tcp,
+    },
+    CallError, Channel, IpAndPort, Metadata, ServerConfig, Service,
+    reflection::{ReflectionError, ServiceDescription, describe},
+};
+
+use crate::{
+    GrpcGateway, GrpcService, Proto, ProtoError,
+    dispatcher::Methods,
+    listener::Listener,
+    standard,
+    state::{Settings, State},
+};
+
+/// A builder for [`GrpcGateway`] and [`GrpcService`].
+#[must_use = "the gateway does nothing until it is started"]
+pub struct GrpcGatewayBuilder<C> {
+    channel: C,
+    proto: Proto,
+    /// If this is empty, the server describes its services.
+    descriptions: Vec<Result<ServiceDescription, StartError>>,
+    reflection_metadata: Metadata,
+    security: Security,
+    settings: Settings,
+}
+
+enum Security {
+    PlaintextOnLoopback,
+    Plaintext,
+    Tls(ServerConfig),
+}
+
+/// The error returned if a gateway cannot be started.
+#[derive(thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The gateway cannot listen on the address.
+    #[error("the gRPC gateway cannot listen on {0}: {1}")]
+    Bind(SocketAddr, #[source] io::Error),
+    /// A setting is invalid or unsafe.
+    #[error("the gRPC gateway cannot start: {0}")]
+    Configuration(String),
+    /// The `.proto` file does not match the services.
+    #[error(transparent)]
+    Proto(#[from] ProtoError),
+    /// The server does not describe its services.
+    #[error(
+        "the gRPC gateway cannot read the descriptions of the services: {0}. Pass them to `with_service` or \
+         `with_schema_lock`, or add `ServerBuilder::reflection` to the server"
+    )]
+    Reflection(#[source] CallError<ReflectionError>),
+}
+
+impl<C: Channel> GrpcGatewayBuilder<C> {
+    pub(crate) fn new(channel: C, proto: Proto) -> Self {
+        Self {
+            channel,
+            proto,
+            descriptions: Vec::new(),
+            reflection_metadata: Metadata::new(),
+            security: Security::PlaintextOnLoopback,
+            settings: Settings::default(),
+        }
+    }
+
+    /// Describes a service by its trait (default: the server describes all). The argument, such as
+    /// `GreetingServer::forward`, names the generated type without a handler.
+    ///
+    /// A gateway with descriptions makes no call when it starts. So its workers need no reflection service, and may
+    /// connect later.
+    pub fn with_service<S: Service>(self, _forward: fn(C) -> S) -> Self {
+        self.with_description(describe::<S>())
+    }
+
+    /// Describes services by the text of their lock file, instead of [their types](Self::with_service).
+    pub fn with_schema_lock(mut self, text: &str) -> Self {
+        match serde_json::from_str::<Vec<ServiceDescription>>(text) {
+            Ok(services) => self.descriptions.extend(services.into_iter().map(Ok)),
+            Err(error) => {
+                let error = invalid(format!("`with_schema_lock` needs the content of a lock file: {error}"));
+                self.descriptions.push(Err(error));
+            }
+        }
+        self
+    }
+
+    /// Describes a service by a value, instead of [its type](Self::with_service).
+    pub fn with_description(mut self, service: ServiceDescription) -> Self {
+        self.descriptions.push(Ok(service));
+        self
+    }
+
+    /// Sets the metadata, such as `authorization`, with which the gateway reads the descriptions from a remote server
+    /// (default: none). It is not sent with the calls of clients.
+    pub fn with_reflection_metadata(mut self, metadata: Metadata) -> Self {
+        self.reflection_metadata = metadata;
+        self
+    }
+
+    /// Sets whether the gateway serves gRPC's reflection (default: yes). It shows the `.proto` files to every client
+    /// that can connect, without a token.
+    pub fn with_reflection(mut self, is_served: bool) -> Self {
+        self.settings.has_reflection = is_served;
+        self
+    }
+
+    /// Listens with TLS 1.3 (default: without TLS, and only on loopback).
+    ///
+    /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
+    /// for client certificates, its handshake timeout and its maximum connection age.
+    pub fn with_tls(mut self, config: ServerConfig) -> Self {
+        self.security = Security::Tls(config);
+        self
+    }
+
+    /// Permits listening without TLS on an address other than loopback, for a proxy or a service mesh that ends it.
+    pub fn without_tls(mut self) -> Self {
+        self.security = Security::Plaintext;
+        self
+    }
+
+    /// Allows the web pages of an origin, such as `https://app.example`, to call methods, with cookies (default: none).
+    pub fn with_allowed_origin(mut self, origin: impl Into<String>) -> Self {
+        self.settings.browsers.allow_origin(&origin.into());
+        self
+    }
+
+    /// Accepts gRPC-Web and Connect requests for a host name, such as `api.example` (default: only `localhost` if the
+    /// gateway listens on loopback without TLS, and otherwise all names). gRPC requests may have any name.
+    pub fn with_allowed_host(mut self, name: impl Into<String>) -> Self {
+        self.settings.browsers.allow_host(name.into());
+        self
+    }
+
+    /// Sets the timeout of calls for which neither the client nor the trait sets one. It does not limit a stream that
+    /// has started.
+    ///
+    /// The default is the [maximum](rpcnet::ServerConfigBuilder::with_max_unary_timeout) of a server in the same
+    /// process, and otherwise the timeout of the channel.
+    pub fn with_default_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.default_timeout = Some(timeout);
+        self
+    }
+
+    /// Sets the maximum size of a request message in bytes, also after decompression and as MessagePack (default:
+    /// 4 MiB). The server's maximum message size applies as well.
+    pub fn with_max_request_size(mut self, bytes: usize) -> Self {
+        self.settings.request_bytes_max = bytes;
+        self
+    }
+
+    /// Sets the memory in bytes for the messages of all calls (default: 512 MiB, or 16 times the maximum request size
+    /// if that is more). Each call also counts 16 KiB.
+    ///
+    /// An IP address may use as much as it leaves free. Beyond that, its calls fail with `RESOURCE_EXHAUSTED`.
+    pub fn with_max_memory_for_messages(mut self, bytes: usize) -> Self {
+        self.settings.memory_bytes_max = Some(bytes);
+        self
+    }
+
+    /// Sets the maximum number of connections (default: 10,000, at least 2). An IP address may have as many as it
+    /// leaves free.
+    pub fn with_max_connections(mut self, connections: usize) -> Self {
+        self.settings.max_connections = connections.max(2);
+        self
+    }
+
+    /// Sets how many streams from remote servers may wait for clients that have not read for a second (default: 16).
+    /// Beyond it, the stream that has waited longest ends with `RESOURCE_EXHAUSTED`.
+    ///
+    /// Each waiting stream can occupy 1 MiB of the
+    /// [window](rpcnet::ClientConfigBuilder::with_connection_window_size) that all calls to its server share.
+    pub fn with_max_stalled_streams(mut self, streams: usize) -> Self {
+        self.settings.stalled_streams_max = streams;
+        self
+    }
+
+    /// Sets how long a client may pause before its first request or within a message, and how long it may leave its
+    /// socket unread (default: 30 s).
+    pub fn with_stall_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.stall_timeout = timeout;
+        self
+    }
+
+    /// Sets how long a connection without calls stays open at least (default: 5 minutes).
+    pub fn with_idle_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.idle_timeout = timeout;
+        self
+    }
+
+    /// Binds the `.proto` to the services, and listens on `addr` for HTTP/2 and HTTP/1.1. Port 0 lets the system choose
+    /// a port.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`into_service`](Self::into_service), if the address cannot be bound, or if the listener would be
+    /// less protected than the server.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside of a tokio runtime.
+    pub async fn start(mut self, addr: impl Into<IpAndPort>) -> Result<GrpcGateway, StartError> {
+        let malformed = |given| invalid(format!("`{given}` is not a socket address: write `127.0.0.1:50051`"));
+        let addr = addr.into().parsed().map_err(malformed)?;
+        let tls = self.tls(addr)?;
+        self.settings.is_local = tls.is_none() && is_loopback(addr);
+        let service = self.build().await?;
+        let failed = |error| StartError::Bind(addr, error);
+        let socket = listen_tcp(addr).map_err(failed)?;
+        let local_addr = socket.local_addr().map_err(failed)?;
+        let drain = service.state.drain.clone();
+        tokio::spawn(Listener::new(service, tls).run(socket, drain.begin()));
+        Ok(GrpcGateway { local_addr, drain })
+    }
+
+    /// Binds the `.proto` to the services, and returns the gateway as a tower service for another HTTP server. That
+    /// server is responsible for TLS, and for the number and idle time of connections.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the services are not described, or one that lists their mismatches with the `.proto`.
+    pub async fn into_service(self) -> Result<GrpcService<C>, StartError> {
+        if matches!(self.security, Security::Tls(_)) {
+            return Err(invalid("`with_tls` has no effect with `into_service`: configure TLS in the HTTP server"));
+        }
+        self.build().await
+    }
+
+    async fn build(self) -> Result<GrpcService<C>, StartError> {
+        let Self { channel, proto, descriptions, reflection_metadata, settings, .. } = self;
+        let mut services = descriptions.into_iter().collect::<Result<Vec<_>, _>>()?;
+        if services.is_empty() {
+            let source = Source::new(channel.clone(), reflection_metadata, Vec::new());
+            services = source.describe().await.map_err(StartError::Reflection)?;
+        }
+        let methods = rpcnet_protobuf::bind(&proto, &services)?;
+        let state = State::new(&channel, settings);
+        let standard = standard::router(&channel, &proto, &methods, &state)?;
+        Ok(GrpcService::new(channel, Methods::new(methods, standard), state))
+    }
+
+    /// Returns the TLS of a listener on `addr`, after checking that it protects the server.
+    fn tls(&self, addr: SocketAddr) -> Result<Option<TlsServer>, StartError> {
+        let tls = match &self.security {
+            Security::Tls(config) => {
+                let tls = TlsServer::new(config.clone());
+                Some(tls.ok_or_else(|| invalid("`with_tls` needs a configuration with a certificate"))?)
+            }
+            Security::PlaintextOnLoopback if !is_loopback(addr) => {
+                return Err(invalid(format!(
+                    "{addr} is reachable from other machines: call `with_tls`, or `without_tls` if a proxy ends TLS"
+                )));
+            }
+            Security::PlaintextOnLoopback | Security::Plaintext => None,
+        };
+        let server = LocalServer::of(&self.channel);
+        let is_for_development = server.as_ref().is_some_and(LocalServer::is_for_development)
+            || tls.as_ref().is_some_and(TlsServer::is_for_development);
+        if is_for_development && !is_loopback(addr) {
+            return Err(invalid(format!(
+                "{addr} is reachable from other machines, which `ServerConfig::development()` does not allow: use \
+                 `ServerConfig::builder()` or `ServerConfig::without_port()`"
+            )));
+        }
+        if server.is_some_and(|server| server.requires_identity())
+            && !tls.as_ref().is_some_and(TlsServer::verifies_clients)
+        {
+            return Err(invalid("the server requires client certificates: pass its configuration to `with_tls`"));
+        }
+        Ok(tls)
+    }
+}
+
+fn invalid(reason: impl Into<String>) -> StartError {
+    StartError::Configuration(reason.into())
+}
+
+fn is_loopback(addr: SocketAddr) -> bool {
+    addr.ip().to_canonical().is_loopback()
+}
+
+impl fmt::Debug for StartError {
+    /// Shows the message, so that `main` prints a readable list of mismatches.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl<C> fmt::Debug for GrpcGatewayBuilder<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GrpcGatewayBuilder").field("settings", &self.settings).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,114 @@
+//! Converts errors to the status that a client gets.
+
+use base64::Engine;
+use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
+use hyper::header::HeaderValue;
+use rpcnet::{__channel::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet_protobuf::{BoundMethod, TranscodeError};
+
+use crate::{budget::Exhausted, metadata::BASE64};
+
+/// Adds the trailer that tells whether the handler has run.
+pub(crate) fn with_executed(mut error: ConnectError, executed: Executed) -> ConnectError {
+    let value = match executed {
+        Executed::No => "no",
+        Executed::Yes => "yes",
+        _ => "maybe",
+    };
+    error.trailers_mut().insert("rpcnet-executed", HeaderValue::from_static(value));
+    error
+}
+
+/// Marks an error that has kept the call from starting.
+pub(crate) fn refused(error: impl Into<ConnectError>) -> ConnectError {
+    with_executed(error.into(), Executed::No)
+}
+
+pub(crate) fn stopped(executed: Executed) -> ConnectError {
+    with_executed(ConnectError::unavailable("the server is shutting down"), executed)
+}
+
+pub(crate) fn of_request(error: TranscodeError) -> ConnectError {
+    let code = if error.is_too_large() { ErrorCode::ResourceExhausted } else { ErrorCode::InvalidArgument };
+    status(code, &format!("cannot read the request: {error}"))
+}
+
+pub(crate) fn of_response(method: &BoundMethod, error: &TranscodeError) -> ConnectError {
+    static LOG: LogLimit = LogLimit::new();
+    const PROBLEM: &str = "the response does not fit the .proto file";
+    if let Some(suppressed) = LOG.next_line(PROBLEM) {
+        tracing::error!(method = method.name(), suppressed, "{PROBLEM}: {error}");
+    }
+    status(ErrorCode::Internal, &format!("{PROBLEM}: {error}"))
+}
+
+pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {
+    if error.kind() == ErrorKind::Application {
+        return with_executed(of_handler(method, error), error.executed());
+    }
+    tracing::debug!(%error, "a call for a gRPC client failed");
+    let (code, message) = describe(error);
+    with_executed(status(code, message), error.executed())
+}
+
+fn of_handler(method: &BoundMethod, error: &RpcError) -> ConnectError {
+    let typed = method.error(error.body());
+    let chosen = typed.code.and_then(|code| ErrorCode::from_grpc_code(code.into()));
+    let mut status = status(chosen.unwrap_or(code_of_class(error.class())), &typed.message);
+    if let Some((type_url, value)) = typed.detail.filter(|(_, value)| value.len() <= DETAIL_BYTES_MAX) {
+        status.details.push(ErrorDetail { type_url, value: Some(BASE64.encode(value)), debug: None });
+    }
+    status
+}
+
+fn code_of_class(class: Option<ErrorClass>) -> ErrorCode {
+    match class {
+        Some(ErrorClass::Invalid) => ErrorCode::InvalidArgument,
+        Some(ErrorClass::NotFound) => ErrorCode::NotFound,
+        Some(ErrorClass::Conflict) => ErrorCode::FailedPrecondition,
+        Some(ErrorClass::Denied) => ErrorCode::PermissionDenied,
+        Some(ErrorClass::Unavailable) => ErrorCode::Unavailable,
+        Some(ErrorClass::Internal) => ErrorCode::Internal,
+        _ => ErrorCode::Unknown,
+    }
+}
+
+/// Returns the code and the message. Only refusals keep their own message, because others can name internal addresses.
+fn describe(error: &RpcError) -> (ErrorCode, &str) {
+    use ErrorKind::{Connection, Draining, Io, NoWorker, Overloaded, Stream, Tls, Truncated};
+    let is_refused = error.executed() == Executed::No;
+    match error.late_refusal().unwrap_or(error.kind()) {
+        ErrorKind::Unauthenticated => (ErrorCode::Unauthenticated, error.message()),
+        ErrorKind::PermissionDenied => (ErrorCode::PermissionDenied, error.message()),
+        ErrorKind::ResourceExhausted | ErrorKind::MessageTooLarge => (ErrorCode::ResourceExhausted, error.message()),
+        ErrorKind::Serialization if is_refused || error.late_refusal().is_some() => {
+            (ErrorCode::InvalidArgument, error.message())
+        }
+        ErrorKind::UnknownMethod => (ErrorCode::Unimplemented, "the server does not have this method"),
+        ErrorKind::DeadlineExceeded => (ErrorCode::DeadlineExceeded, "the deadline has passed"),
+        ErrorKind::Cancelled => (ErrorCode::Canceled, "the call was cancelled"),
+        Overloaded if !is_refused => {
+            (ErrorCode::ResourceExhausted, "the server has no room for the call: read faster, or make fewer calls")
+        }
+        Overloaded | Draining | NoWorker => (ErrorCode::Unavailable, "the server cannot take the call at the moment"),
+        Connection | Io | Stream | Tls | Truncated => {
+            (ErrorCode::Unavailable, "the server has stopped or is unreachable")
+        }
+        _ => (ErrorCode::Internal, "the server could not complete the call"),
+    }
+}
+
+fn status(code: ErrorCode, message: &str) -> ConnectError {
+    // HTTP/2 forbids spaces around the value of a field.
+    ConnectError::new(code, message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].trim_matches(' '))
+}
+
+impl From<Exhausted> for ConnectError {
+    fn from(_: Exhausted) -> Self {
+        Self::resource_exhausted("the gateway has no memory left for this client: make fewer or smaller calls")
+    }
+}
+
+/// With these sizes, an encoded status stays below the 8 KiB of trailers that gRPC clients accept by default.
+const MESSAGE_BYTES_MAX: usize = 1024;
+const DETAIL_BYTES_MAX: usize = 2048;

@@ -1,0 +1,110 @@
+//! Converts between gRPC's headers and trailers, and rpcnet's metadata.
+//!
+//! Metadata has one value for each name. So repeated texts are joined with commas, as HTTP permits. Values that cannot
+//! be joined are numbered: `key-bin`, `key-bin.2`, `key-bin.3`.
+
+use base64::{
+    Engine, alphabet,
+    engine::{DecodePaddingMode, GeneralPurpose, general_purpose::NO_PAD},
+};
+use connectrpc::ConnectError;
+use hyper::{
+    HeaderMap,
+    header::{HeaderName, HeaderValue},
+};
+use rpcnet::{
+    __channel::gateway::headers::{combined, to_metadata},
+    Metadata,
+};
+
+/// Writes no padding, and accepts values with and without it.
+pub(crate) const BASE64: GeneralPurpose =
+    GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
+
+/// Returns the headers of a request as metadata, except those of the protocols.
+pub(crate) fn of_request(headers: &HeaderMap) -> Result<Metadata, ConnectError> {
+    let mut entries = Vec::new();
+    for header in headers.keys().filter(|name| !is_reserved(name.as_str())) {
+        let name = header.as_str();
+        let lines = headers.get_all(header).iter().map(HeaderValue::as_bytes);
+        let invalid = |problem| ConnectError::invalid_argument(format!("the header `{name}` {problem}"));
+        if name.ends_with(BINARY_SUFFIX) {
+            for (name, text) in numbered(name).zip(lines.flat_map(|line| line.split(|byte| *byte == b','))) {
+                entries.push((name, BASE64.decode(text.trim_ascii()).map_err(|_| invalid("is not base64"))?));
+            }
+            continue;
+        }
+        let value = match name {
+            "authorization" => combined(name, lines).ok_or_else(|| invalid("occurs more than once"))?,
+            "cookie" | "traceparent" => combined(name, lines).unwrap_or_default(),
+            _ => lines.collect::<Vec<_>>().join(&b','),
+        };
+        entries.push((name.to_owned(), value));
+    }
+    entries.sort_by_key(|(name, _)| name != "traceparent");
+    to_metadata(entries).map_err(|error| ConnectError::resource_exhausted(error.to_string()))
+}
+
+/// The metadata of a response, as HTTP sends it.
+#[derive(Default)]
+pub(crate) struct ResponseFields {
+    pub(crate) headers: HeaderMap,
+    pub(crate) trailers: HeaderMap,
+}
+
+impl ResponseFields {
+    pub(crate) fn of(metadata: &Metadata) -> Self {
+        let mut fields = Self::default();
+        for (name, _) in metadata.iter().filter(|(name, _)| !is_repetition(name, metadata)) {
+            for value in numbered(name).map_while(|name| metadata.get(&name)) {
+                match name.strip_prefix("trailer-") {
+                    Some(name) => append(&mut fields.trailers, name, value),
+                    None => append(&mut fields.headers, name, value),
+                }
+            }
+        }
+        fields
+    }
+
+    /// Returns all fields as trailers, for a response whose headers are sent.
+    pub(crate) fn into_trailers(mut self) -> HeaderMap {
+        self.headers.extend(self.trailers);
+        self.headers
+    }
+}
+
+fn append(fields: &mut HeaderMap, name: &str, value: &[u8]) {
+    let value = match name.ends_with(BINARY_SUFFIX) {
+        true => HeaderValue::try_from(BASE64.encode(value)),
+        false => HeaderValue::from_bytes(value.trim_ascii()),
+    };
+    match (HeaderName::try_from(name), value) {
+        (Ok(header), Ok(value)) if !is_reserved(name) && value.as_bytes().is_ascii() => {
+            fields.append(header, value);
+        }
+        _ => tracing::debug!(name, "response metadata left out: its name is reserved, or its value needs `-bin`"),
+    }
+}
+
+/// Returns the names of the values of a repeated field.
+fn numbered(name: &str) -> impl Iterator<Item = String> {
+    std::iter::once(name.to_owned()).chain((2..).map(move |number: usize| format!("{name}.{number}")))
+}
+
+fn is_repetition(name: &str, metadata: &Metadata) -> bool {
+    let Some((first, _)) = name.rsplit_once('.') else { return false };
+    numbered(first).take_while(|other| metadata.get(other).is_some()).any(|other| other == name)
+}
+
+/// Returns whether a field belongs to HTTP, to one of the protocols or to rpcnet.
+fn is_reserved(name: &str) -> bool {
+    const PREFIXES: [&str; 7] = ["grpc-", "connect-", "rpcnet-", "content-", "access-control-", "proxy-", "sec-"];
+    match name {
+        "grpc-trace-bin" | "grpc-previous-rpc-attempts" | "grpc-retry-pushback-ms" => false,
+        "te" | "host" | "connection" | "keep-alive" | "upgrade" | "expect" | "trailer" => true,
+        "transfer-encoding" | "accept-encoding" | "x-grpc-web" => true,
+        _ => PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
+    }
+}
+
+const BINARY_SUFFIX: &str = "-bin";

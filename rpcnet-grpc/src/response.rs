@@ -1,0 +1,128 @@
+//! Completes the responses of connectrpc.
+
+use std::{
+    convert::Infallible,
+    fmt,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use connectrpc::{
+    Protocol,
+    envelope::{Envelope, HEADER_SIZE, flags},
+    service::ConnectRpcBody,
+};
+use futures::FutureExt;
+use http_body_util::BodyExt;
+use hyper::{
+    HeaderMap, Response,
+    body::{Body, Frame, SizeHint},
+    header::{CONTENT_TYPE, HeaderName},
+};
+use serde_json::{Value, json};
+
+use crate::exchange::Exchange;
+
+/// The body of a response of a [`GrpcService`](crate::GrpcService). Dropping it cancels the call.
+pub struct ResponseBody {
+    body: ConnectRpcBody,
+    protocol: Protocol,
+    /// `None` if the request was refused.
+    exchange: Option<Arc<Exchange>>,
+    /// A frame that was read to learn that the previous one was not the last.
+    ahead: Option<Frame<Bytes>>,
+}
+
+pub(crate) fn complete(
+    mut response: Response<ConnectRpcBody>,
+    protocol: Protocol,
+    exchange: Option<Arc<Exchange>>,
+) -> Response<ResponseBody> {
+    // Responses are not compressed, and a client that sends gzip need not accept it.
+    response.headers_mut().remove(protocol.content_encoding_header());
+    if protocol == Protocol::Grpc && response.headers().contains_key(STATUS) {
+        send_status_once(&mut response);
+    }
+    response.map(|body| ResponseBody { body, protocol, exchange, ahead: None })
+}
+
+/// connectrpc repeats the status of an error in the headers, where tonic takes it for the whole response and misses the
+/// details. An error without headers of its own becomes a single frame, because clients retry only such responses.
+fn send_status_once(response: &mut Response<ConnectRpcBody>) {
+    response.headers_mut().remove(STATUS);
+    response.headers_mut().remove("grpc-message");
+    if response.headers().keys().all(|name| name == CONTENT_TYPE)
+        && let Some(Some(Ok(frame))) = response.body_mut().frame().now_or_never()
+    {
+        response.headers_mut().extend(frame.into_trailers().unwrap_or_default());
+        *response.body_mut() = ConnectRpcBody::Full(Default::default());
+    }
+}
+
+/// Adds trailers to the last frame of a successful stream.
+fn with_trailers(last: Frame<Bytes>, trailers: &HeaderMap, protocol: Protocol) -> Frame<Bytes> {
+    match protocol {
+        Protocol::Grpc => {
+            let mut all = last.into_trailers().unwrap_or_default();
+            all.extend(trailers.clone());
+            Frame::trailers(all)
+        }
+        Protocol::GrpcWeb => {
+            let mut lines = last.data_ref().and_then(|data| data.get(HEADER_SIZE..)).unwrap_or_default().to_vec();
+            for (name, value) in trailers {
+                lines.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
+            }
+            Frame::data(Envelope { flags: flags::GRPC_WEB_TRAILER, data: lines.into() }.encode())
+        }
+        _ => {
+            let values =
+                |name| trailers.get_all(name).iter().filter_map(|value| value.to_str().ok()).collect::<Value>();
+            let metadata: Value = trailers.keys().map(|name| (name.as_str(), values(name))).collect();
+            Frame::data(Envelope::end_stream(json!({ "metadata": metadata }).to_string().into()).encode())
+        }
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let Self { body, protocol, exchange, ahead } = self.get_mut();
+        let next = match ahead.take() {
+            Some(frame) => Some(Ok(frame)),
+            None => ready!(Pin::new(&mut *body).poll_frame(cx)),
+        };
+        let Some(Ok(mut frame)) = next else { return Poll::Ready(None) };
+        // The trailers are set when the items have ended, so all remaining frames are ready.
+        if let Some(trailers) = exchange.as_ref().and_then(|exchange| exchange.trailers.get()) {
+            match Pin::new(body).poll_frame(cx) {
+                Poll::Ready(Some(Ok(next))) => *ahead = Some(next),
+                Poll::Ready(None) => frame = with_trailers(frame, trailers, *protocol),
+                Poll::Pending => {}
+            }
+        }
+        Poll::Ready(Some(Ok(frame)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        matches!(&self.body, ConnectRpcBody::Full(body) if body.is_end_stream())
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        match &self.body {
+            ConnectRpcBody::Full(body) if self.protocol == Protocol::Connect => body.size_hint(),
+            _ => SizeHint::default(),
+        }
+    }
+}
+
+impl fmt::Debug for ResponseBody {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ResponseBody").finish_non_exhaustive()
+    }
+}
+
+const STATUS: HeaderName = HeaderName::from_static("grpc-status");

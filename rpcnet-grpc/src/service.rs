@@ -1,0 +1,228 @@
+//! The gateway as a tower service: checks a request, reads it, and passes it to connectrpc.
+
+use std::{
+    convert::Infallible,
+    fmt,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use connectrpc::{
+    CompressionPolicy, ConnectError, Limits, Protocol,
+    dispatcher::Dispatcher,
+    router::MethodKind,
+    service::{ConnectRpcBody, ConnectRpcService},
+};
+use http_body_util::Full;
+use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
+use rpcnet::{__channel::gateway::Phase, Channel, Executed, RemoteCaller};
+use tokio::time::Instant;
+use tower_service::Service;
+
+use crate::{
+    ResponseBody,
+    activity::Activity,
+    browsers,
+    budget::{Account, Charge},
+    dispatcher::Methods,
+    errors::{refused, stopped},
+    exchange::Exchange,
+    requests::Reader,
+    response,
+    state::State,
+};
+
+/// A gateway inside another HTTP server, such as axum or hyper. [`GrpcGatewayBuilder::into_service`] creates it.
+///
+/// A [`RemoteCaller`] in the extensions of a request names its client. Requests without one count as a single client
+/// without an identity. The HTTP server needs HTTP/2 for gRPC, and should set `TCP_NODELAY`. Clones share their limits.
+///
+/// ```
+/// use axum::{Router, extract::{ConnectInfo, Request}, middleware::map_request};
+/// use rpcnet::RemoteCaller;
+/// use std::net::SocketAddr;
+///
+/// async fn name_caller(ConnectInfo(addr): ConnectInfo<SocketAddr>, mut request: Request) -> Request {
+///     request.extensions_mut().insert(RemoteCaller::new(addr));
+///     request
+/// }
+///
+/// # async fn example(server: rpcnet::Server, proto: rpcnet_grpc::Proto) -> Result<(), rpcnet_grpc::StartError> {
+/// let grpc = rpcnet_grpc::GrpcGateway::builder(server.channel(), proto).into_service().await?;
+/// let app: Router = Router::new().fallback_service(grpc).layer(map_request(name_caller));
+/// let app = app.into_make_service_with_connect_info::<SocketAddr>();
+/// # Ok(())
+/// # }
+/// ```
+///
+/// [`GrpcGatewayBuilder::into_service`]: crate::GrpcGatewayBuilder::into_service
+#[derive(Clone)]
+pub struct GrpcService<C> {
+    pub(crate) state: Arc<State>,
+    channel: C,
+    protocols: ConnectRpcService<Methods<C>>,
+}
+
+impl<C: Channel> GrpcService<C> {
+    pub(crate) fn new(channel: C, methods: Methods<C>, state: State) -> Self {
+        // `Reader` has limited the body. This limit applies after decompression.
+        let limits = Limits::default()
+            .with_max_request_body_size(usize::MAX)
+            .with_max_message_size(state.settings.request_bytes_max);
+        let protocols =
+            ConnectRpcService::new(methods).with_limits(limits).with_compression_policy(CompressionPolicy::disabled());
+        Self { state: Arc::new(state), channel, protocols }
+    }
+
+    /// Makes health checks fail, so that load balancers choose other gateways. This gateway continues to serve calls.
+    pub fn start_draining(&self) {
+        self.state.drain.start();
+    }
+
+    /// Refuses new calls with `UNAVAILABLE`, and ends those in flight like
+    /// [`GrpcGateway::shutdown`](crate::GrpcGateway::shutdown). Returns whether all of them have ended in time.
+    ///
+    /// Call it before or during the graceful shutdown of the HTTP server, which would otherwise wait for endless
+    /// streams.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the gateway accepts no more calls, but does not cancel those in flight.
+    pub async fn shutdown(&self, timeout: Duration) -> bool {
+        self.state.drain.shutdown(timeout).await
+    }
+
+    /// Returns the service for one client, which refuses calls from the phase `refuses_from` on.
+    pub(crate) fn for_caller(&self, caller: &RemoteCaller, refuses_from: Phase) -> CallerService<C> {
+        CallerService {
+            state: Arc::clone(&self.state),
+            channel: self.channel.for_caller(caller),
+            protocols: self.protocols.clone(),
+            memory: self.state.memory.account(caller),
+            activity: Arc::default(),
+            refuses_from,
+        }
+    }
+}
+
+impl<C: Channel, B: Body<Data = Bytes> + Send + 'static> Service<Request<B>> for GrpcService<C> {
+    type Response = Response<ResponseBody>;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        let service = self.for_caller(request.extensions().get().unwrap_or(&RemoteCaller::default()), Phase::Closing);
+        Box::pin(async move { Ok(service.respond(request).await) })
+    }
+}
+
+impl<C> fmt::Debug for GrpcService<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GrpcService").finish_non_exhaustive()
+    }
+}
+
+/// Serves the requests of one client.
+pub(crate) struct CallerService<C> {
+    state: Arc<State>,
+    channel: C,
+    protocols: ConnectRpcService<Methods<C>>,
+    memory: Arc<Account>,
+    pub(crate) activity: Arc<Activity>,
+    refuses_from: Phase,
+}
+
+impl<C: Channel> CallerService<C> {
+    pub(crate) async fn respond<B: Body<Data = Bytes> + Send + 'static>(
+        &self,
+        request: Request<B>,
+    ) -> Response<ResponseBody> {
+        let (head, body) = request.into_parts();
+        let detected = Protocol::detect(&head.headers).filter(|_| head.method == Method::POST);
+        let protocol = detected.map_or(Protocol::Connect, |detected| detected.protocol);
+        let content_type = head.headers.get(CONTENT_TYPE).cloned();
+        let fail = |error: ConnectError| {
+            let headers = HeaderMap::from_iter(content_type.map(|value| (CONTENT_TYPE, value)));
+            response::complete(error.into_http_response(&headers), protocol, None)
+        };
+        let origin = match browsers::check(&self.state.settings, &head, protocol) {
+            Ok(origin) => origin,
+            Err(error) => return fail(refused(error)),
+        };
+        let mut response = match head.method {
+            Method::OPTIONS => response::complete(browsers::preflight(&head.headers), protocol, None),
+            _ => self.admit(head, body, protocol).await.unwrap_or_else(fail),
+        };
+        if let Some(origin) = origin {
+            browsers::share(origin, response.headers_mut());
+        }
+        response
+    }
+
+    /// Counts a request, and serves it unless a shutdown cancels it.
+    async fn admit<B: Body<Data = Bytes> + Send + 'static>(
+        &self,
+        head: Parts,
+        body: B,
+        protocol: Protocol,
+    ) -> Result<Response<ResponseBody>, ConnectError> {
+        let exchange = Exchange::begin(&self.state, &self.memory, &self.activity).map_err(refused)?;
+        if self.state.drain.phase() >= self.refuses_from {
+            return Err(stopped(Executed::No));
+        }
+        let response = tokio::select! {
+            biased;
+            response = self.dispatch(head, body, &exchange) => response?,
+            () = async { self.state.drain.begin().reached(Phase::Cancelling).await } => {
+                return Err(stopped(Executed::Maybe));
+            }
+        };
+        Ok(response::complete(response, protocol, Some(exchange)))
+    }
+
+    async fn dispatch<B: Body<Data = Bytes> + Send + 'static>(
+        &self,
+        mut head: Parts,
+        body: B,
+        exchange: &Arc<Exchange>,
+    ) -> Result<Response<ConnectRpcBody>, ConnectError> {
+        let (body, _memory) = self.read(&head, body, exchange).await.map_err(refused)?.unzip();
+        head.extensions.insert(self.channel.clone());
+        head.extensions.insert(Arc::clone(exchange));
+        let request = Request::from_parts(head, Full::new(body.unwrap_or_default()));
+        let Ok(response) = self.protocols.clone().call(request).await;
+        Ok(response)
+    }
+
+    /// Reads a single request, or stores a stream of requests in `exchange`. Reads nothing if connectrpc will refuse
+    /// the call, because the client of a stream may wait for the response.
+    async fn read<B: Body<Data = Bytes> + Send + 'static>(
+        &self,
+        head: &Parts,
+        body: B,
+        exchange: &Exchange,
+    ) -> Result<Option<(Bytes, Charge)>, ConnectError> {
+        let path = head.uri.path();
+        let method = self.protocols.dispatcher().lookup(path.strip_prefix('/').unwrap_or(path));
+        let detected = Protocol::detect(&head.headers).filter(|detected| !detected.is_text_mode);
+        let Some((method, detected)) = method.zip(detected) else { return Ok(None) };
+        let reader = Reader::new(body, exchange, method.limits.unwrap_or(*self.protocols.limits()).max_message_size());
+        if matches!(method.kind, MethodKind::ClientStreaming | MethodKind::BidiStreaming) {
+            let encoding = head.headers.get(detected.protocol.content_encoding_header());
+            let encoding = encoding.and_then(|name| name.to_str().ok()).map(str::to_owned);
+            *exchange.requests.lock() = Some(reader.messages(encoding));
+            return Ok(None);
+        }
+        let start = Instant::now();
+        let whole = reader.whole(detected.is_streaming).await?;
+        exchange.upload_time.get_or_init(|| start.elapsed());
+        Ok(Some(whole))
+    }
+}

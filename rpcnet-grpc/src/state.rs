@@ -1,0 +1,78 @@
+//! The settings, and the data that all requests share.
+
+use std::{sync::Arc, time::Duration};
+
+use connectrpc::CompressionRegistry;
+use rpcnet::{
+    __channel::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams},
+    Channel,
+};
+use tokio::task::JoinSet;
+
+use crate::budget::Budget;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub(crate) request_bytes_max: usize,
+    /// `None` selects the default, which depends on `request_bytes_max`.
+    pub(crate) memory_bytes_max: Option<usize>,
+    pub(crate) max_connections: usize,
+    pub(crate) stalled_streams_max: usize,
+    pub(crate) stall_timeout: Duration,
+    pub(crate) idle_timeout: Duration,
+    /// `None` selects the default of the channel.
+    pub(crate) default_timeout: Option<Duration>,
+    pub(crate) browsers: BrowserPolicy,
+    /// Whether the gateway listens on loopback without TLS, where DNS rebinding could reach it.
+    pub(crate) is_local: bool,
+    pub(crate) has_reflection: bool,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            request_bytes_max: 4 << 20,
+            memory_bytes_max: None,
+            max_connections: 10_000,
+            stalled_streams_max: 16,
+            stall_timeout: Duration::from_secs(30),
+            idle_timeout: Duration::from_secs(300),
+            default_timeout: None,
+            browsers: BrowserPolicy::default(),
+            is_local: false,
+            has_reflection: true,
+        }
+    }
+}
+
+pub(crate) struct State {
+    pub(crate) settings: Settings,
+    pub(crate) drain: Drain,
+    pub(crate) memory: Arc<Budget>,
+    pub(crate) compression: CompressionRegistry,
+    /// `None` for a server in the same process, where streams share no connection.
+    pub(crate) stalled: Option<Arc<StalledStreams>>,
+    /// The task that shuts the gateway down with a server in the same process.
+    _attached: Option<JoinSet<()>>,
+}
+
+impl State {
+    pub(crate) fn new(channel: &impl Channel, settings: Settings) -> Self {
+        let server = LocalServer::of(channel);
+        let drain = Drain::default();
+        let default_timeout = settings.default_timeout.or(server.as_ref().map(LocalServer::timeout_max));
+        let default_memory = MEMORY_BYTES.max(settings.request_bytes_max.saturating_mul(LARGEST_REQUESTS));
+        Self {
+            memory: Budget::new(settings.memory_bytes_max.unwrap_or(default_memory)),
+            compression: CompressionRegistry::default(),
+            stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
+            _attached: server.map(|server| server.attach(drain.clone())),
+            drain,
+            settings: Settings { default_timeout, ..settings },
+        }
+    }
+}
+
+/// The default memory for messages, and the number of requests of the maximum size that it holds at least.
+const MEMORY_BYTES: usize = 512 << 20;
+const LARGEST_REQUESTS: usize = 16;
