@@ -1,10 +1,11 @@
-//! `rpcnet gen`, which writes code for Rust, TypeScript and Python.
+//! `rpcnet gen`, which writes code for Rust, TypeScript and Python, and `.proto` files.
 
 mod arrays;
 mod file;
 mod input;
 mod names;
 mod peer_schema;
+mod proto;
 mod python;
 mod typescript;
 mod unify;
@@ -19,7 +20,7 @@ use std::{
 use rpcnet::reflection::{MethodDescription, ServiceDescription};
 
 use self::{
-    file::GeneratedFile,
+    file::{ExistingFile, GeneratedFile},
     input::{Input, Style},
 };
 use crate::{
@@ -45,11 +46,13 @@ enum Language {
     Typescript(Module),
     /// Write a Python module with types, clients and handler protocols
     Python(Module),
+    /// Write a .proto file for gRPC clients, which keeps the field numbers of the existing file
+    Proto(proto::ProtoFile),
 }
 
-// Not a doc comment, because clap would use it as the description of both commands.
+// Not a doc comment, because clap would use it as the description of the commands.
 #[derive(Debug, clap::Args)]
-struct Module {
+struct Job {
     /// Lock file, server such as `localhost:7443`, or file in a git revision, such as `main:schema.lock`
     #[arg(short, long, value_name = "SOURCE", default_value = "schema.lock")]
     input: Source,
@@ -62,6 +65,16 @@ struct Module {
     #[arg(long = "service", value_name = "NAME")]
     services: Vec<String>,
 
+    /// Write nothing; print a diff and fail if the generated code is outdated
+    #[arg(long)]
+    check: bool,
+
+    #[command(flatten)]
+    options: ConnectionOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct Module {
     /// Give received values the language's own types, such as dates and sets; recommended for new code
     ///
     /// Without this option, such values can be sent, but arrive as text, lists and structs. The option also makes the
@@ -69,12 +82,8 @@ struct Module {
     #[arg(long)]
     native: bool,
 
-    /// Write nothing; print a diff and fail if the generated code is outdated
-    #[arg(long)]
-    check: bool,
-
     #[command(flatten)]
-    options: ConnectionOptions,
+    job: Job,
 }
 
 /// Returns the code of a module.
@@ -85,6 +94,7 @@ impl Gen {
         match self.language {
             Some(Language::Typescript(module)) => module.run("//", typescript::generate).await,
             Some(Language::Python(module)) => module.run("#", python::generate).await,
+            Some(Language::Proto(file)) => file.run().await,
             None => Ok(self.rust.ok_or("pass `--input FILE`, or a language")?.run()),
         }
     }
@@ -93,11 +103,22 @@ impl Gen {
 impl Module {
     /// Writes or checks the module. `comment` starts a comment in its language.
     async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
-        let services = select(self.input.read_documented(&self.options).await?, &self.services)?;
+        let services = self.job.services().await?;
         print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
         let input = Input::new(services, if self.native { Style::Native } else { Style::Plain })?;
-        let file = GeneratedFile::new(self.output, comment, &generate(&input)?)?;
-        let (mut stdout, path) = (io::stdout(), printable(&file.path.to_string_lossy()));
+        let file = ExistingFile::read(self.job.output.clone())?.replaced_by(comment, &generate(&input)?);
+        self.job.finish(&file, input.warning())
+    }
+}
+
+impl Job {
+    async fn services(&self) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
+        Ok(select(self.input.read_documented(&self.options).await?, &self.services)?)
+    }
+
+    /// Writes or checks the file. Prints `warning` if it writes.
+    fn finish(&self, file: &GeneratedFile, warning: Option<String>) -> Result<ExitCode, Box<dyn Error>> {
+        let (mut stdout, path) = (io::stdout(), printable(&self.output.to_string_lossy()));
         if file.is_current() {
             writeln!(stdout, "{path} is up to date")?;
         } else if self.check {
@@ -105,7 +126,7 @@ impl Module {
             return Ok(ExitCode::FAILURE);
         } else {
             file.write()?;
-            print_warnings(input.warning())?;
+            print_warnings(warning)?;
             writeln!(stdout, "wrote {path}")?;
         }
         Ok(ExitCode::SUCCESS)
