@@ -172,6 +172,13 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
+    /// Sets the maximum number of concurrent calls on a connection (default: 256). Clients queue further calls, so
+    /// increase it for clients that keep more streams open.
+    pub fn with_max_calls_per_connection(mut self, calls: u32) -> Self {
+        self.settings.calls_per_connection_max = calls.max(1);
+        self
+    }
+
     /// Sets how many streams from remote servers may wait for clients that have not read for a second (default: 16).
     /// Beyond it, the stream that has waited longest ends with `RESOURCE_EXHAUSTED`.
     ///

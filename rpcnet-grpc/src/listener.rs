@@ -38,14 +38,15 @@ pub(crate) struct Listener<C> {
 
 impl<C: Channel> Listener<C> {
     pub(crate) fn new(service: GrpcService<C>, tls: Option<TlsServer>) -> Arc<Self> {
+        let calls_max = service.state.settings.calls_per_connection_max;
         let mut http = auto::Builder::new(TokioExecutor::new());
         http.http1().max_buf_size(HTTP1_BUFFER_BYTES);
         http.http2()
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
-            .max_concurrent_streams(STREAMS_MAX)
+            .max_concurrent_streams(calls_max)
             // A client may cancel all its calls at once.
-            .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+            .max_pending_accept_reset_streams(calls_max as usize)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
@@ -159,9 +160,6 @@ impl<C: Channel> Listener<C> {
         }
     }
 }
-
-/// The maximum number of concurrent calls on a connection.
-const STREAMS_MAX: u32 = 1024;
 
 /// The unread data that a client may send. A few streams with slow handlers leave room for the others.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;

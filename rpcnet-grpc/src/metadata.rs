@@ -21,7 +21,7 @@ use rpcnet::{
 pub(crate) const BASE64: GeneralPurpose =
     GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
 
-/// Returns the headers of a request as metadata, except those of the protocols.
+/// Returns the headers of a request as metadata, except the reserved ones.
 pub(crate) fn of_request(headers: &HeaderMap) -> Result<Metadata, ConnectError> {
     let mut entries = Vec::new();
     for header in headers.keys().filter(|name| !is_reserved(name.as_str())) {

@@ -19,7 +19,7 @@ use http_body_util::BodyExt;
 use hyper::{
     HeaderMap, Response,
     body::{Body, Frame, SizeHint},
-    header::{CONTENT_TYPE, HeaderName},
+    header::CONTENT_TYPE,
 };
 use serde_json::{Value, json};
 
@@ -125,4 +125,4 @@ impl fmt::Debug for ResponseBody {
     }
 }
 
-const STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const STATUS: &str = "grpc-status";

@@ -17,6 +17,7 @@ pub(crate) struct Settings {
     /// `None` selects the default, which depends on `request_bytes_max`.
     pub(crate) memory_bytes_max: Option<usize>,
     pub(crate) max_connections: usize,
+    pub(crate) calls_per_connection_max: u32,
     pub(crate) stalled_streams_max: usize,
     pub(crate) stall_timeout: Duration,
     pub(crate) idle_timeout: Duration,
@@ -34,6 +35,7 @@ impl Default for Settings {
             request_bytes_max: 4 << 20,
             memory_bytes_max: None,
             max_connections: 10_000,
+            calls_per_connection_max: 256,
             stalled_streams_max: 16,
             stall_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(300),

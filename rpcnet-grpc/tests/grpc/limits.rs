@@ -126,3 +126,15 @@ async fn calls_count_towards_the_slots_and_the_limit_of_their_connection() -> Te
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn a_burst_beyond_the_memory_waits_in_the_client() -> TestResult {
+    let configure = |gateway: Builder| gateway.with_max_memory_for_messages(1 << 20).with_max_calls_per_connection(4);
+    let setup = start_with(ServerConfig::development(), configure).await?;
+    // With the first response, the client knows the limit.
+    assert!(setup.client.is_serving("").await?);
+    let text = "a".repeat(20_000);
+    let calls = (0..100).map(|_| async { setup.client.call("Echo", &text).await?.code().await });
+    assert_eq!(futures::future::try_join_all(calls).await?, [Code::Ok; 100]);
+    Ok(())
+}
