@@ -57,6 +57,7 @@ chapters! {
     command_line: "command-line.md",
     typescript: "typescript.md",
     python: "python.md",
+    grpc: "grpc.md",
     http: "http.md",
     security: "security.md",
     clusters_overview: "clusters/overview.md",

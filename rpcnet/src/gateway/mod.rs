@@ -1,4 +1,4 @@
-//! The parts that the gateways for HTTP and gRPC share. None of them needs an HTTP library.
+//! The parts that the gateways for HTTP and gRPC share. They need no HTTP library.
 
 mod browsers;
 mod descriptions;
