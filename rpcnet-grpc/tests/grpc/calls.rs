@@ -1,6 +1,6 @@
 //! The kinds of call, with their errors, metadata and deadlines.
 
-use futures::{TryStreamExt, stream};
+use futures::{FutureExt, TryStreamExt, stream};
 use rpcnet::{InProcess, ServerConfig};
 use rpcnet_grpc::{GrpcGateway, Proto};
 use tonic::{
@@ -157,5 +157,25 @@ async fn start_needs_matching_descriptions() -> TestResult {
     let lock = rpcnet::__channel::schema_lock(&[rpcnet::reflection::describe::<ShopServer<MyShop>>().for_lock_file()])?;
     let gateway = builder(channel).with_schema_lock(&lock).start(ANY_PORT).await?;
     assert_eq!(Http2::connect(gateway.local_addr()).await?.call("Echo", "a").await?.text().await?, "a");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_fast_handler_starts_in_the_task_of_its_caller() -> TestResult {
+    let (server, shop) = serve(ServerConfig::without_port().build()?).await?;
+    let client = ShopClient::new(server.channel());
+    // In virtual time, every poll is fast.
+    tokio::time::pause();
+    for _ in 0..20 {
+        client.echo("a".into()).await?;
+    }
+    assert_eq!(client.echo("a".into()).now_or_never().ok_or("a task")??, note("a"));
+    assert!(client.echo("panic".into()).now_or_never().ok_or("a task")?.is_err());
+    assert!(client.echo("wait".into()).now_or_never().is_none());
+    until(|| server.calls_in_flight() == 0).await?;
+    let waiting = tokio::spawn(client.echo("wait".into()));
+    until(|| server.calls_in_flight() == 1).await?;
+    shop.release();
+    assert_eq!(waiting.await??, note("wait"));
     Ok(())
 }
