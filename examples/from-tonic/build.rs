@@ -1,4 +1,4 @@
-//! Generates tonic's client and server for `echo.proto`.
+//! Generates tonic's client for `echo.proto`.
 
 use tonic_build::manual::{Builder, Method, Service};
 
@@ -7,8 +7,9 @@ fn main() {
     let echo = Method::builder()
         .name("echo")
         .route_name("Echo")
-        .input_type("crate::grpc::Message")
-        .output_type("crate::grpc::Message")
+        .input_type("crate::tonic_client::Message")
+        .output_type("crate::tonic_client::Message")
         .codec_path("tonic_prost::ProstCodec");
-    Builder::new().compile(&[Service::builder().package("example").name("Echo").method(echo.build()).build()]);
+    let service = Service::builder().package("example").name("Echo").method(echo.build()).build();
+    Builder::new().build_server(false).compile(&[service]);
 }

@@ -1,25 +1,28 @@
-//! The service and its only handler, which knows nothing of gRPC.
+//! The trait and the handler that replace the tonic server. Their names bind them to `echo.proto`.
 
 use bytes::Bytes;
+use rpcnet_grpc::{Code, Status};
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum EchoError {
-    #[error("the message is empty")]
-    Empty,
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Message {
+    pub(crate) data: Bytes,
 }
 
 #[rpcnet::service]
 pub(crate) trait Echo {
-    /// Returns `data`, which must not be empty.
-    async fn echo(&self, data: Bytes) -> Result<Bytes, EchoError>;
+    /// Returns the message, which must not be empty.
+    async fn echo(&self, message: Message) -> Result<Message, Status>;
 }
 
-#[derive(Clone)]
 pub(crate) struct Handler;
 
 impl Echo for Handler {
-    async fn echo(&self, data: Bytes) -> Result<Bytes, EchoError> {
-        if data.is_empty() { Err(EchoError::Empty) } else { Ok(data) }
+    async fn echo(&self, message: Message) -> Result<Message, Status> {
+        if message.data.is_empty() {
+            // Any error type works. `Status` keeps the exact code and text that existing clients expect.
+            return Err(Status::new(Code::InvalidArgument, "the message is empty"));
+        }
+        Ok(message)
     }
 }

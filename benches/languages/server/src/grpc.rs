@@ -1,4 +1,4 @@
-//! Offers the handler to gRPC clients. Delete this module when the last of them has moved.
+//! Serves the handler with tonic.
 
 use bytes::Bytes;
 use tokio::net::TcpListener;
@@ -14,7 +14,6 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/example.Echo.rs"));
 }
 
-pub(crate) use generated::echo_client::EchoClient;
 use generated::echo_server;
 
 /// The message of `echo.proto`.
