@@ -268,8 +268,13 @@ fn grid(options: &Options, payload_bytes: usize, in_flight: usize) -> Comparison
 fn records(options: &Options) -> Vec<Comparison> {
     use SystemName::{Tarpc, Tonic};
     let comparison = |&(work, records, in_flight)| {
-        let supports =
-            |system: &SystemName| system.is_rpcnet() || *system == Tonic || *system == Tarpc && work != Work::Ticks;
+        let supports = |system: &SystemName| match system {
+            #[cfg(feature = "grpc")]
+            SystemName::RpcnetGrpc => true,
+            Tonic => true,
+            Tarpc => work != Work::Ticks,
+            _ => system.is_rpcnet(),
+        };
         let cell = |system| Cell { work, records, ..Cell::echo(system, 0, in_flight) };
         let contenders = options.systems.iter().copied().filter(supports).map(cell).collect();
         Comparison { section: Section::Records, contenders }

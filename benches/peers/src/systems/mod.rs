@@ -8,6 +8,8 @@ mod lane;
 mod quic;
 mod quic_service;
 mod rpcnet;
+#[cfg(feature = "grpc")]
+mod rpcnet_grpc;
 mod tarpc;
 mod tls;
 mod tonic;
@@ -34,6 +36,8 @@ pub(crate) use self::connectrpc::Connectrpc;
 pub(crate) use self::irpc::Irpc;
 pub(crate) use self::quic::Quic;
 pub(crate) use self::rpcnet::{OverQuic, OverReverse, OverTcp, OverUnix, Rpcnet, RpcnetCluster};
+#[cfg(feature = "grpc")]
+pub(crate) use self::rpcnet_grpc::RpcnetGrpc;
 pub(crate) use self::tarpc::Tarpc;
 pub(crate) use self::tonic::Tonic;
 pub(crate) use self::udp::Udp;
@@ -156,6 +160,10 @@ pub(crate) enum SystemName {
     /// rpcnet over QUIC, through a `ClusterClient` with one worker.
     #[serde(rename = "rpcnet-cluster")]
     RpcnetCluster,
+    /// tonic's client, and an rpcnet server behind its gRPC gateway with TLS.
+    #[cfg(feature = "grpc")]
+    #[serde(rename = "rpcnet-grpc")]
+    RpcnetGrpc,
     /// tonic, with gRPC over HTTP/2 and TLS.
     Tonic,
     /// tarpc, with bincode over TLS.
@@ -225,6 +233,11 @@ macro_rules! with_system {
             }
             $crate::systems::SystemName::RpcnetCluster => {
                 type $S = $crate::systems::RpcnetCluster;
+                $body
+            }
+            #[cfg(feature = "grpc")]
+            $crate::systems::SystemName::RpcnetGrpc => {
+                type $S = $crate::systems::RpcnetGrpc;
                 $body
             }
             $crate::systems::SystemName::Tonic => {

@@ -93,7 +93,7 @@ fn socket_path(setup: &Setup) -> PathBuf {
     setup.certificates.key.with_file_name("rpcnet.sock")
 }
 
-fn server_config<C: Over>(setup: &Setup) -> Result<ServerConfigBuilder> {
+pub(super) fn server_config<C: Over>(setup: &Setup) -> Result<ServerConfigBuilder> {
     let files = &setup.certificates;
     let mut config = ServerConfig::builder()
         .with_bind_addr(setup.local)
@@ -280,7 +280,7 @@ fn read_metadata(call: &mut Call) -> Result<(), RpcError> {
     }
 }
 
-struct Handler;
+pub(super) struct Handler;
 
 impl Echo for Handler {
     async fn echo(&self, message: Message) -> Result<Message, EchoError> {
