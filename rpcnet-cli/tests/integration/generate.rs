@@ -72,3 +72,25 @@ fn gen_refuses_unknown_services_and_keeps_other_files() -> TestResult {
     assert_eq!(fs::read_to_string(&output)?, "print('mine')\n");
     Ok(())
 }
+
+#[test]
+fn gen_proto_updates_only_its_own_file() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let [input, output] = ["schema.lock", "v1/app.proto"].map(|name| format!("{}/{name}", folder.path().display()));
+    let write = ["gen", "proto", "--input", &input, "--output", &output];
+    let compare = [&write[..], &["--check"]].concat();
+    fs::write(&input, lock("greet"))?;
+    check(&compare, 1, "+package clock.v1;")?;
+    check(&[&write[..], &["--package", "app.v1"]].concat(), 0, "wrote")?;
+    let proto = fs::read_to_string(&output)?;
+    assert!(proto.contains("rpc Greet(ClockServiceGreetRequest)"), "{proto}");
+
+    fs::write(&output, format!("\u{feff}{}", proto.replace('\n', "\r\n")))?;
+    check(&compare, 0, "is up to date")?;
+    fs::write(&input, lock("wave"))?;
+    check(&compare, 1, "+  rpc Wave")?;
+    fs::write(&output, "syntax = 'proto3';")?;
+    check(&write, 1, "was not written by `rpcnet gen`")?;
+    assert_eq!(fs::read_to_string(&output)?, "syntax = 'proto3';");
+    Ok(())
+}
