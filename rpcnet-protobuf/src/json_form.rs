@@ -2,13 +2,17 @@
 //!
 //! A `DynamicMessage` can take hundreds of times the size of its input, so its memory is estimated before it is built.
 
+use std::collections::BTreeSet;
+
 use prost::{Message, encoding::WireType};
 use prost_reflect::{Cardinality, DynamicMessage, Kind, MessageDescriptor, prost_types::Any};
-use serde_json::error::Category;
+use serde_json::{Value, error::Category};
 
 use crate::{
+    descriptors::{EMPTY, TIMESTAMP, is_well_known},
     error::{TranscodeError, Transcoded, invalid, too_large},
     limits::Depth,
+    plan,
     wire::Records,
 };
 
@@ -21,17 +25,85 @@ const REQUEST_FACTOR: usize = 8;
 const REQUEST_BYTES_MIN: usize = 1024 * 1024;
 const RESPONSE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// One message of each well-known file whose messages can be very short scalars in JSON.
-const SCALAR_MESSAGES: [&str; 4] =
-    ["google.protobuf.Value", "google.protobuf.Int32Value", "google.protobuf.Duration", "google.protobuf.FieldMask"];
+const ANY: &str = "google.protobuf.Any";
+/// The start of the library's error for an unknown field.
+const UNKNOWN_FIELD: &str = "unrecognized field name";
 
-pub(crate) fn to_binary(descriptor: &MessageDescriptor, json: &[u8], bytes_max: usize) -> Transcoded<Vec<u8>> {
-    Memory(bytes_max.saturating_mul(REQUEST_FACTOR).max(REQUEST_BYTES_MIN)).take_for_json(descriptor, json)?;
-    let mut parser = serde_json::Deserializer::from_slice(json);
-    let explain = |error| explain(descriptor, &error);
-    let message = DynamicMessage::deserialize(descriptor.clone(), &mut parser).map_err(explain)?;
-    parser.end().map_err(explain)?;
-    Ok(message.encode_to_vec())
+/// Reads the requests of one method.
+pub(crate) struct JsonRequests {
+    descriptor: MessageDescriptor,
+    /// The memory of each value.
+    value_bytes: usize,
+    /// The additional memory of a value in an object.
+    entry_bytes: usize,
+    /// The memory of each comma in a text, which separates the paths of a `FieldMask`.
+    path_bytes: usize,
+}
+
+impl JsonRequests {
+    /// Looks for the well-known types that a request can contain, because these messages are scalars in JSON.
+    pub(crate) fn new(descriptor: MessageDescriptor) -> Self {
+        let mut unvisited = vec![(descriptor.clone(), false)];
+        let mut entered = BTreeSet::new();
+        let mut requests = Self { descriptor, value_bytes: VALUE_BYTES, entry_bytes: 0, path_bytes: 0 };
+        while let Some((message, is_in_list)) = unvisited.pop() {
+            let name = message.full_name();
+            if name == ANY || (is_well_known(&message) && is_in_list) {
+                requests.value_bytes = MESSAGE_BYTES;
+            } else if is_well_known(&message) && ![EMPTY, TIMESTAMP].contains(&name) {
+                requests.entry_bytes = MESSAGE_BYTES;
+            }
+            if [ANY, "google.protobuf.FieldMask"].contains(&name) {
+                requests.path_bytes = VALUE_BYTES;
+            }
+            if entered.insert(name.to_owned()) {
+                unvisited
+                    .extend(message.fields().filter_map(|it| Some((it.kind().as_message()?.clone(), it.is_list()))));
+            }
+        }
+        requests
+    }
+
+    pub(crate) fn to_binary(&self, plan: &[plan::Message], json: &[u8], bytes_max: usize) -> Transcoded<Vec<u8>> {
+        Memory(bytes_max.saturating_mul(REQUEST_FACTOR).max(REQUEST_BYTES_MIN)).take_for_json(self, json)?;
+        Ok(self.parse(plan, json).map_err(|error| explain(&self.descriptor, &error))?.encode_to_vec())
+    }
+
+    fn parse(&self, plan: &[plan::Message], json: &[u8]) -> serde_json::Result<DynamicMessage> {
+        let mut parser = serde_json::Deserializer::from_slice(json);
+        match DynamicMessage::deserialize(self.descriptor.clone(), &mut parser) {
+            Ok(message) => parser.end().map(|()| message),
+            // The library's own option would also apply to strict structs, and drop unknown values of enums.
+            Err(error) if error.to_string().starts_with(UNKNOWN_FIELD) => {
+                let strict = plan.iter().filter(|message| message.denies_unknown).map(|message| &*message.full_name);
+                let mut value = serde_json::from_slice(json)?;
+                remove_unknown(&self.descriptor, &mut value, &strict.collect());
+                DynamicMessage::deserialize(self.descriptor.clone(), value)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Removes the fields that the binary form would skip.
+fn remove_unknown(message: &MessageDescriptor, value: &mut Value, strict: &BTreeSet<&str>) {
+    match value {
+        _ if is_well_known(message) && message.full_name() != EMPTY => {}
+        Value::Array(elements) => elements.iter_mut().for_each(|element| remove_unknown(message, element, strict)),
+        Value::Object(entries) => entries.retain(|name, value| {
+            let field = match message.is_map_entry() {
+                true => Some(message.map_entry_value_field()),
+                false => message.get_field_by_json_name(name).or_else(|| message.get_field_by_name(name)),
+            };
+            if let Some(Kind::Message(inner)) = field.as_ref().map(|field| field.kind()) {
+                remove_unknown(&inner, value, strict);
+            }
+            field.is_some()
+                || message.get_extension_by_json_name(name).is_some()
+                || strict.contains(message.full_name())
+        }),
+        _ => {}
+    }
 }
 
 pub(crate) fn from_binary(descriptor: &MessageDescriptor, binary: &[u8]) -> Transcoded<Vec<u8>> {
@@ -50,7 +122,8 @@ fn explain(descriptor: &MessageDescriptor, error: &serde_json::Error) -> Transco
     let text = error.to_string();
     let is_quotable = text.len() <= QUOTED_BYTES_MAX && !text.contains(char::is_control);
     let reason = match error.classify() {
-        Category::Data if is_quotable && text.starts_with("unrecognized field name") => text,
+        Category::Data if is_quotable && text.starts_with(UNKNOWN_FIELD) => text,
+        Category::Data if error.line() == 0 => "unexpected field or value".to_owned(),
         Category::Data => format!("unexpected field or value at line {} column {}", error.line(), error.column()),
         _ => text,
     };
@@ -75,18 +148,15 @@ impl Memory {
         Ok(())
     }
 
-    fn take_for_json(&mut self, descriptor: &MessageDescriptor, json: &[u8]) -> Transcoded {
-        let may_have = |name| descriptor.parent_pool().get_message_by_name(name).is_some();
-        let has_scalar_messages = SCALAR_MESSAGES.into_iter().any(may_have);
-        let value_bytes = if has_scalar_messages { MESSAGE_BYTES } else { VALUE_BYTES };
-        // A mask is a text with commas between its paths.
-        let path_bytes = if may_have("google.protobuf.FieldMask") { VALUE_BYTES } else { 0 };
+    fn take_for_json(&mut self, requests: &JsonRequests, json: &[u8]) -> Transcoded {
+        let JsonRequests { value_bytes, entry_bytes, path_bytes, .. } = *requests;
         let mut place = Place::Structure;
         for &byte in json {
             match (place, byte) {
                 (Place::Structure, b'{') => self.take(MESSAGE_BYTES + value_bytes)?,
                 (Place::Structure, b'[' | b',') => self.take(value_bytes)?,
                 (Place::Structure, b'"') | (Place::Escape, _) => place = Place::Text,
+                (Place::Structure, b':') => self.take(entry_bytes)?,
                 (Place::Text, b',') => self.take(path_bytes)?,
                 (Place::Text, b'\\') => place = Place::Escape,
                 (Place::Text, b'"') => place = Place::Structure,
@@ -100,7 +170,7 @@ impl Memory {
     fn take_for_binary(&mut self, descriptor: &MessageDescriptor, binary: &[u8], depth: Depth) -> Transcoded {
         let depth = depth.deeper()?;
         self.take(MESSAGE_BYTES)?;
-        if descriptor.full_name() == "google.protobuf.Any" {
+        if descriptor.full_name() == ANY {
             return self.take_for_any(descriptor, binary, depth);
         }
         let mut single_messages = Vec::new();

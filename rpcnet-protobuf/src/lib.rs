@@ -4,6 +4,10 @@
 //! [`Proto`] with such services by name. Each resulting [`BoundMethod`] converts its messages between Protobuf and
 //! rpcnet's MessagePack. `docs/PROTOBUF.md` specifies the mapping.
 
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+#[path = "fuzzing/mod.rs"]
+pub mod __fuzzing;
 mod bind;
 mod decode;
 mod descriptors;

@@ -27,6 +27,10 @@ impl Effort {
         Self(input.len().saturating_mul(per_byte).saturating_add(Self::BASE))
     }
 
+    pub(crate) fn plus(self, steps: usize) -> Self {
+        Self(self.0.saturating_add(steps))
+    }
+
     pub(crate) fn spend(&mut self, steps: usize) -> Transcoded {
         let exhausted = || too_large("the message needs too many passes: nest or interleave its parts less");
         self.0 = self.0.checked_sub(steps).ok_or_else(exhausted)?;

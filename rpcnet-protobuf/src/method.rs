@@ -10,7 +10,7 @@ use crate::{
     decode::decode,
     encode::encode,
     error::{Transcoded, invalid},
-    json_form,
+    json_form::{self, JsonRequests},
     msgpack::Container,
     plan::{Message, MessageId},
     resume::Resume,
@@ -40,6 +40,7 @@ pub(crate) struct Method {
     pub(crate) name: String,
     pub(crate) descriptor: MethodDescriptor,
     pub(crate) description: MethodDescription,
+    pub(crate) json: JsonRequests,
     pub(crate) arguments: Option<MessageId>,
     pub(crate) item: Option<MessageId>,
     pub(crate) response: MessageId,
@@ -138,7 +139,7 @@ impl BoundMethod {
         match format {
             Format::Binary => decode(&self.plan, root, message, bytes_max),
             Format::Json => {
-                let binary = json_form::to_binary(&self.method.descriptor.input(), message, bytes_max)?;
+                let binary = self.method.json.to_binary(&self.plan, message, bytes_max)?;
                 decode(&self.plan, root, &binary, bytes_max)
             }
         }

@@ -20,6 +20,7 @@ pub(crate) type MessageId = usize;
 /// A Protobuf message that is bound to one Rust type.
 #[derive(Default)]
 pub(crate) struct Message {
+    pub(crate) full_name: String,
     /// All declared fields, sorted by number.
     pub(crate) slots: Vec<Slot>,
     pub(crate) oneofs: usize,
@@ -178,8 +179,7 @@ impl Name {
 
 pub(crate) struct Struct {
     pub(crate) members: Vec<Member>,
-    /// The values whose entries stand beside the members.
-    pub(crate) flattened: Vec<Node>,
+    pub(crate) flattened: Vec<Flattened>,
     /// The keys that are left out on purpose.
     pub(crate) ignored: Vec<String>,
     pub(crate) outdated: Outdated,
@@ -194,6 +194,13 @@ impl Struct {
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
         self.members.iter().flat_map(|member| &member.name.accepted).chain(&self.ignored).map(String::as_str)
     }
+}
+
+/// A value whose entries stand beside the members of a struct.
+pub(crate) struct Flattened {
+    pub(crate) node: Node,
+    /// The keys of the struct's other fields, which a client must not set through this one.
+    pub(crate) foreign_keys: Vec<String>,
 }
 
 pub(crate) struct Member {

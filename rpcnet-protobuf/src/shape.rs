@@ -147,6 +147,22 @@ impl Types {
         }
     }
 
+    /// Returns the keys that always belong to a field in the map of its struct.
+    pub(crate) fn keys(&self, field: &Field) -> Vec<String> {
+        match self.shape(field.ty.without_options()) {
+            _ if !field.flattened => field.names().cloned().collect(),
+            Shape::Struct(fields) => fields.iter().filter(|it| !it.flattened).flat_map(Field::names).cloned().collect(),
+            Shape::Tensor(_) => ["dtype", "shape", "data"].map(str::to_owned).into(),
+            Shape::Enum(shape) => match shape.tagging {
+                EnumRepresentation::External => shape.variants().map(|variant| variant.name.clone()).collect(),
+                EnumRepresentation::Internal(tag) => vec![tag.clone()],
+                EnumRepresentation::Adjacent(tag, content) => vec![tag.clone(), content.clone()],
+                _ => Vec::new(),
+            },
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns whether an error has more data than the code and the message of a status.
     pub(crate) fn has_detail(&self, error: &Type) -> bool {
         match self.shape(error) {

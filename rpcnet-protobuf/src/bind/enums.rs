@@ -1,13 +1,13 @@
 //! Binds the variants of an enum to the values of a Protobuf enum, or to the fields of a oneof.
 
 use prost_reflect::{EnumDescriptor, EnumValueDescriptor, FieldDescriptor, OneofDescriptor};
-use rpcnet_schema::{EnumRepresentation, Fields, Type};
+use rpcnet_schema::{EnumRepresentation, Field, Fields, Type};
 
-use super::{Binder, messages::Scope, or_exclude};
+use super::{Binder, Direction, messages::Scope, or_exclude};
 use crate::{
     names,
     plan::{Codec, Enum, Name, Node, Oneof, Other, Outdated, Tagging, Variant},
-    shape::EnumShape,
+    shape::{EnumShape, Shape},
 };
 
 /// The name that an enum with `#[serde(other)]` receives for an unknown value.
@@ -52,6 +52,9 @@ impl Binder<'_> {
 
     pub(super) fn oneof(&mut self, scope: &mut Scope, declared: &OneofDescriptor, shape: EnumShape<'_>) -> Node {
         self.findings.problems.extend(self.types.ambiguity(shape));
+        if self.direction == Direction::Request && *shape.tagging == EnumRepresentation::Untagged {
+            self.check_hidden_variants(shape);
+        }
         let mut variants = Vec::new();
         for variant in shape.variants() {
             let unbound: Vec<_> = declared.fields().filter(|field| scope.unbound.contains(field)).collect();
@@ -74,6 +77,21 @@ impl Binder<'_> {
         Node::Oneof(Oneof { name: declared.name().to_owned(), tagging, variants, other })
     }
 
+    /// Reports the untagged variants that would lose fields, because serde reads them as an earlier variant.
+    fn check_hidden_variants(&mut self, shape: EnumShape<'_>) {
+        let variants: Vec<_> = shape.variants().map(|variant| (&variant.name, shape.data(variant))).collect();
+        for (index, (later, data)) in variants.iter().enumerate() {
+            let hides = |(_, earlier): &&(_, Type)| reads_part_of(self.types.shape(earlier), self.types.shape(data));
+            if let Some((earlier, _)) = variants[..index].iter().find(hides) {
+                self.report(format!(
+                    "serde reads the untagged variant `{later}` of `{}` as `{earlier}`, which drops fields: declare it \
+                     first, or give the enum a tag",
+                    shape.name
+                ));
+            }
+        }
+    }
+
     fn is_excluded(&self, value: &EnumValueDescriptor) -> bool {
         self.proto.exclusions.contains(&full_name(value))
     }
@@ -93,6 +111,17 @@ impl Binder<'_> {
             ));
         }
     }
+}
+
+/// Returns whether one struct accepts the values of another, and ignores some of their fields.
+fn reads_part_of(read: Shape<'_>, written: Shape<'_>) -> bool {
+    let (Shape::Struct(read), Shape::Struct(written)) = (read, written) else { return false };
+    let accepts = |field: &Field| match written.iter().find(|other| field.is_named(&other.name)) {
+        _ if field.denies_unknown || field.flattened => false,
+        Some(other) => field.ty.without_options() == other.ty.without_options(),
+        None => field.optional,
+    };
+    read.iter().all(accepts) && written.iter().any(|other| !read.iter().any(|field| field.is_named(&other.name)))
 }
 
 /// Returns the name of a value after that of its enum, which Protobuf's own full name lacks.

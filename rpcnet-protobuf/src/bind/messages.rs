@@ -90,7 +90,8 @@ impl Binder<'_> {
         self.depth -= 1;
         self.report_unbound(&scope, owner);
         let oneofs = scope.slots.iter().filter_map(|slot| slot.oneof).max().map_or(0, |last| last + 1);
-        self.plan[id] = Message { slots: scope.slots, oneofs, denies_unknown: scope.denies_unknown, body };
+        let full_name = message.full_name().to_owned();
+        self.plan[id] = Message { full_name, slots: scope.slots, oneofs, denies_unknown: scope.denies_unknown, body };
         id
     }
 

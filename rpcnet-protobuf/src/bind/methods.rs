@@ -6,6 +6,7 @@ use rpcnet_schema::{MethodDescription, Type};
 use super::{Binder, Direction, Reading, list, messages::Scope, or_exclude};
 use crate::{
     descriptors::{self, is_well_known, oneof_of},
+    json_form::JsonRequests,
     method::Method,
     names,
     plan::{Codec, Field, Label, Member, MessageId, Node, Struct},
@@ -47,6 +48,7 @@ impl Binder<'_> {
             path: format!("{}/{}", descriptor.parent_service().full_name(), descriptor.name()),
             name,
             descriptor: descriptor.clone(),
+            json: JsonRequests::new(input),
             arguments,
             item,
             response: self.root(&descriptor.output(), &method.response),

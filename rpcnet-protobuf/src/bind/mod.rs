@@ -32,9 +32,9 @@ pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundM
     let mut findings = Findings::default();
     let mut bound = Vec::new();
     for descriptor in proto.pool.services().filter(|service| !proto.exclusions.contains(service.full_name())) {
-        match partner(&descriptor, services) {
-            Some(service) => bound.extend(bind_service(proto, &descriptor, service, &mut findings)),
-            None if needs_partner(proto, &descriptor) => {
+        match partners(&descriptor, services)[..] {
+            [service] => bound.extend(bind_service(proto, &descriptor, service, &mut findings)),
+            [] if needs_partner(proto, &descriptor) => {
                 let name = descriptor.full_name();
                 let known = list(services.iter().map(|service| &*service.name));
                 findings.problems.push(format!(
@@ -42,7 +42,12 @@ pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundM
                     or_exclude(name)
                 ));
             }
-            None => {}
+            [] => {}
+            ref several => findings.problems.push(format!(
+                "the service `{0}` matches several traits ({1}): give one `#[rpcnet::service(name = \"{0}\")]`",
+                descriptor.full_name(),
+                list(several.iter().map(|service| &*service.name))
+            )),
         }
     }
     for name in &proto.exclusions {
@@ -60,14 +65,24 @@ pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundM
     Ok(bound)
 }
 
-fn partner<'a>(descriptor: &ServiceDescriptor, services: &'a [ServiceDescription]) -> Option<&'a ServiceDescription> {
-    let own: Vec<_> = services.iter().filter(|service| !service.name.starts_with("rpcnet.")).collect();
-    let spellings =
-        [descriptor.full_name(), descriptor.name()].map(|it| [it, it.strip_suffix("Service").unwrap_or(it)]);
-    let spellings = spellings.as_flattened();
-    let by_whole_name = |name: &&str| names::find(&own, |service| &service.name, name);
-    let by_last_part = |name: &&str| names::find(&own, |it| it.name.rsplit('.').next().unwrap_or_default(), name);
-    spellings.iter().find_map(by_whole_name).or_else(|| spellings.iter().find_map(by_last_part))
+/// Returns the traits that match a service best, without those that match another service better.
+fn partners<'a>(descriptor: &ServiceDescriptor, services: &'a [ServiceDescription]) -> Vec<&'a ServiceDescription> {
+    let candidates = services.iter().filter(|service| !service.name.starts_with("rpcnet.")).filter_map(|service| {
+        let own = distance(descriptor, service)?;
+        let mut all = descriptor.parent_pool().services().filter_map(|other| distance(&other, service));
+        all.all(|other| own <= other).then_some((own, service))
+    });
+    let best = candidates.clone().map(|(distance, _)| distance).min();
+    candidates.filter(|(distance, _)| Some(*distance) == best).map(|(_, service)| service).collect()
+}
+
+/// Returns the rank of the first spelling in which both names are equal.
+fn distance(descriptor: &ServiceDescriptor, service: &ServiceDescription) -> Option<usize> {
+    let last_part = service.name.rsplit('.').next().unwrap_or_default();
+    let pairs =
+        [(descriptor.full_name(), &*service.name), (descriptor.name(), &service.name), (descriptor.name(), last_part)];
+    let mut spellings = pairs.into_iter().flat_map(|(proto, rust)| ["", "service"].map(|suffix| (proto, rust, suffix)));
+    spellings.position(|(proto, rust, suffix)| names::key(proto) == names::key(rust) + suffix)
 }
 
 /// Returns `false` for imported services, and for those that each gateway has.

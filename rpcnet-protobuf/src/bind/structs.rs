@@ -7,7 +7,7 @@ use super::{Binder, Direction, Reading, messages::Scope, or_exclude};
 use crate::{
     descriptors::oneof_of,
     names,
-    plan::{Absence, Codec, Member, Name, Node, Struct},
+    plan::{Absence, Codec, Flattened, Label, Member, Name, Node, Struct},
     shape::{Shape, tensor_fields},
 };
 
@@ -17,14 +17,19 @@ impl Binder<'_> {
         scope.denies_unknown = fields.iter().any(|field| field.denies_unknown);
         for field in fields {
             match self.as_oneof(scope, field).or_else(|| self.as_field(scope, owner, field)) {
-                Some(node) if field.flattened => plan.flattened.push(node),
+                Some(node) if field.flattened => {
+                    let others = fields.iter().filter(|other| other.name != field.name);
+                    let foreign_keys = others.flat_map(|other| self.types.keys(other)).collect();
+                    plan.flattened.push(Flattened { node, foreign_keys });
+                }
                 Some(node) => {
+                    self.check_omitted(scope.message.full_name(), field, &node);
                     let name = Name::with_others(&field.name, field.written_as.as_deref(), &field.aliases);
                     plan.members.push(Member { name, absence: absence(field, &node), node });
                 }
                 None => {
                     self.check_rust_only(scope.message.full_name(), owner, field);
-                    plan.ignored.extend(field.names().cloned());
+                    plan.ignored.extend(self.types.keys(field));
                 }
             }
         }
@@ -76,6 +81,19 @@ impl Binder<'_> {
             Reading::Wrapped => node,
             Reading::Whole => Node::Optional(Box::new(node)),
         })
+    }
+
+    /// Reports a field that clients would read as zero when Rust skips another value.
+    fn check_omitted(&mut self, message: &str, field: &Field, node: &Node) {
+        let Node::Single(partner) = node else { return };
+        let is_skipped_by_value = field.omitted && !field.never_written;
+        if self.direction == Direction::Response && is_skipped_by_value && partner.label == Label::Implicit {
+            self.report(format!(
+                "`{message}.{}` would be zero whenever Rust skips it: declare it `optional`, or remove \
+                 `skip_serializing_if`",
+                partner.name
+            ));
+        }
     }
 
     fn check_rust_only(&mut self, message: &str, owner: &str, field: &Field) {

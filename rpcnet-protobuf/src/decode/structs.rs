@@ -4,7 +4,7 @@ use super::{Decoder, Frame};
 use crate::{
     error::{Transcoded, invalid},
     msgpack::{Container, NIL, Reader, Token},
-    plan::{Absence, Field, Name, Node, Oneof, Struct, Tagging, Variant},
+    plan::{Absence, Field, Flattened, Name, Node, Oneof, Struct, Tagging, Variant},
 };
 
 impl Decoder<'_> {
@@ -23,10 +23,10 @@ impl Decoder<'_> {
                 node => self.node(node, frame)?,
             }
         }
-        for node in &plan.flattened {
+        for Flattened { node, foreign_keys } in &plan.flattened {
             let start = self.out.len();
             self.node(node, frame)?;
-            count += self.flatten(start, |name| plan.keys().any(|key| key == name))?;
+            count += self.flatten(start, |name| foreign_keys.iter().any(|key| key == name))?;
         }
         header.finish(&mut self.out, count);
         Ok(())
@@ -64,8 +64,13 @@ impl Decoder<'_> {
 
     pub(super) fn oneof(&mut self, plan: &Oneof, frame: &Frame<'_>) -> Transcoded {
         match (self.chosen(plan, frame), &plan.other) {
-            (Some(variant), _) => {
-                self.variant(&plan.tagging, &variant.name, variant.has_data.then_some(&variant.field), frame)
+            (Some(Variant { name, field, has_data: true }), _) => self.variant(&plan.tagging, name, Some(field), frame),
+            (Some(Variant { name, field, has_data: false }), _) => {
+                // The message is only checked: it may be malformed, or set an excluded field.
+                let start = self.out.len();
+                self.single(field, frame)?;
+                self.out.truncate(start);
+                self.variant(&plan.tagging, name, None, frame)
             }
             (None, Some(other)) => self.variant(&plan.tagging, &other.name, None, frame),
             (None, None) if matches!(plan.tagging, Tagging::Json) => self.node(&Node::Unit, frame),

@@ -6,8 +6,11 @@ use super::{Encoder, UnknownKeys, flattened::Entries, unknown_variant, wrong_typ
 use crate::{
     error::Transcoded,
     msgpack::{Reader, Token},
-    plan::{Name, Oneof, Tagging},
+    plan::{Absence, Codec, Field, Name, Node, Oneof, Tagging},
 };
+
+/// Skipping a value is faster than converting it.
+const SKIPPED_BYTES_PER_STEP: usize = 4;
 
 impl Encoder<'_> {
     pub(super) fn oneof(&mut self, plan: &Oneof, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
@@ -86,6 +89,9 @@ impl Encoder<'_> {
         let early = plan.variants.iter().filter(|variant| is_early(variant.has_data));
         let late = plan.variants.iter().filter(|variant| !is_early(variant.has_data));
         for variant in early.chain(late) {
+            if !self.has_required_keys(&variant.field, token, start)? {
+                continue;
+            }
             match self.single(&variant.field, token, reader) {
                 Err(error) if !error.is_at_limit() => {}
                 result => return result,
@@ -95,6 +101,27 @@ impl Encoder<'_> {
             *reader = start;
         }
         Err(unknown_variant())
+    }
+
+    /// Rules a struct out before its values are converted, which would take exponential time in a recursive enum.
+    fn has_required_keys(&mut self, variant: &Field, token: Token<'_>, mut reader: Reader<'_>) -> Transcoded<bool> {
+        let (Codec::Message(id), Token::Map(count)) = (&variant.codec, token) else { return Ok(true) };
+        let Node::Struct(plan) = &self.plan[*id].body else { return Ok(true) };
+        let required = plan.members.iter().filter(|member| member.absence == Absence::Never);
+        let mut missing = required.clone().count();
+        for index in 0..count {
+            if missing == 0 {
+                break;
+            }
+            if index > 0 {
+                self.effort.spend(reader.value()?.len() / SKIPPED_BYTES_PER_STEP + 1)?;
+            }
+            let key = Reader(reader.value()?).token()?.text();
+            if key.is_some_and(|key| required.clone().any(|member| member.name.accepts(key))) {
+                missing -= 1;
+            }
+        }
+        Ok(missing == 0)
     }
 }
 

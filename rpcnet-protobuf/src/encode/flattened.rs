@@ -5,7 +5,7 @@ use crate::{
     error::Transcoded,
     limits::Depth,
     msgpack::{Entry, Reader, Token},
-    plan::{Codec, Field, Name, Node, Oneof, Struct, Tagging},
+    plan::{Codec, Field, Flattened, Name, Node, Oneof, Struct, Tagging},
 };
 
 /// Copies of some entries of a map.
@@ -44,7 +44,7 @@ impl<'p> Encoder<'p> {
 
     pub(super) fn flattened(&mut self, plan: &'p Struct, entries: Entries) -> Transcoded {
         let mut shares = Vec::new();
-        for node in &plan.flattened {
+        for Flattened { node, .. } in &plan.flattened {
             let mut claim = Claim::default();
             self.claim(node, &entries, &mut claim, self.depth)?;
             shares.push((claim, Entries::default()));
@@ -57,7 +57,7 @@ impl<'p> Encoder<'p> {
             }
         }
         drop(entries);
-        for (node, (_, share)) in plan.flattened.iter().zip(shares) {
+        for (Flattened { node, .. }, (_, share)) in plan.flattened.iter().zip(shares) {
             let is_none = share.count == 0 && matches!(node, Node::Optional(_));
             if !is_none {
                 self.node(node, Token::Map(share.count), &mut Reader(&share.encoded))?;
@@ -72,7 +72,7 @@ impl<'p> Encoder<'p> {
             Node::Optional(inner) => self.claim(inner, entries, claim, depth)?,
             Node::Struct(plan) => {
                 claim.keys.extend(plan.keys());
-                plan.flattened.iter().try_for_each(|node| self.claim(node, entries, claim, depth))?;
+                plan.flattened.iter().try_for_each(|part| self.claim(&part.node, entries, claim, depth))?;
             }
             Node::Oneof(plan) => self.claim_oneof(plan, entries, claim, depth)?,
             Node::Time(time) => claim.keys.extend(time.keys().into_iter().flatten()),

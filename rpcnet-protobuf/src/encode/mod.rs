@@ -20,8 +20,9 @@ use crate::{
 
 /// Permits dozens of untagged variants for the smallest values.
 const EFFORT_PER_BYTE: usize = 64;
-/// The effort of copying a byte, which also takes memory.
-const COPY_EFFORT: usize = 4;
+/// Each level of `flatten` copies its entries twice. The allowance lets small values have any depth.
+const COPIES_PER_BYTE: usize = 16;
+const COPY_ALLOWANCE: usize = 32 * 1024 * 1024;
 
 pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transcoded<Vec<u8>> {
     /// Room for the key and the length of a value that is not a struct.
@@ -32,6 +33,7 @@ pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transco
         seen: Vec::new(),
         depth: Depth::default(),
         effort: Effort::new(value, EFFORT_PER_BYTE),
+        copies: Effort::new(value, COPIES_PER_BYTE).plus(COPY_ALLOWANCE),
         unknown: UnknownKeys::Log,
     };
     let mut reader = Reader(value);
@@ -49,6 +51,7 @@ struct Encoder<'p> {
     seen: Vec<bool>,
     depth: Depth,
     effort: Effort,
+    copies: Effort,
     unknown: UnknownKeys,
 }
 
@@ -74,7 +77,7 @@ impl<'p> Encoder<'p> {
         match (node, token) {
             (Node::Single(field), _) => self.single(field, token, reader),
             (Node::Optional(_), Token::Nil) | (Node::Unit, Token::Nil | Token::Map(0)) => Ok(()),
-            (Node::Optional(inner), Token::SomeNil) => self.node(inner, Token::Nil, reader),
+            (Node::Optional(inner), Token::SomeNil) => self.some_nil(inner, reader),
             (Node::Optional(inner), _) => self.node(inner, token, reader),
             (Node::Struct(plan), Token::Map(count)) => self.structure(plan, count, reader),
             (Node::Repeated(field, container, length), _) => self.repeated(field, *container, *length, token, reader),
@@ -91,6 +94,16 @@ impl<'p> Encoder<'p> {
             (Node::Constant(text), _) if token.text() == Some(text.text()) => Ok(()),
             _ => Err(wrong_type()),
         }
+    }
+
+    /// A double option is described as a single `Option`. If `inner` has no nil, this is its explicit `None`.
+    fn some_nil(&mut self, inner: &'p Node, reader: &mut Reader<'_>) -> Transcoded {
+        let start = self.out.len();
+        match self.node(inner, Token::Nil, reader) {
+            Err(error) if !error.is_at_limit() => self.out.truncate(start),
+            written => written?,
+        }
+        Ok(())
     }
 
     #[inline]
@@ -143,7 +156,7 @@ impl<'p> Encoder<'p> {
     }
 
     fn copy(&mut self, bytes: &[u8], to: &mut Vec<u8>) -> Transcoded {
-        self.effort.spend(bytes.len().saturating_mul(COPY_EFFORT))?;
+        self.copies.spend(bytes.len())?;
         to.extend_from_slice(bytes);
         Ok(())
     }

@@ -96,6 +96,7 @@ impl Generator<'_> {
         let mut removed = fields_of(old);
         let old_count = removed.len();
         let mut lines = Vec::new();
+        let mut new_required = None;
         for part in parts {
             let before = part.names.iter().find_map(|name| names::find(&removed, FieldDescriptor::name, name));
             removed.retain(|field| Some(field) != before.as_ref());
@@ -103,6 +104,8 @@ impl Generator<'_> {
             let spelling = self.field_type(part, before.as_ref());
             if let Some(before) = before {
                 self.check_change(&before, part, &spelling);
+            } else if matches!(part.usage, Usage::Plain) {
+                new_required = Some(field.clone());
             }
             let number = numbers.assign(&field);
             let comment = text::comment(&part.documentation) + &text::comment(&self.hint(&part.ty));
@@ -112,6 +115,13 @@ impl Generator<'_> {
             self.problems.push(format!(
                 "all fields of `{name}` would be replaced, which breaks its clients: keep the old names, or replace \
                  the old fields by `reserved` statements in the file"
+            ));
+        } else if let (Some(lost), Some(gained)) = (removed.first(), new_required) {
+            self.problems.push(format!(
+                "`{name}` loses `{0}` and gains the required `{gained}`, which its clients leave at zero: for a \
+                 rename, add `#[serde(alias = \"{0}\")]`; otherwise replace `{0}` by `reserved {1};` in the file",
+                lost.name(),
+                lost.number()
             ));
         }
         lines.sort();

@@ -113,3 +113,10 @@ pub(crate) fn fails<T, E: ToString>(result: Result<T, E>, parts: &[&str]) {
         assert!(error.contains(part), "no {part:?} in: {error}");
     }
 }
+
+/// Returns a record with a length.
+pub(crate) fn record(field: u32, bytes: &[u8]) -> Vec<u8> {
+    let mut record = Vec::new();
+    prost::encoding::bytes::encode(field, &bytes.to_vec(), &mut record);
+    record
+}
