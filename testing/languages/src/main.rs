@@ -60,7 +60,8 @@ async fn main() -> Outcome {
 
     let (secure, plain) = (server.local_addr(), server.plaintext_websocket_addr().ok_or("no WebSocket listener")?);
     let gateway = gateway::start(secure).await?;
-    let targets = serde_json::json!({
+    let grpc = gateway::start_grpc(secure).await?;
+    let mut targets = serde_json::json!({
         "tcp": format!("tcp://{secure}"),
         "wss": format!("wss://{secure}"),
         "ws": format!("ws://{plain}"),
@@ -70,6 +71,9 @@ async fn main() -> Outcome {
         "http": format!("http://{}", gateway.local_addr()),
         "ca": ca,
     });
+    if let Some(grpc) = &grpc {
+        targets["grpc"] = grpc.local_addr().to_string().into();
+    }
     writeln!(io::stdout(), "{targets}")?;
     tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink())).await??;
     Ok(())
