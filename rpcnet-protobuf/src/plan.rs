@@ -190,7 +190,7 @@ impl Struct {
         Self { members, flattened: Vec::new(), ignored: Vec::new(), outdated: Outdated::new(message) }
     }
 
-    /// Returns the keys of the struct, without those of flattened values.
+    /// Returns the keys of the struct, without the keys of flattened values.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
         self.members.iter().flat_map(|member| &member.name.accepted).chain(&self.ignored).map(String::as_str)
     }

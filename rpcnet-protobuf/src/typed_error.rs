@@ -10,7 +10,7 @@ use crate::{
 };
 
 pub(crate) const CODE: &str = "grpc_code";
-/// The same field with `rename_all = "camelCase"`.
+/// The name of the code with `rename_all = "camelCase"`.
 const CAMEL_CASE_CODE: &str = "grpcCode";
 pub(crate) const MESSAGE: &str = "message";
 const ERROR_CODES: RangeInclusive<u8> = 1..=16;

@@ -65,7 +65,7 @@ pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundM
     Ok(bound)
 }
 
-/// Returns the traits that match a service best, without those that match another service better.
+/// Returns the traits that match a service best, unless they match another service better.
 fn partners<'a>(descriptor: &ServiceDescriptor, services: &'a [ServiceDescription]) -> Vec<&'a ServiceDescription> {
     let candidates = services.iter().filter(|service| !service.name.starts_with("rpcnet.")).filter_map(|service| {
         let own = distance(descriptor, service)?;
@@ -85,7 +85,7 @@ fn distance(descriptor: &ServiceDescriptor, service: &ServiceDescription) -> Opt
     spellings.position(|(proto, rust, suffix)| names::key(proto) == names::key(rust) + suffix)
 }
 
-/// Returns `false` for imported services, and for those that each gateway has.
+/// Returns `false` for imported services, and for health and reflection, which each gateway has.
 fn needs_partner(proto: &Proto, service: &ServiceDescriptor) -> bool {
     let is_standard = ["grpc.health.", "grpc.reflection."].iter().any(|start| service.full_name().starts_with(start));
     !is_standard && !proto.imports.contains(service.parent_file().name())
@@ -162,7 +162,7 @@ struct Binder<'a> {
 enum Reading {
     /// A field of the message has the value.
     Wrapped,
-    /// The fields of the message are those of the value.
+    /// The message and the value have the same fields.
     Whole,
 }
 

@@ -18,7 +18,7 @@ pub(super) struct Frame<'a> {
     pub(super) depth: Depth,
 }
 
-/// The records of one field. Each oneof also has one after those of the fields, whose `number` is its chosen slot.
+/// The records of one field. Each oneof also has one after all fields, whose `number` is its chosen slot.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Found {
     pub(super) count: usize,

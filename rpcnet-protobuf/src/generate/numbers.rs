@@ -1,4 +1,4 @@
-//! Hands out the numbers of one message or enum, and reserves those that are no longer used.
+//! Hands out the numbers of one message or enum, and reserves the unused numbers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
