@@ -35,6 +35,7 @@
 //! ```
 
 mod activity;
+mod batching;
 mod browsers;
 mod budget;
 mod builder;

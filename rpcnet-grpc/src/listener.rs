@@ -26,6 +26,7 @@ use tokio::{
 use crate::{
     GrpcService,
     activity::Activity,
+    batching::Unanswered,
     budget::{Budget, Charge},
 };
 
@@ -121,14 +122,20 @@ impl<C: Channel> Listener<C> {
         // Calls that the client has sent before it got the go-away are served.
         let service = Arc::new(self.service.for_caller(&caller, Phase::Cancelling));
         let activity = Arc::clone(&service.activity);
-        let respond = service_fn(move |request: Request<Incoming>| {
+        let unanswered = Unanswered::default();
+        let respond = service_fn(|request: Request<Incoming>| {
             let service = Arc::clone(&service);
-            Box::pin(async move { Ok::<_, Infallible>(service.respond(request).await) })
+            let call = unanswered.begin();
+            Box::pin(async move {
+                let response = service.respond(request).await;
+                drop(call);
+                Ok::<_, Infallible>(response)
+            })
         });
         let mut connection = pin!(self.http.serve_connection(TokioIo::new(stream), respond));
         tokio::select! {
             biased;
-            result = &mut connection => {
+            result = unanswered.drive(connection.as_mut()) => {
                 if let Err(error) = result {
                     tracing::debug!(%error, ?caller, "a connection to the gRPC gateway failed");
                 }
