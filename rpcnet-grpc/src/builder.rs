@@ -114,7 +114,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Listens with TLS 1.3 (default: without TLS, and only on loopback).
     ///
     /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
-    /// for client certificates, its handshake timeout and its maximum connection age.
+    /// for client certificates, its handshake timeout and its maximum connection age. The server accepts the names
+    /// that the authorities of `config` certify, also if its own authorities differ.
     pub fn with_tls(mut self, config: ServerConfig) -> Self {
         self.security = Security::Tls(config);
         self
@@ -149,8 +150,10 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets the maximum size of a request message in bytes, also after decompression and as MessagePack (default:
-    /// 4 MiB). The server's maximum message size applies as well.
+    /// Sets the maximum size of a request message in bytes, also after decompression (default: 4 MiB).
+    ///
+    /// As MessagePack, with the names of its fields, it may be four times as large, but must fit the server's
+    /// [maximum message size](rpcnet::ServerConfigBuilder::with_max_message_size).
     pub fn with_max_request_size(mut self, bytes: usize) -> Self {
         self.settings.request_bytes_max = bytes;
         self
@@ -207,8 +210,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Fails like [`into_service`](Self::into_service), if the address cannot be bound, or if the listener would be
-    /// less protected than the server.
+    /// Fails like [`into_service`](Self::into_service), if the address cannot be bound, or if the listener lacks
+    /// TLS or the client certificates that the server requires.
     ///
     /// # Panics
     ///

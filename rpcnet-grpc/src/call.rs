@@ -26,6 +26,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::{
     budget::Charge,
+    details,
     errors::{self, refused, with_executed},
     exchange::Exchange,
     items::{self, Items},
@@ -139,7 +140,8 @@ impl<C: Channel> Call<C> {
 
     /// Takes the message, so that its memory is free during the call.
     fn arguments(&mut self, message: Bytes) -> Result<Vec<u8>, ConnectError> {
-        let arguments = self.method.arguments(&message, self.format, self.exchange.state.settings.request_bytes_max);
+        let arguments =
+            self.method.arguments(&message, self.format, self.exchange.state.settings.transcoded_bytes_max());
         let arguments = arguments.map_err(errors::of_request).map_err(refused)?;
         self.arguments_memory.grow_to(arguments.len()).map_err(refused)?;
         Ok(arguments)
@@ -165,7 +167,7 @@ impl<C: Channel> Call<C> {
         let request_error = Arc::clone(self.request_error.insert(Arc::default()));
         let method = Arc::clone(&self.method);
         let format = self.format;
-        let bytes_max = self.exchange.state.settings.request_bytes_max;
+        let bytes_max = self.exchange.state.settings.transcoded_bytes_max();
         let mut memory = Charge::empty(&self.exchange.memory);
         let requests = stream::poll_fn(move |cx| -> Poll<Option<Result<Vec<u8>, ConnectError>>> {
             // The channel asks for the next request when it has sent the previous one.
@@ -249,7 +251,10 @@ fn boxed(started: Result<__channel::EncodedStream, CallError<Infallible>>) -> Re
     Ok(started.map_err(untyped)?.map_err(untyped).boxed())
 }
 
-fn with_trailers(mut error: ConnectError, trailers: HeaderMap) -> ConnectError {
+fn with_trailers(mut error: ConnectError, mut trailers: HeaderMap) -> ConnectError {
+    if let Some(details) = details::take(&mut trailers) {
+        error.details = details;
+    }
     error.trailers_mut().extend(trailers);
     error
 }

@@ -47,23 +47,29 @@ impl Exchange {
     }
 
     /// Returns a message whose memory counts until it is written.
-    pub(crate) fn counted(self: &Arc<Self>, message: Vec<u8>) -> Result<Bytes, Exhausted> {
+    pub(crate) fn counted(&self, message: Vec<u8>) -> Result<Bytes, Exhausted> {
         if message.len() < EXCHANGE_BYTES {
             return Ok(message.into());
         }
-        let _guards = (self.memory.charge(message.len())?, Arc::clone(self));
-        Ok(Bytes::from_owner(Counted { message, _guards }))
+        let _guard = self.memory.charge(message.len())?;
+        Ok(Bytes::from_owner(Guarded { data: message, _guard }))
+    }
+
+    /// Returns data that keeps the request in flight until it is written. hyper drops a body as soon as its last frame
+    /// is queued.
+    pub(crate) fn until_written(self: &Arc<Self>, data: Bytes) -> Bytes {
+        Bytes::from_owner(Guarded { data, _guard: Arc::clone(self) })
     }
 }
 
-struct Counted {
-    message: Vec<u8>,
-    _guards: (Charge, Arc<Exchange>),
+struct Guarded<D, G> {
+    data: D,
+    _guard: G,
 }
 
-impl AsRef<[u8]> for Counted {
+impl<D: AsRef<[u8]>, G> AsRef<[u8]> for Guarded<D, G> {
     fn as_ref(&self) -> &[u8] {
-        &self.message
+        self.data.as_ref()
     }
 }
 

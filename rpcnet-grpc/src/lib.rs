@@ -40,6 +40,7 @@ mod browsers;
 mod budget;
 mod builder;
 mod call;
+mod details;
 mod dispatcher;
 mod errors;
 mod exchange;

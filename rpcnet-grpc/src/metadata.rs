@@ -17,6 +17,8 @@ use rpcnet::{
     Metadata,
 };
 
+use crate::details;
+
 /// Writes no padding, and accepts values with and without it.
 pub(crate) const BASE64: GeneralPurpose =
     GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
@@ -98,9 +100,11 @@ fn is_repetition(name: &str, metadata: &Metadata) -> bool {
 
 /// Returns whether a field belongs to HTTP, to one of the protocols or to rpcnet.
 fn is_reserved(name: &str) -> bool {
-    const PREFIXES: [&str; 7] = ["grpc-", "connect-", "rpcnet-", "content-", "access-control-", "proxy-", "sec-"];
+    const PREFIXES: [&str; 6] = ["grpc-", "connect-", "rpcnet-", "access-control-", "sec-fetch-", "sec-ch-"];
     match name {
-        "grpc-trace-bin" | "grpc-previous-rpc-attempts" | "grpc-retry-pushback-ms" => false,
+        "grpc-trace-bin" | "grpc-previous-rpc-attempts" | "grpc-retry-pushback-ms" | details::TRAILER => false,
+        "content-type" | "content-length" | "content-encoding" => true,
+        "proxy-authorization" | "proxy-authenticate" | "proxy-connection" => true,
         "te" | "host" | "connection" | "keep-alive" | "upgrade" | "expect" | "trailer" => true,
         "transfer-encoding" | "accept-encoding" | "x-grpc-web" => true,
         _ => PREFIXES.iter().any(|prefix| name.starts_with(prefix)),

@@ -104,6 +104,9 @@ impl Body for ResponseBody {
                 Poll::Pending => {}
             }
         }
+        if let Some(exchange) = exchange {
+            frame = frame.map_data(|data| exchange.until_written(data));
+        }
         Poll::Ready(Some(Ok(frame)))
     }
 

@@ -47,6 +47,14 @@ impl Default for Settings {
     }
 }
 
+impl Settings {
+    /// Returns the maximum size of a request as MessagePack, which adds the names of fields and their zeros.
+    pub(crate) fn transcoded_bytes_max(&self) -> usize {
+        const GROWTH_MAX: usize = 4;
+        self.request_bytes_max.saturating_mul(GROWTH_MAX)
+    }
+}
+
 pub(crate) struct State {
     pub(crate) settings: Settings,
     pub(crate) drain: Drain,

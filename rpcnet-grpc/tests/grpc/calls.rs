@@ -62,6 +62,24 @@ async fn tonic_gets_codes_messages_and_bounded_details() -> TestResult {
 }
 
 #[tokio::test]
+async fn a_handler_sets_the_details_of_its_status() -> TestResult {
+    let setup = start().await?;
+    for path in ["/shop.Shop/Echo", "/shop.Shop/Split"] {
+        let status = tonic(&setup).await?.unary(Request::new(note("details")), path.parse()?, codec()).await;
+        assert!(status.expect_err(path).details().ends_with(DETAILS), "{path}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn headers_that_resemble_reserved_ones_reach_the_handler() -> TestResult {
+    let setup = start().await?;
+    let mut answer = setup.client.send("Echo", &[("content-language", "de")], message("language")).await?;
+    assert_eq!(answer.text().await?, "de");
+    Ok(())
+}
+
+#[tokio::test]
 async fn unknown_methods_fail_before_their_requests_end() -> TestResult {
     let setup = start().await?;
     let (_upload, answer) = setup.client.open("Other", &[]);

@@ -66,6 +66,15 @@ impl Http2 {
         Ok(Self(sender))
     }
 
+    /// Connects with a window of `bytes` for each stream.
+    pub(crate) async fn with_window(addr: SocketAddr, bytes: u32) -> TestResult<Self> {
+        let stream = TokioIo::new(TcpStream::connect(addr).await?);
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        let (sender, connection) = builder.initial_stream_window_size(bytes).handshake(stream).await?;
+        tokio::spawn(connection);
+        Ok(Self(sender))
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.0.is_closed()
     }

@@ -49,6 +49,16 @@ async fn shutdown_of_the_server_or_the_gateway_lets_calls_finish() -> TestResult
 }
 
 #[tokio::test]
+async fn shutdown_is_incomplete_while_the_end_of_a_response_is_unsent() -> TestResult {
+    let setup = start().await?;
+    let client = Http2::with_window(setup.gateway.local_addr(), 100).await?;
+    let _unread = client.call("Echo", &"a".repeat(1000)).await?;
+    tokio::time::pause();
+    assert!(!setup.gateway.shutdown(Duration::from_secs(10)).await);
+    Ok(())
+}
+
+#[tokio::test]
 async fn calls_that_are_cut_off_end_as_unavailable() -> TestResult {
     const SHORT: Duration = Duration::from_millis(20);
     for way in ["server", "gateway", "drop server", "drop gateway"] {

@@ -47,6 +47,14 @@ async fn bad_messages_get_their_status_and_never_complete_a_stream() -> TestResu
 }
 
 #[tokio::test]
+async fn the_names_of_fields_do_not_count_towards_the_size_of_a_request() -> TestResult {
+    let setup = start_with(ServerConfig::development(), |gateway| gateway.with_max_request_size(4000)).await?;
+    let leaves = envelope(0, b"\x0a\0".repeat(1000));
+    assert_eq!(setup.client.send("Plant", &[], leaves).await?.text().await?, "1000");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_reset_upload_is_an_error_for_the_handler() -> TestResult {
     let setup = start().await?;
     let (upload, _answer) = setup.client.open("Join", &[]);

@@ -87,6 +87,10 @@ message RoomRequest {
 }
 "#;
 
+/// A `google.rpc.Status` with two details.
+pub(crate) const DETAILS: &[u8] =
+    b"\x1a\x1c\x0a\x17type.googleapis.com/a.A\x12\x011\x1a\x1c\x0a\x17type.googleapis.com/a.B\x12\x012";
+
 #[derive(Clone, Default)]
 pub(crate) struct MyShop {
     is_released: watch::Sender<bool>,
@@ -113,6 +117,11 @@ impl MyShop {
             "minutes" => return Ok(note(context.time_left().map_or(0, |left| left.as_secs().div_ceil(600) * 10))),
             "trace" => return Ok(note(context.metadata().is_propagated("traceparent"))),
             "bytes" => return Ok(note(format!("{:?}", context.metadata().get("x-key-bin")))),
+            "details" => {
+                context.insert_response_metadata("trailer-grpc-status-details-bin", DETAILS).expect("room");
+                return Err(Status::new(Code::Aborted, "two details"));
+            }
+            "language" => return Ok(note(context.metadata().text("content-language").unwrap_or("none"))),
             "panic" => panic!("secret"),
             "late" => context.insert_response_metadata("trailer-late", "yes").expect("room"),
             "wait" => drop(self.is_released.subscribe().wait_for(|is_released| *is_released).await),
