@@ -4,14 +4,12 @@
 //! that happens.
 
 use std::{
-    any::Any,
     collections::VecDeque,
     future::{pending, poll_fn},
     mem,
     net::SocketAddr,
     sync::Arc,
     task::{Context, Poll, Waker},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -29,7 +27,7 @@ pub(crate) fn pair() -> [Connected; 2] {
     [0, 1].map(|side| {
         let end = End { wire: Arc::clone(&wire), side };
         let (peer_addr, path) = (([0; 4], 0).into(), Arc::clone(&wire.paths[side]));
-        let connection = Connection { end: end.clone(), peer_addr, path, carrier: Carrier::Quic, local_port: None };
+        let connection = Connection { end: end.clone(), peer_addr, path, carrier: Carrier::Quic };
         (Arc::new(super::Connection::Memory(connection)), super::Acceptor::Memory(Acceptor(end)))
     })
 }
@@ -125,7 +123,6 @@ pub(crate) struct Connection {
     pub(super) peer_addr: SocketAddr,
     pub(super) path: Arc<Path>,
     pub(super) carrier: Carrier,
-    pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Connection {
@@ -183,28 +180,12 @@ impl Connection {
         self.end.change(|state| *state.closed.get_or_insert(code));
     }
 
-    pub(super) async fn peer_gone(&self) -> RpcError {
-        pending().await
-    }
-
-    pub(super) async fn worn_out(&self) {
-        pending().await
-    }
-
     pub(super) async fn unread_grown(&self) {
         pending().await
     }
 
     pub(super) fn unread_bytes(&self) -> usize {
         0
-    }
-
-    pub(super) fn has_old_gap(&self, _: usize, _: u32) -> bool {
-        false
-    }
-
-    pub(super) fn take_wasted_time(&self) -> Duration {
-        Duration::ZERO
     }
 
     pub(super) fn take_certificates(&self) -> Vec<Vec<u8>> {

@@ -41,7 +41,7 @@ pub(crate) mod tls;
 mod watchdog;
 mod windows;
 
-use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
+use std::{any::Any, future::pending, net::SocketAddr, sync::Arc, time::Duration};
 
 pub(crate) use frames::FrameReceiver;
 pub(crate) use path::Path;
@@ -141,30 +141,9 @@ impl Connection {
         by_carrier!(self, connection => connection.delivered().await);
     }
 
-    /// Waits until the system reports that the peer's process has ended, and returns the error for its calls.
-    pub(crate) async fn peer_gone(&self) -> RpcError {
-        by_carrier!(self, connection => connection.peer_gone().await)
-    }
-
-    /// Waits until the carrier cannot keep the connection for much longer, so that the peer should open another one.
-    pub(crate) async fn worn_out(&self) {
-        by_carrier!(self, connection => connection.worn_out().await)
-    }
-
     /// Waits until [`Link::unread_bytes`] may have grown. Supports one waiting task, and is cancel safe.
     pub(crate) async fn unread_grown(&self) {
         by_carrier!(self, connection => connection.unread_grown().await)
-    }
-
-    /// Returns whether the reader of a stream waits for missing data, and has read less than `progress_min` bytes
-    /// during the last `checks` calls of this function.
-    pub(crate) fn has_old_gap(&self, progress_min: usize, checks: u32) -> bool {
-        by_carrier!(self, connection => connection.has_old_gap(progress_min, checks))
-    }
-
-    /// Returns the time since the last call for which the carrier kept trying to send without success.
-    pub(crate) fn take_wasted_time(&self) -> Duration {
-        by_carrier!(self, connection => connection.take_wasted_time())
     }
 
     /// Removes and returns the peer's verified certificate chain. It is empty if the peer has none, or if the settings
@@ -172,10 +151,44 @@ impl Connection {
     pub(crate) fn take_certificates(&self) -> Vec<Vec<u8>> {
         by_carrier!(self, connection => connection.take_certificates())
     }
+}
+
+/// The operations that only QUIC needs. Below a byte stream, the system orders data and reports the end of a process.
+impl Connection {
+    fn quic(&self) -> Option<&quic::Connection> {
+        match self {
+            Self::Quic(connection) => Some(connection),
+            #[cfg(any(test, feature = "tcp"))]
+            _ => None,
+        }
+    }
+
+    /// Waits until the system reports that the peer's process has ended, and returns the error for its calls.
+    pub(crate) async fn peer_gone(&self) -> RpcError {
+        let Some(quic) = self.quic() else { return pending().await };
+        quic.peer_gone().await
+    }
+
+    /// Waits until the carrier cannot keep the connection for much longer, so that the peer should open another one.
+    pub(crate) async fn worn_out(&self) {
+        let Some(quic) = self.quic() else { return pending().await };
+        quic.worn_out().await;
+    }
+
+    /// Returns whether the reader of a stream waits for missing data, and has read less than `progress_min` bytes
+    /// during the last `checks` calls of this function.
+    pub(crate) fn has_old_gap(&self, progress_min: usize, checks: u32) -> bool {
+        self.quic().is_some_and(|quic| quic.has_old_gap(progress_min, checks))
+    }
+
+    /// Returns the time since the last call for which the carrier kept trying to send without success.
+    pub(crate) fn take_wasted_time(&self) -> Duration {
+        self.quic().map_or(Duration::ZERO, quic::Connection::take_wasted_time)
+    }
 
     /// Returns a guard that keeps a fixed local port open for the next connection.
     pub(crate) fn local_port(&self) -> Option<Arc<dyn Any + Send + Sync>> {
-        by_carrier!(self, connection => connection.local_port.clone())
+        self.quic()?.local_port.clone()
     }
 }
 

@@ -22,14 +22,12 @@ mod tests;
 mod timers;
 
 use std::{
-    any::Any,
-    future::{pending, poll_fn},
+    future::poll_fn,
     mem,
     net::SocketAddr,
     slice,
     sync::Arc,
     task::{Context, Poll},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -120,7 +118,6 @@ pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &Connectio
         certificates: Mutex::new(peer.certificates),
         own_streams_max: settings.quic_streams_max(),
         path,
-        local_port: None,
     };
     ((Arc::new(super::Connection::QMux(connection)), super::Acceptor::QMux(Acceptor(shared))), task)
 }
@@ -143,7 +140,6 @@ pub(crate) struct Connection {
     certificates: Mutex<Vec<Vec<u8>>>,
     own_streams_max: u64,
     pub(super) path: Arc<Path>,
-    pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Connection {
@@ -190,29 +186,12 @@ impl Connection {
         self.shared.with(|mux| mux.close(lost("this side closed the connection"), Some(farewell)));
     }
 
-    /// Never returns: the end of the peer's process ends the connection.
-    pub(super) async fn peer_gone(&self) -> RpcError {
-        pending().await
-    }
-
-    pub(super) async fn worn_out(&self) {
-        pending().await
-    }
-
     pub(super) async fn unread_grown(&self) {
         self.shared.unread_grown.notified().await;
     }
 
     pub(super) fn unread_bytes(&self) -> usize {
         Some(self.shared.with(|mux| mux.unread())).filter(|bytes| *bytes >= UNCOUNTED_BYTES).unwrap_or(0)
-    }
-
-    pub(super) fn has_old_gap(&self, _: usize, _: u32) -> bool {
-        false
-    }
-
-    pub(super) fn take_wasted_time(&self) -> Duration {
-        Duration::ZERO
     }
 
     pub(super) fn take_certificates(&self) -> Vec<Vec<u8>> {
