@@ -162,12 +162,50 @@ fn is_derived(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::{any::type_name, time::Duration};
+
+    use serde::{
+        Deserialize, Deserializer,
+        de::{Error, Visitor, value},
+    };
+
+    use super::is_derived;
+
+    /// A deserializer whose error is the name of its visitor.
+    struct VisitorName;
+
+    impl<'de> Deserializer<'de> for VisitorName {
+        type Error = value::Error;
+
+        fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+            Err(Error::custom(type_name::<V>()))
+        }
+
+        serde::forward_to_deserialize_any! {
+            bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+            newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
+        }
+    }
+
+    fn visitor_of<T: Deserialize<'static>>() -> String {
+        T::deserialize(VisitorName).err().expect("a name").to_string()
+    }
 
     #[test]
     fn derived_visitors_are_recognized_by_their_own_name() {
-        assert!(is_derived("a::_::<impl Deserialize for a::Order>::deserialize::__Visitor"));
-        assert!(is_derived("a::_::<impl Deserialize<'_> for a::Page<T>>::deserialize::__Visitor<'_, Vec<u8>>"));
+        #[derive(Deserialize)]
+        struct Order {
+            _id: u64,
+        }
+
+        #[derive(Deserialize)]
+        struct Page<T> {
+            _items: T,
+        }
+
+        assert!(is_derived(&visitor_of::<Order>()));
+        assert!(is_derived(&visitor_of::<Page<Vec<u8>>>()));
+        assert!(!is_derived(&visitor_of::<Duration>()));
         assert!(!is_derived("a::Wrapper<a::_::<impl Deserialize for a::Order>::deserialize::__Visitor>"));
         assert!(!is_derived("a::deserialize::OrderVisitor"));
     }
