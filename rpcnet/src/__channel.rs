@@ -27,7 +27,10 @@ pub use crate::{
         CallPermit, CallQueue, Connection, Health, Line, LoadListener, Need, Place, ResponseFuture, Room, StreamPermit,
         Supplier, silent_error,
     },
-    sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
+    sys::{
+        Latch,
+        sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
+    },
     target::split_host_and_port,
 };
 

@@ -372,7 +372,7 @@ impl Drop for ConnectionManager {
         // No call needs the connections any more: either all channels were dropped and all calls have ended, or the
         // client was closed.
         self.connections.clear();
-        self.shared.ended.close();
+        self.shared.ended.set();
     }
 }
 

@@ -4,9 +4,12 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
-use rpcnet::{__channel::CallQueue, ClientConfig};
+use rpcnet::{
+    __channel::{CallQueue, Latch},
+    ClientConfig,
+};
 use tokio::{
-    sync::{Notify, Semaphore},
+    sync::Notify,
     task::AbortHandle,
     time::{Instant, timeout},
 };
@@ -44,11 +47,10 @@ pub(super) struct Shared {
     groups_lock: Mutex<()>,
     /// Notified when the groups need an update: a group was added, or a worker was found to lack a method.
     pub(super) outdated: Notify,
-    /// Closed when the client should close. This semaphore and `ended` are only used as signals, and never have
-    /// permits.
-    closing: Semaphore,
-    /// Closed when the connection manager has ended.
-    pub(super) ended: Semaphore,
+    /// Set when the client should close.
+    closing: Latch,
+    /// Set when the connection manager has ended.
+    pub(super) ended: Latch,
 }
 
 /// Converts instants to the time used by load balancing.
@@ -80,8 +82,8 @@ impl Shared {
             groups: ArcSwap::default(),
             groups_lock: Mutex::default(),
             outdated: Notify::new(),
-            closing: Semaphore::new(0),
-            ended: Semaphore::new(0),
+            closing: Latch::default(),
+            ended: Latch::default(),
         }
     }
 
@@ -137,7 +139,7 @@ impl Shared {
         let mut edited: HashMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
         let resilience = Resilience::new(&self.settings.resilience, super::random());
         let group = Arc::new(Group::new(filter.clone(), resilience));
-        if self.closing.is_closed() {
+        if self.closing.is_set() {
             group.close();
         }
         edited.insert(filter, Arc::clone(&group));
@@ -153,14 +155,14 @@ impl Shared {
     /// Rejects new calls, and waits until the connection manager has closed all connections. Stops waiting after the
     /// client's timeout plus [`CLOSE_MAX`], in case the manager's runtime is stuck.
     pub(super) async fn close(&self) {
-        self.closing.close();
+        self.closing.set();
         self.close_groups();
-        let _ = timeout(self.config.timeout() + CLOSE_MAX, self.ended.acquire()).await;
+        let _ = timeout(self.config.timeout() + CLOSE_MAX, self.ended.wait()).await;
     }
 
     /// Waits until the client should close.
     pub(super) async fn closing(&self) {
-        let _ = self.closing.acquire().await;
+        self.closing.wait().await;
     }
 
     /// Rejects all further calls.

@@ -9,10 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::Stream;
-use tokio::{
-    sync::{Semaphore, watch},
-    time::Instant,
-};
+use tokio::{sync::watch, time::Instant};
 
 use super::{Server, ServerShared, certificates, channel::LocalSessions, hooks::Hooks, io, peers::Peers};
 use crate::{
@@ -109,7 +106,7 @@ impl ServerBuilder {
             local_addr,
             #[cfg(feature = "websocket")]
             plaintext_websocket_addr: None,
-            stopped: Arc::new(Semaphore::new(0)),
+            stopped: Arc::default(),
         };
         if let Err(error) = io::start(&mut server).await {
             server.shutdown_now().await;

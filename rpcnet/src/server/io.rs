@@ -8,12 +8,7 @@ use std::{collections::VecDeque, future::pending, sync::Arc};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::{
-    runtime::Handle,
-    sync::{Semaphore, mpsc},
-    task::JoinSet,
-    time::sleep,
-};
+use tokio::{runtime::Handle, sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{Server, ServerShared, connection::serve, io_thread::IoThread};
 use crate::{
@@ -24,6 +19,7 @@ use crate::{
     },
     limits::Link,
     proto::CloseCode,
+    sys::Latch,
 };
 
 /// A queue to each IO runtime, for the tasks of connections that it has not accepted itself. The limits of connections
@@ -54,7 +50,7 @@ impl IoRuntimes {
 pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     let shared = &server.shared;
     // The semaphore is closed when the last task with a socket has ended, or when this function returns an error.
-    let running = Arc::new(CloseOnDrop(Arc::clone(&server.stopped)));
+    let running = Arc::new(SetOnDrop(Arc::clone(&server.stopped)));
     let Ports { addr, sockets, listeners, shared: shared_port } = Ports::bind(&shared.config).await?;
     server.local_addr = addr;
     let runtimes = shared.config.settings().io_runtimes().max(sockets.len());
@@ -93,7 +89,7 @@ async fn start_runtime(
     index: usize,
     socket: Option<Socket>,
     shared: &Arc<ServerShared>,
-    running: &Arc<CloseOnDrop>,
+    running: &Arc<SetOnDrop>,
 ) -> Result<Handle, RpcError> {
     // A simulated server runs on the runtime of its host, so that it ends when the host crashes.
     let is_simulated = shared.config.settings().connection.is_simulated();
@@ -175,10 +171,10 @@ async fn next(listener: &mut Option<&mut Listener>) -> Option<Connected> {
     }
 }
 
-/// A guard that closes the semaphore of [`Server::stopped`].
-struct CloseOnDrop(Arc<Semaphore>);
+/// A guard that sets the latch of [`Server::stopped`].
+struct SetOnDrop(Arc<Latch>);
 
-impl CloseOnDrop {
+impl SetOnDrop {
     /// Spawns a task whose end [`Server::stopped`] waits for.
     fn spawn(self: &Arc<Self>, runtime: &Handle, task: impl Future<Output = ()> + Send + 'static) {
         let running = Arc::clone(self);
@@ -189,8 +185,8 @@ impl CloseOnDrop {
     }
 }
 
-impl Drop for CloseOnDrop {
+impl Drop for SetOnDrop {
     fn drop(&mut self) {
-        self.0.close();
+        self.0.set();
     }
 }

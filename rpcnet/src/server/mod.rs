@@ -26,10 +26,7 @@ use std::{
     sync::{Arc, atomic::AtomicUsize},
 };
 
-use tokio::{
-    sync::{Semaphore, watch},
-    time::Instant,
-};
+use tokio::{sync::watch, time::Instant};
 
 pub use builder::ServerBuilder;
 pub use channel::ServerChannel;
@@ -43,7 +40,7 @@ pub use users::User;
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
 
-use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host};
+use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host, sys::Latch};
 
 /// The state that a server shares with its connections and monitors.
 pub(crate) struct ServerShared {
@@ -147,8 +144,8 @@ pub struct Server {
     local_addr: SocketAddr,
     #[cfg(feature = "websocket")]
     plaintext_websocket_addr: Option<SocketAddr>,
-    /// A semaphore without permits. It is closed when all sockets of the server are closed.
-    stopped: Arc<Semaphore>,
+    /// Set when all sockets of the server are closed.
+    stopped: Arc<Latch>,
 }
 
 impl Server {
@@ -194,16 +191,10 @@ impl Drop for Server {
         // They run in the background, since `drop` cannot wait for them.
         let (runtime, stopped) = (self.shared.host.application.clone(), Arc::clone(&self.stopped));
         self.shared.host.application.spawn(async move {
-            wait_until_closed(&stopped).await;
+            stopped.wait().await;
             hooks::start(hooks, &runtime).detach_all();
         });
     }
-}
-
-/// Waits until the semaphore of [`Server::stopped`] is closed.
-async fn wait_until_closed(stopped: &Semaphore) {
-    // The semaphore never has permits. This returns when it is closed.
-    let _ = stopped.acquire().await;
 }
 
 impl fmt::Debug for Server {

@@ -7,7 +7,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout_at},
 };
 
-use super::{Server, wait_until_closed};
+use super::Server;
 use crate::{
     config::CALL_TIMEOUT,
     session::serving::{STOP_GRACE, STOP_GRACE_MIN},
@@ -152,7 +152,7 @@ impl Server {
 
     /// Waits until the server has stopped.
     pub async fn stopped(&self) {
-        wait_until_closed(&self.stopped).await;
+        self.stopped.wait().await;
     }
 }
 

@@ -3,6 +3,7 @@
 //! `build.rs` defines `cfg(linux)`. Outside of this module, it only switches off the hand-over.
 
 pub(crate) mod error_queue;
+mod latch;
 pub(crate) mod port;
 #[cfg_attr(not(linux), path = "portable_readiness.rs")]
 mod readiness;
@@ -15,6 +16,7 @@ mod uptime;
 
 use std::time::Duration;
 
+pub use latch::Latch;
 pub(crate) use readiness::Readiness;
 pub(crate) use threads::{Gather, PerRuntime, PerThread, yield_task};
 pub(crate) use uptime::uptime;

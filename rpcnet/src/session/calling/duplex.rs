@@ -55,7 +55,7 @@ impl Connection {
         let (permits, dropped) = (Arc::clone(&self.shared.permits), Arc::clone(&self.dropped));
         async move {
             permits.close();
-            let _ = dropped.acquire().await;
+            dropped.wait().await;
         }
     }
 

@@ -25,7 +25,6 @@ use bytes::{BufMut, BytesMut};
 use parking_lot::Mutex;
 use tokio::{
     runtime,
-    sync::Semaphore,
     time::{Instant, sleep, timeout, timeout_at},
 };
 
@@ -48,6 +47,7 @@ use crate::{
     limits::{Link, Share},
     proto::{CloseCode, Compression, Encoding, Fields, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
+    sys::Latch,
 };
 use duplex::Duplex;
 use lane::LanePool;
@@ -68,8 +68,8 @@ pub struct Connection {
     schemas: ServerSchemas,
     /// The runtime of the lanes' tasks.
     runtime: runtime::Handle,
-    /// A semaphore without permits, which is closed when the connection is dropped.
-    dropped: Arc<Semaphore>,
+    /// Set when the connection is dropped.
+    dropped: Arc<Latch>,
     duplex: Option<Box<Mutex<Duplex>>>,
     /// The largest request that both sides accept.
     request_bytes_max: usize,
@@ -89,8 +89,8 @@ struct Shared {
     waiting: WaitingStreams,
     /// The account for the peer's responses, if it is a client.
     share: Option<Arc<Share>>,
-    /// A semaphore without permits, which is closed with the carrier.
-    ended: Semaphore,
+    /// Set when the carrier is closed.
+    ended: Latch,
 }
 
 impl Connection {
@@ -194,7 +194,7 @@ impl Connection {
         self.drain();
         let shared = Arc::clone(&self.shared);
         drop(self);
-        if timeout(limit, shared.ended.acquire()).await.is_err() {
+        if timeout(limit, shared.ended.wait()).await.is_err() {
             shared.close(reason);
         }
         // The carrier does not report when the close frame was sent, so this waits for a short time.
@@ -320,9 +320,9 @@ impl Drop for Connection {
     fn drop(&mut self) {
         if !self.duplex.as_mut().is_some_and(|duplex| duplex.get_mut().finish()) {
             self.shared.carrier.close(CloseCode::Done);
-            self.shared.ended.close();
+            self.shared.ended.set();
         }
-        self.dropped.close();
+        self.dropped.set();
     }
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::sync::Semaphore;
 
-use crate::{ErrorKind, Executed, RpcError};
+use crate::{ErrorKind, Executed, RpcError, sys::Latch};
 
 /// The permits for the calls of a connection, one for each concurrent unary call that the server accepts. Closed when
 /// the connection accepts no more calls.
@@ -24,8 +24,8 @@ pub(crate) struct CallPermits {
     borrowed: AtomicUsize,
     /// The number of open streaming calls. They hold no permit.
     streams: AtomicUsize,
-    /// A semaphore without permits. It is closed together with `permits`, to wake [`CallPermits::closed`].
-    closed: Semaphore,
+    /// Set when `permits` is closed, to wake [`CallPermits::closed`].
+    closed: Latch,
     /// The reason why the permits were closed, unless the server is shutting down.
     reason: OnceLock<Box<RpcError>>,
 }
@@ -60,7 +60,7 @@ impl CallPermits {
             reserve: all - max_calls,
             borrowed: AtomicUsize::new(0),
             streams: AtomicUsize::new(0),
-            closed: Semaphore::new(0),
+            closed: Latch::default(),
             reason: OnceLock::new(),
         }
     }
@@ -108,7 +108,7 @@ impl CallPermits {
     /// Issues no more permits. Calls in flight continue.
     pub(crate) fn close(&self) {
         self.permits.close();
-        self.closed.close();
+        self.closed.set();
     }
 
     /// Issues no more permits, although the server has not announced a shutdown.
@@ -123,7 +123,7 @@ impl CallPermits {
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.closed.is_closed()
+        self.closed.is_set()
     }
 
     /// Returns whether no permit is free.
@@ -143,7 +143,7 @@ impl CallPermits {
 
     /// Waits until the permits are closed.
     pub(crate) async fn closed(&self) {
-        let _ = self.closed.acquire().await;
+        self.closed.wait().await;
     }
 }
 

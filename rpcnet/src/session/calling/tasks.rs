@@ -5,7 +5,7 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bytes::{BufMut, BytesMut};
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::runtime::Handle;
 
 use super::{
     CallPermits, Connection, Health, LoadReports, Shared,
@@ -25,6 +25,7 @@ use crate::{
         CloseCode, Compression, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas,
     },
     reflection::internal::ServerSchemas,
+    sys::Latch,
 };
 
 /// The settings of a calling half. [`ClientSettings`] describes them.
@@ -93,7 +94,7 @@ impl Connection {
             // The hello is the client's only frame on this stream. Ending it saves the server a buffer.
             send.finish()?;
         }
-        let dropped = Arc::new(Semaphore::new(0));
+        let dropped = Arc::new(Latch::default());
         let (demands, send) = match pools.clone() {
             Some(pools) => (Some(Box::pin(pools.send_demands(send, Arc::clone(&dropped)))), None),
             None => (None, Some(send)),
@@ -126,7 +127,7 @@ impl Connection {
             compression: hello.common_compression(settings.compression),
             waiting: WaitingStreams::new(),
             share,
-            ended: Semaphore::new(0),
+            ended: Latch::default(),
         });
         shared.spawn_lane(driver, &runtime);
         let (task, lanes, lane_runtime) = (Arc::clone(&shared), settings.lanes, runtime.clone());
@@ -147,7 +148,7 @@ impl Connection {
                 error = watch => error,
             };
             task.close(&error);
-            task.ended.close();
+            task.ended.set();
             #[cfg(feature = "metrics")]
             drop(counted);
         });

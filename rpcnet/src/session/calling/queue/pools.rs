@@ -8,7 +8,7 @@ use std::{
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
 use super::{CallQueue, Line, borrowed::Borrowed};
 use crate::{
@@ -17,6 +17,7 @@ use crate::{
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
     session::calling::Connection,
+    sys::Latch,
 };
 
 /// The pools in which a connection borrows slots.
@@ -61,12 +62,12 @@ impl Pools {
     pub(in crate::session::calling) async fn send_demands(
         self: Arc<Self>,
         mut control: SendStream,
-        dropped: Arc<Semaphore>,
+        dropped: Arc<Latch>,
     ) -> Result<(), RpcError> {
         loop {
             tokio::select! {
                 () = self.demand_due.notified() => {}
-                _ = dropped.acquire() => break,
+                () = dropped.wait() => break,
             }
             let mut out = BytesMut::new();
             for (pool, number) in self.pools.iter().zip(0..=u8::MAX) {
