@@ -26,6 +26,10 @@ impl Greeting for MyGreeting {
     }
 }
 
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+mod readme {}
+
 /// Declares a module for each chapter.
 macro_rules! chapters {
     ($($module:ident: $file:literal,)*) => {
@@ -44,6 +48,7 @@ chapters! {
     getting_started: "getting-started.md",
     concepts: "concepts.md",
     services: "services.md",
+    service_macro: "macro.md",
     carriers: "carriers.md",
     web: "web.md",
     both_directions: "both-directions.md",
@@ -64,9 +69,13 @@ chapters! {
     clusters_discovery: "clusters/discovery.md",
     clusters_load_balancing: "clusters/load-balancing.md",
     clusters_failures: "clusters/failures.md",
+    clusters_events: "clusters/events.md",
     interceptors: "interceptors.md",
     testing: "testing.md",
     performance: "performance.md",
+    checklist: "checklist.md",
+    compatibility: "compatibility.md",
+    glossary: "glossary.md",
     production: "production.md",
     observability: "observability.md",
     metrics: "metrics.md",

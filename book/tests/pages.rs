@@ -10,6 +10,7 @@ use std::{
 fn links_and_anchors_exist() -> io::Result<()> {
     let mut pages = markdown_files(&root().join("book/src"))?;
     pages.extend(markdown_files(&root().join("docs"))?);
+    pages.extend(["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|page| root().join(page)));
     let (mut checked, mut broken) = (0, Vec::new());
     for page in &pages {
         for link in links(&fs::read_to_string(page)?) {
@@ -63,11 +64,27 @@ fn copies_of_code_from_chapters_are_up_to_date() -> io::Result<()> {
         ("getting-started.md", "rpcnet-cli/templates/src/bin/client.rs"),
         ("getting-started.md", "book/tests/greeting.rs"),
         ("clusters/overview.md", "book/tests/compute.rs"),
+        ("macro.md", "ui-tests/fail/not_async.stderr"),
     ] {
         let text = fs::read_to_string(root().join("book/src").join(chapter))?;
         let code = fs::read_to_string(root().join(file))?;
         let code = code.split("\n#[cfg(test)]").next().unwrap_or_default();
         assert!(text.contains(code), "{chapter} and {file} differ");
+    }
+    Ok(())
+}
+
+#[test]
+fn the_ratios_of_the_readme_are_medians_of_the_benchmarks() -> io::Result<()> {
+    let results = fs::read_to_string(root().join("benches/peers/README.md"))?;
+    for file in ["README.md", "book/src/pictures/performance.svg"] {
+        let text = fs::read_to_string(root().join(file))?;
+        let words = text.split(|char: char| char.is_whitespace() || "(>".contains(char));
+        let ratios: Vec<_> = words.filter_map(|word| Some(word.split_once('×')?.0)).collect();
+        assert!(!ratios.is_empty(), "{file} has no ratios");
+        for ratio in ratios {
+            assert!(results.contains(&format!("| {ratio} (")), "{file}: benches/peers/README.md has no median {ratio}");
+        }
     }
     Ok(())
 }
