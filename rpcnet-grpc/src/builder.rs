@@ -235,7 +235,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the services are not described, or one that lists their mismatches with the `.proto`.
+    /// Returns an error if an origin or host name is invalid, if the services are not described, or one that lists their
+    /// mismatches with the `.proto`.
     pub async fn into_service(self) -> Result<GrpcService<C>, StartError> {
         if matches!(self.security, Security::Tls(_)) {
             return Err(invalid("`with_tls` has no effect with `into_service`: configure TLS in the HTTP server"));
@@ -245,6 +246,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
 
     async fn build(self) -> Result<GrpcService<C>, StartError> {
         let Self { channel, proto, descriptions, reflection_metadata, settings, .. } = self;
+        settings.browsers.check().map_err(|error| invalid(error.to_string()))?;
         let mut services = descriptions.into_iter().collect::<Result<Vec<_>, _>>()?;
         if services.is_empty() {
             let source = Source::new(channel.clone(), reflection_metadata, Vec::new());

@@ -12,7 +12,7 @@ use std::{
 ///
 /// Fails if the file can't be read, or is larger than 16 MiB.
 pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
-    bounded(File::open(path)?)
+    bounded(open(path)?)
 }
 
 /// Reads a text file, and removes its byte order mark.
@@ -21,7 +21,7 @@ pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 ///
 /// Fails like [`read_bytes`], and if the file is not encoded as UTF-8.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    text_of(File::open(path)?)
+    text_of(open(path)?)
 }
 
 /// Reads text like [`read_text`], from an open file or from memory.
@@ -39,6 +39,34 @@ pub fn text_of(reader: impl Read) -> io::Result<String> {
         io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not valid UTF-8: save the file as UTF-8"))
     })?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    check_path(path, Path::new("")).map_err(|reason| io::Error::new(io::ErrorKind::NotFound, reason))?;
+    File::open(path)
+}
+
+/// Refuses a URL or a leading `~` in place of a path, unless `directory` has an entry with such a name.
+pub(crate) fn check_path(path: &Path, directory: &Path) -> Result<(), String> {
+    let Some(reason) = path.to_str().and_then(path_mistake) else { return Ok(()) };
+    let exists = path.components().next().is_some_and(|first| directory.join(first).exists());
+    if exists { Ok(()) } else { Err(reason) }
+}
+
+/// Explains why text is not a path. Repeats only local URLs, because others may contain a password.
+fn path_mistake(text: &str) -> Option<String> {
+    if text.starts_with("~/") {
+        return Some("only a shell expands `~`: write the full path".to_owned());
+    }
+    let (scheme, rest) = text.split_once(':')?;
+    if ["unix", "file"].iter().any(|local| scheme.eq_ignore_ascii_case(local)) {
+        let path = rest.strip_prefix("//").unwrap_or(rest);
+        return Some(format!("expected a path, not a URL: write `{path}`, without `{scheme}:`"));
+    }
+    // A single letter is a drive on Windows.
+    let is_scheme =
+        scheme.len() > 1 && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-".contains(&byte));
+    (is_scheme && rest.starts_with("//")).then(|| "expected a path, not a URL: name a file on this machine".to_owned())
 }
 
 /// Returns the path of a file with a secret, unless the path may be the secret itself, pasted into the wrong setting.

@@ -80,3 +80,11 @@ async fn only_allowed_origins_and_hosts_reach_the_handler() -> TestResult {
     assert!(response.headers()["access-control-expose-headers"].to_str()?.contains("x-a"));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_host_name_with_a_scheme_prevents_the_start() -> TestResult {
+    let started = start_with(ServerConfig::development(), |gateway| gateway.with_allowed_host("https://api.example"));
+    let error = started.await.err().ok_or("the gateway has started")?;
+    assert!(error.to_string().contains("write `api.example`"), "{error}");
+    Ok(())
+}

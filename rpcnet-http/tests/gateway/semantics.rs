@@ -158,3 +158,9 @@ async fn base64_is_refused_in_the_place_of_bytes() -> TestResult {
     assert_eq!(post(gateway.local_addr(), "store", r#"{"upload":{"type":"Text","data":"a"}}"#, "").await?.0, 200);
     Ok(())
 }
+
+#[tokio::test]
+async fn an_origin_that_no_page_has_prevents_the_start() {
+    let error = start(|gateway| gateway.with_allowed_origin("app.example")).await.expect_err("no scheme");
+    assert!(error.to_string().contains("write `https://app.example`"), "{error}");
+}

@@ -485,7 +485,8 @@ impl ClientConfigBuilder {
             return Err(ConfigError::certificate(
                 "a client needs a trusted certificate: call `with_ca_cert` with the certificate of the CA that issued \
                  the server's certificate, or with the server's own certificate if it is self-signed, or use \
-                 `ClientConfig::development()` for experiments on this machine",
+                 `ClientConfig::development()` for experiments on this machine; the command `rpcnet cert` creates \
+                 certificates",
             ));
         }
         Ok(Peer::Server)

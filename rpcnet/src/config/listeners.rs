@@ -2,9 +2,13 @@
 
 #![cfg_attr(not(feature = "websocket"), allow(dead_code))]
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use super::{ConfigError, ServerConfigBuilder};
+use crate::input_file::check_path;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listeners {
@@ -96,6 +100,13 @@ impl ServerConfigBuilder {
     }
 
     pub(super) fn check_listeners(&mut self) -> Result<(), ConfigError> {
+        let sockets =
+            [("with_unix_socket", &self.listeners.unix_socket), ("with_handover_socket", &self.handover_socket)];
+        for (setting, path) in sockets {
+            if let Some(path) = path {
+                check_path(path, Path::new("")).map_err(|reason| ConfigError::setting(setting, reason))?;
+            }
+        }
         #[cfg(feature = "websocket")]
         {
             self.listeners.web = self.check_web()?;

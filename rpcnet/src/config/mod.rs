@@ -15,6 +15,8 @@ mod listeners;
 #[cfg(feature = "config")]
 pub mod loader;
 mod macros;
+#[cfg(any(feature = "reflection", feature = "websocket"))]
+pub(crate) mod origin;
 mod pem;
 mod pem_layout;
 mod places;

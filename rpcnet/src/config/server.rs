@@ -213,7 +213,7 @@ pub struct ServerConfigBuilder {
     pub(crate) limits_handshakes_per_io_thread: bool,
     handshake_timeout: Duration,
     io_threads: Option<usize>,
-    handover_socket: Option<PathBuf>,
+    pub(super) handover_socket: Option<PathBuf>,
     connection: ConnectionDraft,
     pub(super) places: Places,
 }
@@ -480,7 +480,7 @@ impl ServerConfigBuilder {
         if self.development && !is_loopback(bind_addr.ip()) {
             let reason = format!(
                 "{bind_addr} is reachable from other machines, which `ServerConfig::development()` does not allow: bind \
-                 to 127.0.0.1 or [::1], or use `ServerConfig::builder()` with a certificate"
+                 to 127.0.0.1 or [::1], or use `ServerConfig::builder()` with a certificate, which `rpcnet cert` creates"
             );
             return Err(ConfigError::setting("with_bind_addr", reason));
         }
@@ -556,7 +556,7 @@ fn no_identity() -> ConfigError {
     ConfigError::certificate(
         "a server needs a certificate and its private key: call `with_cert_and_key` or `with_identity`, or use \
          `ServerConfig::development()` for experiments on this machine, or `ServerConfig::without_tls()` (feature \
-         `tcp`) for a Unix socket or a proxy that ends TLS",
+         `tcp`) for a Unix socket or a proxy that ends TLS; the command `rpcnet cert` creates certificates",
     )
 }
 

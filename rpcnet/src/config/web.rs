@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 
-use super::{ConfigError, IpAndPort, ServerConfigBuilder, bind::is_loopback, macros::setters};
+use super::{ConfigError, IpAndPort, ServerConfigBuilder, bind::is_loopback, macros::setters, origin};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct WebDraft {
@@ -67,7 +67,8 @@ impl ServerConfigBuilder {
             }
         }
         let proxies = proxies.iter().map(|text| network(text.trim())).collect::<Result<_, _>>()?;
-        let origins = origins.iter().map(|text| origin(text.trim())).collect::<Result<_, _>>()?;
+        let origins = origins.iter().map(|text| origin::parse(text)).collect::<Result<_, _>>();
+        let origins = origins.map_err(|reason| ConfigError::setting("with_allowed_origins", reason))?;
         Ok(WebSettings { plaintext_addr, proxies, origins })
     }
 }
@@ -121,22 +122,6 @@ fn network(text: &str) -> Result<IpNet, ConfigError> {
         let reason = format!("`{text}` is neither an IP address nor a network such as `10.0.0.0/8`");
         ConfigError::setting("with_trusted_proxies", reason)
     })
-}
-
-/// Removes what browsers leave out of an origin: a final slash, and the default port.
-fn origin(text: &str) -> Result<String, ConfigError> {
-    let lowercase = text.trim_end_matches('/').to_ascii_lowercase();
-    let is_host =
-        |host: &str| !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/*?@".contains(&byte));
-    let Some((scheme, host)) = lowercase.split_once("://").filter(|(_, host)| is_host(host)) else {
-        let reason = format!(
-            "`{text}` is not an origin: write a scheme and an ASCII host without a path or `*`, such as \
-             `https://app.example`"
-        );
-        return Err(ConfigError::setting("with_allowed_origins", reason));
-    };
-    let default_port = if scheme == "https" { ":443" } else { ":80" };
-    Ok(format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(host)))
 }
 
 #[cfg(test)]

@@ -53,6 +53,8 @@ mod load;
 mod many_streams;
 mod message_bytes;
 mod metadata;
+#[cfg(all(feature = "config", feature = "reflection", feature = "websocket"))]
+mod mistyped_settings;
 #[cfg(all(feature = "websocket", linux))]
 mod networks;
 #[cfg(linux)]

@@ -79,7 +79,7 @@ impl KeyPair {
         match check_end_entity(own, UnixTime::now()) {
             Err(webpki::Error::RequiredEkuNotFoundContext(_) | webpki::Error::EmptyEkuExtension) => unusable(
                 "it is not meant for servers (its extended key usage lacks serverAuth) and every client would refuse \
-                 it: issue one with `extendedKeyUsage=serverAuth`",
+                 it: issue one with `extendedKeyUsage=serverAuth`, as `rpcnet cert --server` does",
             ),
             _ if verification_error::has_host_names(own) => Ok(()),
             _ => match spiffe::id(own) {
@@ -87,7 +87,7 @@ impl KeyPair {
                 Ok(None) => unusable(
                     "it names no server (only a DNS name, an IP address or a SPIFFE ID in subjectAltName counts) and \
                      every client would refuse it: issue one with `subjectAltName=DNS:` and the name by which clients \
-                     connect",
+                     connect, as `rpcnet cert --server NAME` does",
                 ),
                 Err(reason) => unusable(&reason.to_string()),
             },
@@ -100,7 +100,8 @@ impl KeyPair {
         match check_usage(own, webpki::KeyUsage::client_auth(), UnixTime::now()) {
             Err(webpki::Error::RequiredEkuNotFoundContext(_) | webpki::Error::EmptyEkuExtension) => {
                 let reason = "it is not meant for clients (its extended key usage lacks clientAuth) and every server \
-                              would refuse it: issue one with `extendedKeyUsage=clientAuth`";
+                              would refuse it: issue one with `extendedKeyUsage=clientAuth`, as \
+                              `rpcnet cert --client` does";
                 Err(unusable(&self.origin, reason))
             }
             _ => Ok(()),
@@ -295,7 +296,8 @@ pub(super) fn check_certificate(
         ))),
         Err(Error::InvalidCertValidity) => unusable("its validity ends before it begins: issue a new certificate"),
         Err(Error::UnsupportedCertVersion) => unusable(
-            "it is an X.509 certificate of version 1, without names: issue one of version 3, with subjectAltName",
+            "it is an X.509 certificate of version 1, without names: issue one of version 3, with subjectAltName, as \
+             `rpcnet cert` does",
         ),
         Err(error) => unusable(&format!("{error}: issue a new certificate")),
     }

@@ -191,7 +191,8 @@ pub(crate) fn explain_alert(alert: u8) -> Option<&'static str> {
              in the client's certificate"
         }
         AlertDescription::UnsupportedCertificate => {
-            "the client's certificate is not meant for clients: issue one with `extendedKeyUsage=clientAuth`"
+            "the client's certificate is not meant for clients: issue one with `extendedKeyUsage=clientAuth`, as \
+             `rpcnet cert --client` does"
         }
         AlertDescription::BadCertificate
         | AlertDescription::CertificateRevoked

@@ -81,11 +81,12 @@ pub(super) fn explain(error: &Error, end_entity: &CertificateDer<'_>, server_nam
         ),
         CertificateError::NotValidForNameContext { .. } | CertificateError::NotValidForName => format!(
             "the server's certificate ({certificate}) is not for `{server_name}`; pass one of its names or its SPIFFE \
-             ID to `with_server_name`, or issue a certificate with this name in its subjectAltName"
+             ID to `with_server_name`, or issue a certificate with this name in its subjectAltName, as \
+             `rpcnet cert --server NAME` does"
         ),
         CertificateError::InvalidPurposeContext { .. } | CertificateError::InvalidPurpose => format!(
             "the server's certificate ({certificate}) is not meant for servers; issue one with \
-             `extendedKeyUsage=serverAuth`"
+             `extendedKeyUsage=serverAuth`, as `rpcnet cert --server` does"
         ),
         other if is_authority(other) => format!(
             "the server's certificate ({certificate}) is marked as an authority, so it is accepted only if the client \

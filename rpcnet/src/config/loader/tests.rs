@@ -163,6 +163,8 @@ fn a_missing_file_is_an_error() {
 
 #[test]
 fn variables_of_other_tools_are_ignored() {
+    let of_installation = [("RPCNET_URL", "file:///src/rpcnet"), ("RPCNET_PORTABLE", "1")];
+    client("[client]\ndevelopment = true", &of_installation).build().expect("valid");
     client("[client]\ndevelopment = true", &[("RPCNET_TOKEN", "secret"), ("RPCNET_LOCK", "write")])
         .build()
         .expect("valid");

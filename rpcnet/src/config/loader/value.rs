@@ -9,7 +9,7 @@ use std::{
 
 use bytesize::ByteSize;
 
-use crate::Pem;
+use crate::{Pem, input_file::check_path};
 
 /// A value in a file or variable, as text. Its methods convert it, and return an error message if the value has the
 /// wrong type.
@@ -149,10 +149,13 @@ impl Value {
 
     /// Returns a path. A relative path in a configuration file is resolved against the directory of that file.
     pub fn path(&self) -> Parsed<PathBuf> {
-        match self.string()? {
-            "" => Err(EMPTY.to_owned()),
-            path => Ok(self.directory.as_deref().unwrap_or(Path::new("")).join(path)),
-        }
+        let path = match self.string()? {
+            "" => return Err(EMPTY.to_owned()),
+            text => Path::new(text),
+        };
+        let directory = self.directory.as_deref().unwrap_or(Path::new(""));
+        check_path(path, directory)?;
+        Ok(directory.join(path))
     }
 
     /// Returns a PEM file or PEM text.

@@ -3,8 +3,15 @@
 use super::{Entry, SECTIONS, Value, input::FILE_VARIABLE};
 use crate::{ConfigError, runtime::SERVER_THREADS_VARIABLE};
 
-/// Variables that are not settings. The last two are read by the `rpcnet` command and by the macro.
-const OTHERS: [&str; 4] = [FILE_VARIABLE, SERVER_THREADS_VARIABLE, "RPCNET_TOKEN", "RPCNET_LOCK"];
+/// Variables that are not settings.
+const OTHERS: [&str; 6] = [
+    FILE_VARIABLE,
+    SERVER_THREADS_VARIABLE,
+    "RPCNET_TOKEN",    // for the `rpcnet` command
+    "RPCNET_LOCK",     // for the macro
+    "RPCNET_PORTABLE", // for the build script
+    "RPCNET_URL",      // the repository, in released installation instructions
+];
 
 /// Returns the settings of `section` from the environment variables named `RPCNET_<SECTION>_<KEY>`.
 pub(super) fn entries(variables: &[(String, String)], section: &str) -> Result<Vec<Entry>, ConfigError> {
