@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use crate::{
     bench::Bench,
     call::Call,
+    cert::Cert,
     cluster::Cluster,
     describe::{Describe, List},
     generate::Gen,
@@ -37,6 +38,7 @@ pub(crate) enum Command {
     Call(Call),
     Bench(Bench),
     Schema(Schema),
+    Cert(Cert),
     Cluster(Cluster),
     Gen(Gen),
     /// Print a script that completes commands and options in a shell

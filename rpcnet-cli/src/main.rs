@@ -4,6 +4,7 @@ mod args;
 mod arguments;
 mod bench;
 mod call;
+mod cert;
 mod cluster;
 mod connection;
 mod converted;
@@ -58,6 +59,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
                 return Ok(ExitCode::FAILURE);
             }
         }
+        Command::Cert(cert) => output::print(format, &cert.run()?)?,
         Command::List(list) => output::print(format, &runtime.block_on(list.run())?)?,
         Command::Call(call) => runtime.block_on(call.run(format))?,
         Command::Completions { shell } => {

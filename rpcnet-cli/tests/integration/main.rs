@@ -2,6 +2,7 @@
 
 mod bench;
 mod call;
+mod cert;
 mod cluster;
 mod common;
 mod describe;
