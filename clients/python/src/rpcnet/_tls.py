@@ -11,6 +11,7 @@ from ._target import Target
 
 PROTOCOL = "qmux-02.rpcnet-1"
 _RECORD_BYTES = 16 << 10
+_URL = re.compile(r"[A-Za-z][A-Za-z0-9+-]+:/")  # A single letter is a drive on Windows.
 
 
 class Tls:
@@ -71,6 +72,9 @@ def _context(target: Target, config: Config) -> ssl.SSLContext:
             # Without a password, OpenSSL would ask for one on the terminal.
             context.load_cert_chain(config.cert_file, config.key_file, password="")
     except (OSError, TypeError, ValueError) as error:
+        if mistake := _mistake_in_paths(config):
+            # The cause may repeat a URL with its password.
+            raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, f"cannot read the certificates: {mistake}") from None
         message = f"cannot read the certificates: {error}; check `ca_file`, `cert_file` and `key_file`"
         raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message) from error
     context.minimum_version = ssl.TLSVersion.TLSv1_3
@@ -84,7 +88,26 @@ def _context(target: Target, config: Config) -> ssl.SSLContext:
     if accepts_any:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
+    elif config.server_name:
+        _check_server_name(config.server_name)
     return context
+
+
+def _mistake_in_paths(config: Config) -> str | None:
+    for name in ("ca_file", "cert_file", "key_file"):
+        path = str(getattr(config, name))
+        if _URL.match(path):
+            return f"`{name}` is a URL: write the path of a file on this machine, without a scheme"
+        if path.startswith("~/"):
+            return f"only a shell expands the `~` in `{name}`: write the full path"
+    return None
+
+
+def _check_server_name(name: str) -> None:
+    has_port = name.count(":") == 1
+    if has_port or "/" in name or name.startswith("["):
+        message = "invalid `server_name`: write a DNS name or an IP address, without a scheme, brackets, port or path"
+        raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message)
 
 
 def explain(error: Exception) -> RpcError:
