@@ -74,7 +74,9 @@ fn path_mistake(text: &str) -> Option<String> {
 pub(crate) fn harmless_path(path: &Path) -> Option<&Path> {
     let is_usual =
         |extension| ["pem", "key", "crt", "cer", "cert", "der", "txt"].iter().any(|usual| extension == *usual);
-    (path.extension().is_some_and(is_usual) || path.exists()).then_some(path)
+    // A URL may contain a password.
+    let is_url = path.to_string_lossy().contains("://");
+    ((path.extension().is_some_and(is_usual) && !is_url) || path.exists()).then_some(path)
 }
 
 /// Names a file with a secret in an error message. The path is hidden if it may be the secret itself.

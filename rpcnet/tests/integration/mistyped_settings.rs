@@ -20,7 +20,7 @@ fn urls_are_refused_as_paths() {
         ("UNIX:/run/a.sock", "write `/run/a.sock`"),
         ("unix:a.sock", "write `a.sock`"),
         ("file:///etc/a.pem", "write `/etc/a.pem`"),
-        ("https://ada:hunter2@vault.example/a", "not a URL"),
+        ("https://ada:hunter2@vault.example/a.pem", "not a URL"),
         ("~/a.pem", "write the full path"),
     ] {
         refused(ServerConfig::without_tls().with_unix_socket(path).build(), expected);
