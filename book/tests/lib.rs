@@ -46,6 +46,7 @@ macro_rules! chapters {
 chapters! {
     introduction: "introduction.md",
     getting_started: "getting-started.md",
+    installation: "installation.md",
     concepts: "concepts.md",
     services: "services.md",
     service_macro: "macro.md",

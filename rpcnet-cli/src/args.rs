@@ -15,6 +15,7 @@ use crate::{
     output::Format,
     probe::Probe,
     schema::Schema,
+    sync::Synchronize,
 };
 
 /// Create rpcnet projects, and inspect running servers
@@ -41,6 +42,7 @@ pub(crate) enum Command {
     Cert(Cert),
     Cluster(Cluster),
     Gen(Gen),
+    Sync(Synchronize),
     /// Print a script that completes commands and options in a shell
     Completions {
         shell: clap_complete::Shell,

@@ -19,6 +19,7 @@ mod package_name;
 mod probe;
 mod requests;
 mod schema;
+mod sync;
 mod tensors;
 
 use std::{
@@ -60,6 +61,13 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
             }
         }
         Command::Cert(cert) => output::print(format, &cert.run()?)?,
+        Command::Sync(sync) => {
+            let report = sync.run()?;
+            output::print(format, &report)?;
+            if report.is_outdated() {
+                return Ok(ExitCode::FAILURE);
+            }
+        }
         Command::List(list) => output::print(format, &runtime.block_on(list.run())?)?,
         Command::Call(call) => runtime.block_on(call.run(format))?,
         Command::Completions { shell } => {

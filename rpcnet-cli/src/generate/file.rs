@@ -29,7 +29,7 @@ impl ExistingFile {
     pub(super) fn generated_text(&self) -> Result<&str, String> {
         if self.text.lines().next().is_some_and(|line| !line.ends_with(MARKER)) {
             let name = self.path.display();
-            return Err(format!("`{name}` was not written by `rpcnet gen`: remove it, or choose another `--output`"));
+            return Err(format!("`{name}` was not written by `rpcnet gen`: remove it, or choose another output"));
         }
         Ok(&self.text)
     }
@@ -54,13 +54,19 @@ impl GeneratedFile {
         TextDiff::from_lines(&self.existing.text, &self.text).unified_diff().header("existing", "generated").to_string()
     }
 
+    /// Returns the new text. Fails if it would replace a file that was not generated.
+    pub(super) fn replacement(&self) -> Result<&str, String> {
+        self.existing.generated_text()?;
+        Ok(&self.text)
+    }
+
     /// Writes the file, unless it would replace one that was not generated.
     pub(super) fn write(&self) -> Result<(), String> {
-        self.existing.generated_text()?;
+        let text = self.replacement()?;
         let path = &self.existing.path;
         let created = path.parent().map_or(Ok(()), fs::create_dir_all);
         created
-            .and_then(|()| fs::write(path, &self.text))
+            .and_then(|()| fs::write(path, text))
             .map_err(|error| format!("cannot write `{}`: {error}", path.display()))
     }
 }

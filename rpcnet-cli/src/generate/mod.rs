@@ -3,6 +3,7 @@
 mod arrays;
 mod file;
 mod input;
+mod kind;
 mod names;
 mod peer_schema;
 mod proto;
@@ -19,10 +20,7 @@ use std::{
 
 use rpcnet::reflection::{MethodDescription, ServiceDescription};
 
-use self::{
-    file::{ExistingFile, GeneratedFile},
-    input::{Input, Style},
-};
+pub(crate) use self::kind::Kind;
 use crate::{
     connection::ConnectionOptions,
     output::{print_warnings, printable},
@@ -86,14 +84,11 @@ struct Module {
     job: Job,
 }
 
-/// Returns the code of a module.
-type Generator = fn(&Input) -> Result<String, String>;
-
 impl Gen {
     pub(crate) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
         match self.language {
-            Some(Language::Typescript(module)) => module.run("//", typescript::generate).await,
-            Some(Language::Python(module)) => module.run("#", python::generate).await,
+            Some(Language::Typescript(module)) => module.run(Kind::Typescript { native: module.native }).await,
+            Some(Language::Python(module)) => module.run(Kind::Python { native: module.native }).await,
             Some(Language::Proto(file)) => file.run().await,
             None => Ok(self.rust.ok_or("pass `--input FILE`, or a language")?.run()),
         }
@@ -101,13 +96,11 @@ impl Gen {
 }
 
 impl Module {
-    /// Writes or checks the module. `comment` starts a comment in its language.
-    async fn run(self, comment: &str, generate: Generator) -> Result<ExitCode, Box<dyn Error>> {
+    /// Writes or checks the module.
+    async fn run(&self, kind: Kind<'_>) -> Result<ExitCode, Box<dyn Error>> {
         let services = self.job.services().await?;
         print_warnings(services.iter().flat_map(ServiceDescription::warnings))?;
-        let input = Input::new(services, if self.native { Style::Native } else { Style::Plain })?;
-        let file = ExistingFile::read(self.job.output.clone())?.replaced_by(comment, &generate(&input)?);
-        self.job.finish(&file, input.warning())
+        self.job.finish(kind, services)
     }
 }
 
@@ -116,8 +109,9 @@ impl Job {
         Ok(select(self.input.read_documented(&self.options).await?, &self.services)?)
     }
 
-    /// Writes or checks the file. Prints `warning` if it writes.
-    fn finish(&self, file: &GeneratedFile, warning: Option<String>) -> Result<ExitCode, Box<dyn Error>> {
+    /// Writes or checks the file.
+    fn finish(&self, kind: Kind<'_>, services: Vec<ServiceDescription>) -> Result<ExitCode, Box<dyn Error>> {
+        let (file, warning) = kind.generate(services, &self.output)?;
         let (mut stdout, path) = (io::stdout(), printable(&self.output.to_string_lossy()));
         if file.is_current() {
             writeln!(stdout, "{path} is up to date")?;
@@ -135,7 +129,10 @@ impl Job {
 
 /// Returns the services with the given names, or all if there are none. Sorts services and methods by name, as lock
 /// files do.
-fn select(mut services: Vec<ServiceDescription>, names: &[String]) -> Result<Vec<ServiceDescription>, String> {
+pub(crate) fn select(
+    mut services: Vec<ServiceDescription>,
+    names: &[String],
+) -> Result<Vec<ServiceDescription>, String> {
     services.sort_by(|left, right| left.name.cmp(&right.name));
     let known: Vec<_> = services.iter().map(|service| &*service.name).collect();
     if known.is_empty() {

@@ -2,7 +2,14 @@
 
 use std::{error::Error, process::ExitCode};
 
-use super::{Job, file::ExistingFile, input::Style, unify::unify};
+use rpcnet::reflection::ServiceDescription;
+
+use super::{
+    Job, Kind,
+    file::{ExistingFile, GeneratedFile},
+    input::Style,
+    unify::unify,
+};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ProtoFile {
@@ -16,16 +23,22 @@ pub(super) struct ProtoFile {
 
 impl ProtoFile {
     pub(super) async fn run(self) -> Result<ExitCode, Box<dyn Error>> {
-        let mut services = self.job.services().await?;
-        let (shared, _) = unify(&mut services, Style::Native)?;
-        // The services of one file share their types, so one of them can carry all.
-        if let Some(first) = services.first_mut() {
-            first.types = shared.types;
-            first.type_details = shared.type_details;
-            first.type_documentation = shared.type_documentation;
-        }
-        let existing = ExistingFile::read(self.job.output.clone())?;
-        let text = rpcnet_protobuf::generate(&services, self.package.as_deref(), Some(existing.generated_text()?))?;
-        self.job.finish(&existing.replaced_by("//", &text), None)
+        self.job.finish(Kind::Proto { package: self.package.as_deref() }, self.job.services().await?)
     }
+}
+
+pub(super) fn generate(
+    mut services: Vec<ServiceDescription>,
+    package: Option<&str>,
+    existing: ExistingFile,
+) -> Result<GeneratedFile, Box<dyn Error>> {
+    let (shared, _) = unify(&mut services, Style::Native)?;
+    // The services of one file share their types, so one of them can carry all.
+    if let Some(first) = services.first_mut() {
+        first.types = shared.types;
+        first.type_details = shared.type_details;
+        first.type_documentation = shared.type_documentation;
+    }
+    let text = rpcnet_protobuf::generate(&services, package, Some(existing.generated_text()?))?;
+    Ok(existing.replaced_by("//", &text))
 }

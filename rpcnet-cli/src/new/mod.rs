@@ -1,18 +1,27 @@
 //! `rpcnet new`, which creates a project from the files in `templates`.
 
 mod source;
+mod templates;
 mod url;
 
 use std::{
     error::Error,
-    fmt, fs, io,
+    fmt, fs,
+    io::{self, Write},
     path::{Path, PathBuf},
 };
 
+use rpcnet::reflection::ServiceDescription;
 use serde::Serialize;
 
-use self::source::Source;
-use crate::package_name;
+use self::{
+    source::{CLUSTER_PACKAGES, Source},
+    templates::Client,
+};
+use crate::{
+    package_name,
+    sync::{change::Change, outputs},
+};
 
 /// Create a project with a service, a server and a client
 ///
@@ -22,6 +31,18 @@ use crate::package_name;
 pub(crate) struct New {
     /// Name of the project and its new folder, or a path that ends with this name
     name: PathBuf,
+
+    /// Add a Python client in the folder `python`
+    #[arg(long)]
+    python: bool,
+
+    /// Add a page with a TypeScript client in the folder `web`
+    #[arg(long)]
+    web: bool,
+
+    /// Also depend on `rpcnet-cluster`
+    #[arg(long)]
+    cluster: bool,
 
     /// Folder to depend on instead: a clone of rpcnet, or its unpacked packages
     #[arg(long, value_name = "DIR")]
@@ -37,6 +58,8 @@ pub(crate) struct New {
 pub(crate) struct Created {
     folder: PathBuf,
     files: Vec<&'static str>,
+    /// The commands that run the server and each client.
+    commands: Vec<String>,
 }
 
 impl New {
@@ -45,22 +68,65 @@ impl New {
         let name = folder.file_name().unwrap_or(folder.as_os_str()).to_string_lossy();
         package_name::check(&name).map_err(|reason| format!("`{name}` cannot be the name of a project: {reason}"))?;
         let source = self.source()?;
-        let (dependency, patches) = (source.dependency()?, source.patches()?);
+        let dependencies = self.dependencies(&source)?;
+        let patches = source.patches(if self.cluster { CLUSTER_PACKAGES } else { &[] })?;
         create_folder(folder).map_err(|error| format!("cannot create `{}`: {error}", folder.display()))?;
 
-        for (path, template) in TEMPLATES {
-            let mut text = fill(template, &name, &dependency);
-            if path == "Cargo.toml" {
-                text.push_str(&patches);
-                if is_in_workspace(folder)? {
-                    text.push_str(SEPARATE_WORKSPACE);
+        let clients = self.clients();
+        let mut files = Vec::new();
+        for &(path, template) in templates::RUST.iter().chain(clients.iter().flat_map(|client| client.files)) {
+            let mut text = templates::fill(template, &name);
+            match path {
+                "Cargo.toml" => {
+                    let outputs: String = clients.iter().map(Client::manifest_line).collect();
+                    let line_break = if outputs.is_empty() { "" } else { "\n" };
+                    text = text.replace("{outputs}", &format!("{line_break}{outputs}"));
+                    text = text.replace("{dependencies}", &dependencies);
+                    text.push_str(&patches);
+                    if is_in_workspace(folder)? {
+                        text.push_str(SEPARATE_WORKSPACE);
+                    }
                 }
+                "README.md" => text.extend(clients.iter().map(|client| client.readme)),
+                "src/bin/server.rs" if self.web => text = templates::with_websocket(&text),
+                _ => {}
             }
             let file = folder.join(path);
             write(&file, &text).map_err(|error| format!("cannot write `{}`: {error}", file.display()))?;
+            files.push(path);
         }
-        let files = TEMPLATES.map(|(path, _)| path).to_vec();
-        Ok(Created { folder: self.name, files })
+
+        let services: Vec<ServiceDescription> = serde_json::from_str(&templates::fill(templates::LOCK, &name))?;
+        let outputs: Vec<_> = clients.iter().map(Client::output).collect();
+        outputs::plan(folder, &outputs, &services)?.values().flatten().try_for_each(Change::apply)?;
+        files.extend(clients.iter().flat_map(|client| [client.module, client.runtime]));
+        Ok(Created { commands: self.commands(), folder: self.name, files })
+    }
+
+    fn clients(&self) -> Vec<Client> {
+        self.python.then_some(templates::PYTHON).into_iter().chain(self.web.then_some(templates::WEB)).collect()
+    }
+
+    /// Returns the lines of `Cargo.toml` for the crates of rpcnet.
+    fn dependencies(&self, source: &Source) -> Result<String, String> {
+        let mut lines = vec![source.dependency("rpcnet", &["config", "json", "reflection", "websocket"])?];
+        if self.cluster {
+            lines.push(source.dependency("rpcnet-cluster", &["config"])?);
+        }
+        Ok(lines.join("\n"))
+    }
+
+    fn commands(&self) -> Vec<String> {
+        let path = |file| shell_word(&self.name.join(file).to_string_lossy());
+        let run = |program| format!("cargo run --manifest-path {} --bin {program}", path("Cargo.toml"));
+        let mut commands = vec![run("server"), run("client")];
+        if self.python {
+            commands.push(format!("{} client.py", path("python/run")));
+        }
+        if self.web {
+            commands.push(format!("npm start --prefix {}", path("web")));
+        }
+        commands
     }
 
     /// Returns the source of rpcnet that the options select.
@@ -92,16 +158,20 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
     if let Some(folder) = file.parent() {
         fs::create_dir_all(folder)?;
     }
-    fs::write(file, text)
+    let mut options = fs::File::options();
+    #[cfg(unix)]
+    if text.starts_with("#!") {
+        // The umask applies as well.
+        const EXECUTABLE: u32 = 0o777;
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, EXECUTABLE);
+    }
+    options.write(true).create_new(true).open(file)?.write_all(text.as_bytes())
 }
 
-/// Inserts the project's name and its dependency on rpcnet into a template.
-fn fill(template: &str, name: &str, dependency: &str) -> String {
-    // Replaces `hello_rpc` first, because the new package name may contain this text.
-    template
-        .replace("hello_rpc", &name.replace('-', "_"))
-        .replace("hello-rpc", name)
-        .replace(r#"{ path = "../rpcnet/rpcnet", features = ["tcp"] }"#, dependency)
+/// Quotes a path for a shell, if necessary.
+fn shell_word(path: &str) -> String {
+    let is_plain = path.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character));
+    if is_plain { path.to_owned() } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }
 
 /// Returns whether a parent of the folder is a Cargo workspace.
@@ -114,23 +184,11 @@ fn is_in_workspace(folder: &Path) -> io::Result<bool> {
 impl fmt::Display for Created {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let folder = self.folder.display();
-        writeln!(f, "created `{folder}`; run it with these commands:\n")?;
-        writeln!(f, "  cd {folder}")?;
-        writeln!(f, "  cargo run --bin server    # in one terminal")?;
-        write!(f, "  cargo run --bin client    # in another terminal")
+        writeln!(f, "created `{folder}`; start the server, and then a client in another terminal:\n")?;
+        self.commands.iter().try_for_each(|command| writeln!(f, "  {command}"))?;
+        write!(f, "\nafter a change of the trait in src/lib.rs, run `rpcnet sync` in the project")
     }
 }
-
-/// The files of a new project, with their templates. Some templates are stored under different names, so that Cargo and
-/// Git do not use them in this repository.
-const TEMPLATES: [(&str, &str); 6] = [
-    ("Cargo.toml", include_str!("../../templates/manifest.toml")),
-    (".gitignore", include_str!("../../templates/gitignore")),
-    ("README.md", include_str!("../../templates/README.md")),
-    ("src/lib.rs", include_str!("../../templates/src/lib.rs")),
-    ("src/bin/server.rs", include_str!("../../templates/src/bin/server.rs")),
-    ("src/bin/client.rs", include_str!("../../templates/src/bin/client.rs")),
-];
 
 /// The part of `Cargo.toml` that makes the project a workspace of its own. Without this table, Cargo refuses to build a
 /// project inside a workspace that does not list it as a member.

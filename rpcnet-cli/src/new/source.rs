@@ -55,22 +55,27 @@ impl Source {
         }
     }
 
-    /// Returns the value of the dependency `rpcnet` in `Cargo.toml`.
-    pub(super) fn dependency(&self) -> Result<String, String> {
+    /// Returns the line of a dependency in `Cargo.toml`.
+    pub(super) fn dependency(&self, name: &str, features: &[&str]) -> Result<String, String> {
         let source = match self {
-            Self::Workspace(folder) => format!("path = {}", quoted(utf8(&folder.join("rpcnet"))?)),
+            Self::Workspace(folder) => format!("path = {}", quoted(utf8(&folder.join(name))?)),
             Self::Packages(_) => format!("version = {}", quoted(&format!("={VERSION}"))),
             Self::Git { url, rev } => format!("git = {}, rev = {}", quoted(url), quoted(rev)),
         };
-        Ok(format!(r#"{{ {source}, features = ["tcp"] }}"#))
+        Ok(format!("{name} = {{ {source}, features = {features:?} }}"))
     }
 
     /// Returns the table `[patch.crates-io]` for `Cargo.toml`, or an empty string if the source needs no patches.
-    pub(super) fn patches(&self) -> Result<String, String> {
+    /// `further` names the packages that the project needs besides those of `rpcnet`.
+    pub(super) fn patches(&self, further: &[&str]) -> Result<String, String> {
         let Self::Packages(folder) = self else { return Ok(String::new()) };
         let mut table = "\n# These packages are not on crates.io.\n[patch.crates-io]\n".to_owned();
-        for name in PACKAGES {
-            table += &format!("{name} = {}\n", path_dependency(&unpacked(folder, name))?);
+        for name in PACKAGES.iter().chain(further) {
+            let package = unpacked(folder, name);
+            if !package.is_dir() {
+                return Err(format!("cannot find `{}`: unpack the package `{name}` there", package.display()));
+            }
+            table += &format!("{name} = {}\n", path_dependency(&package)?);
         }
         Ok(table)
     }
@@ -153,8 +158,11 @@ fn quoted(text: &str) -> String {
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The package `rpcnet`, and the packages of this repository that it needs without optional features.
-const PACKAGES: [&str; 3] = ["rpcnet", "rpcnet-codegen", "rpcnet-macros"];
+/// The package `rpcnet`, and the packages of this repository that it needs with the features of a new project.
+const PACKAGES: [&str; 4] = ["rpcnet", "rpcnet-codegen", "rpcnet-macros", "rpcnet-schema"];
+
+/// The further packages of a project with a cluster.
+pub(super) const CLUSTER_PACKAGES: &[&str] = &["rpcnet-cluster", "rpcnet-membership"];
 
 #[cfg(test)]
 mod tests {

@@ -19,7 +19,7 @@ pub enum GreetingError {
 }
 
 /// Greets people.
-#[rpcnet::service]
+#[rpcnet::service(lock = "schema.lock")]
 pub trait Greeting {
     /// Greets one person.
     #[rpc(idempotent, timeout = "2s")]

@@ -10,3 +10,4 @@ mod generate;
 mod new;
 mod probe;
 mod schema;
+mod sync;

@@ -14,15 +14,27 @@ use crate::common::{TestResult, check};
 #[test]
 fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
     let (_parent, folder) = project("my-app")?;
-    let files = [".gitignore", "Cargo.toml", "README.md", "src/bin/client.rs", "src/bin/server.rs", "src/lib.rs"];
+    let files = [
+        ".gitignore",
+        "Cargo.toml",
+        "README.md",
+        "schema.lock",
+        "src/bin/client.rs",
+        "src/bin/server.rs",
+        "src/lib.rs",
+    ];
 
-    check(&["new", &folder, "--format", "text"], 0, "cargo run --bin server")?;
+    check(
+        &["new", &folder, "--format", "text"],
+        0,
+        &format!("cargo run --manifest-path {folder}/Cargo.toml --bin server"),
+    )?;
 
     assert_eq!(files_in(Path::new(&folder))?, files.map(|file| Path::new(&folder).join(file)));
     let manifest = fs::read_to_string(format!("{folder}/Cargo.toml"))?;
     assert!(manifest.contains("name = \"my-app\""), "{manifest}");
     let package = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../rpcnet"))?;
-    let dependency = &format!(r#"rpcnet = {{ path = {package:?}, features = ["tcp"] }}"#);
+    let dependency = &format!(r#"rpcnet = {{ path = {package:?}, features = {FEATURES} }}"#);
     assert!(manifest.contains(dependency), "{manifest}");
     assert!(!manifest.contains("[workspace]"), "{manifest}");
     assert!(fs::read_to_string(format!("{folder}/src/bin/server.rs"))?.contains("use my_app::"));
@@ -63,7 +75,7 @@ fn a_command_from_a_git_url_pins_the_commit_and_omits_credentials() -> TestResul
     for (options, rev) in [(&[][..], "0123abcd"), (&["--rev", "1234abc"][..], "1234abc")] {
         let manifest = command.manifest(options)?;
         let dependency =
-            format!(r#"rpcnet = {{ git = "https://example.com/rpcnet.git", rev = "{rev}", features = ["tcp"] }}"#);
+            format!(r#"rpcnet = {{ git = "https://example.com/rpcnet.git", rev = "{rev}", features = {FEATURES} }}"#);
         assert!(manifest.contains(&dependency) && !manifest.contains("secret"), "{manifest}");
     }
     Ok(())
@@ -76,7 +88,7 @@ fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> Test
 
     let manifest = command.manifest(&[])?;
     assert!(
-        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/my clone/rpcnet", features = ["tcp"] }}"#)),
+        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/my clone/rpcnet", features = {FEATURES} }}"#)),
         "{manifest}"
     );
     let error = command.error(&["--rev", "1234abc"])?;
@@ -85,19 +97,22 @@ fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> Test
     fs::create_dir(format!("{parent}/my clone/.git"))?;
     let manifest = command.manifest(&["--rev", "1234abc"])?;
     let dependency =
-        format!(r#"rpcnet = {{ git = "file://{parent}/my%20clone", rev = "1234abc", features = ["tcp"] }}"#);
+        format!(r#"rpcnet = {{ git = "file://{parent}/my%20clone", rev = "1234abc", features = {FEATURES} }}"#);
     assert!(manifest.contains(&dependency), "{manifest}");
     Ok(())
 }
 
 #[test]
 fn a_command_from_unpacked_packages_patches_crates_io() -> TestResult {
-    let names = ["rpcnet", "rpcnet-codegen", "rpcnet-macros"];
+    let names = ["rpcnet", "rpcnet-codegen", "rpcnet-macros", "rpcnet-schema"];
     let (_parent, parent) = folder_with_crates(&names.map(|name| format!("{name}-{VERSION}")))?;
     let command = Installed::from(&format!("path+file://{parent}/rpcnet-cli-{VERSION}"))?;
 
     let manifest = command.manifest(&[])?;
-    assert!(manifest.contains(&format!(r#"rpcnet = {{ version = "={VERSION}", features = ["tcp"] }}"#)), "{manifest}");
+    assert!(
+        manifest.contains(&format!(r#"rpcnet = {{ version = "={VERSION}", features = {FEATURES} }}"#)),
+        "{manifest}"
+    );
     let patches = names.map(|name| format!("{name} = {{ path = \"{parent}/{name}-{VERSION}\" }}\n")).concat();
     assert!(manifest.contains(&format!("[patch.crates-io]\n{patches}")), "{manifest}");
     assert_eq!(command.manifest(&["--path", &parent])?, manifest);
@@ -105,6 +120,27 @@ fn a_command_from_unpacked_packages_patches_crates_io() -> TestResult {
 
     fs::remove_dir_all(format!("{parent}/rpcnet-macros-{VERSION}"))?;
     assert!(command.error(&[])?.contains("is incomplete"));
+    Ok(())
+}
+
+#[test]
+fn the_cluster_crate_comes_from_the_same_source() -> TestResult {
+    let names = ["", "-codegen", "-macros", "-schema", "-cluster", "-membership"];
+    let (_packages, packages) = folder_with_crates(&names.map(|name| format!("rpcnet{name}-{VERSION}")))?;
+    let (_clone, clone) = folder_with_crates(&["rpcnet"])?;
+    let command = Installed::from("git+file:///rpcnet#0123abcd")?;
+
+    let manifest = command.manifest(&["--cluster"])?;
+    assert!(manifest.contains(r#"rpcnet-cluster = { git = "file:///rpcnet", rev = "0123abcd""#), "{manifest}");
+    let manifest = command.manifest(&["--cluster", "--path", &clone])?;
+    assert!(manifest.contains(&format!(r#"rpcnet-cluster = {{ path = "{clone}/rpcnet-cluster""#)), "{manifest}");
+    let manifest = command.manifest(&["--cluster", "--path", &packages])?;
+    for line in ["rpcnet-cluster = { version", "rpcnet-cluster = { path", "rpcnet-membership = { path"] {
+        assert!(manifest.contains(line), "{manifest}");
+    }
+
+    fs::remove_dir_all(format!("{packages}/rpcnet-membership-{VERSION}"))?;
+    assert!(command.error(&["--cluster", "--path", &packages])?.contains("unpack the package `rpcnet-membership`"));
     Ok(())
 }
 
@@ -118,7 +154,7 @@ fn a_command_whose_source_was_moved_needs_the_option_path() -> TestResult {
     assert!(error.contains("pass its folder with `--path DIR`"), "{error}");
     let manifest = command.manifest(&["--path", &format!("{parent}/new")])?;
     assert!(
-        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/new/rpcnet", features = ["tcp"] }}"#)),
+        manifest.contains(&format!(r#"rpcnet = {{ path = "{parent}/new/rpcnet", features = {FEATURES} }}"#)),
         "{manifest}"
     );
     Ok(())
@@ -131,6 +167,7 @@ fn the_error_for_an_unsupported_source_omits_its_url() -> TestResult {
     Ok(())
 }
 
+const FEATURES: &str = r#"["config", "json", "reflection", "websocket"]"#;
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The command in a temporary installation root, with the record that `cargo install` writes.
@@ -189,14 +226,14 @@ fn folder_with_crates(crates: &[impl AsRef<Path>]) -> io::Result<(TempDir, Strin
 }
 
 /// Returns a temporary folder, and the path of a project in it.
-fn project(name: &str) -> Result<(TempDir, String), Box<dyn Error>> {
+pub(crate) fn project(name: &str) -> Result<(TempDir, String), Box<dyn Error>> {
     let parent = tempfile::tempdir()?;
     let folder = parent.path().join(name).to_string_lossy().into_owned();
     Ok((parent, folder))
 }
 
 /// Returns all files in the folder and its subfolders, in alphabetical order.
-fn files_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn files_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();

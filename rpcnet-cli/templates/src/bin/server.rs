@@ -1,7 +1,7 @@
-use std::time::Duration;
+use std::{env, time::Duration};
 
 use hello_rpc::{GreetRequest, GreetResponse, Greeting, GreetingError, GreetingServer};
-use rpcnet::{Server, ServerConfig};
+use rpcnet::{ConfigError, Server, ServerConfig};
 
 struct MyGreeting;
 
@@ -17,18 +17,31 @@ impl Greeting for MyGreeting {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let addr = "127.0.0.1:7443";
-    let config = ServerConfig::development()
-        .with_bind_addr(addr)
-        .with_tcp_fallback(true)
-        .build()?;
-    let service = GreetingServer::new(MyGreeting);
-    let server = Server::builder(config).service(service).start().await?;
+    let server = Server::builder(config()?)
+        .service(GreetingServer::new(MyGreeting))
+        .health(env!("CARGO_PKG_VERSION"))
+        .reflection()
+        .start()
+        .await?;
     println!("listening on {}", server.local_addr());
 
     tokio::signal::ctrl_c().await?;
     server.shutdown(Duration::from_secs(10)).await;
     Ok(())
+}
+
+/// Uses development mode, unless the environment names a settings file or a certificate.
+fn config() -> Result<ServerConfig, ConfigError> {
+    if env::var_os("RPCNET_CONFIG").is_some() {
+        return ServerConfig::from_env()?.with_tcp_fallback(true).build();
+    }
+    let builder = if env::var_os("RPCNET_SERVER_CERT").is_some() {
+        ServerConfig::from_env()?
+    } else {
+        ServerConfig::development()
+    };
+    let addr = env::var("RPCNET_SERVER_BIND_ADDR").unwrap_or("127.0.0.1:7443".into());
+    builder.with_bind_addr(addr).with_tcp_fallback(true).build()
 }
 
 #[cfg(test)]
