@@ -235,8 +235,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if an origin or host name is invalid, if the services are not described, or one that lists their
-    /// mismatches with the `.proto`.
+    /// Returns an error if an origin or host name is invalid, if the services are not described, or one that lists
+    /// their mismatches with the `.proto`.
     pub async fn into_service(self) -> Result<GrpcService<C>, StartError> {
         if matches!(self.security, Security::Tls(_)) {
             return Err(invalid("`with_tls` has no effect with `into_service`: configure TLS in the HTTP server"));

@@ -71,7 +71,7 @@ pub(super) struct NewFiles(Vec<NewFile>);
 struct NewFile {
     path: PathBuf,
     text: String,
-    /// The permissions on Unix. On Windows, a file inherits those of its folder.
+    /// The permissions on Unix. On Windows, a file inherits them from its folder.
     #[cfg_attr(not(unix), expect(dead_code))]
     mode: u32,
 }

@@ -480,7 +480,7 @@ impl ServerConfigBuilder {
         if self.development && !is_loopback(bind_addr.ip()) {
             let reason = format!(
                 "{bind_addr} is reachable from other machines, which `ServerConfig::development()` does not allow: bind \
-                 to 127.0.0.1 or [::1], or use `ServerConfig::builder()` with a certificate, which `rpcnet cert` creates"
+                 to 127.0.0.1 or [::1], or use `ServerConfig::builder()` with a certificate from `rpcnet cert`"
             );
             return Err(ConfigError::setting("with_bind_addr", reason));
         }
