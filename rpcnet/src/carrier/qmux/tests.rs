@@ -2,7 +2,7 @@
 
 mod links;
 
-use std::{future::poll_fn, io, pin::Pin, task::Waker};
+use std::{future::poll_fn, io, pin::Pin, task::Waker, time::Duration};
 
 use futures::future::BoxFuture;
 use proptest::{prelude::*, test_runner::RngSeed};
