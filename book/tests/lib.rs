@@ -43,6 +43,9 @@ macro_rules! chapters {
 
 // The chapter "clusters/platforms.md" is missing here, because its snippets need many dependencies. `rpcnet-discovery`
 // compiles it.
+//
+// "tutorials/streaming.md", "tutorials/cluster.md" and "tutorials/page-and-worker.md" consist of complete files, which
+// import their project's library. `testing/tutorials` compiles and runs them.
 chapters! {
     introduction: "introduction.md",
     getting_started: "getting-started.md",
