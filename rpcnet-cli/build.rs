@@ -25,7 +25,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(fs::write(Path::new(&output).join("runtimes.rs"), format!("&[\n{entries}]"))?)
 }
 
-/// Adds the file at `path`, or all files below it except for those of Python's cache and of editors.
+/// Adds the file at `path`, or all files below it except for Python's cache, hidden files and backups.
 fn list(root: &Path, path: &str, files: &mut Vec<String>) -> io::Result<()> {
     if !root.join(path).is_dir() {
         files.push(path.to_owned());

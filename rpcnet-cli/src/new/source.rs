@@ -66,7 +66,7 @@ impl Source {
     }
 
     /// Returns the table `[patch.crates-io]` for `Cargo.toml`, or an empty string if the source needs no patches.
-    /// `further` names the packages that the project needs besides those of `rpcnet`.
+    /// `further` names the packages that the project needs besides [`PACKAGES`].
     pub(super) fn patches(&self, further: &[&str]) -> Result<String, String> {
         let Self::Packages(folder) = self else { return Ok(String::new()) };
         let mut table = "\n# These packages are not on crates.io.\n[patch.crates-io]\n".to_owned();

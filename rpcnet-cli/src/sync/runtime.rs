@@ -29,8 +29,8 @@ fn python_dependencies() -> Option<Vec<String>> {
 pub(super) fn typescript() -> Files {
     let mut files = below("typescript/");
     if let Some(package) = files.get_mut("package.json") {
-        // npm runs only `prepare` when it links a folder.
-        *package = package.replace("\"prepack\"", "\"prepare\"");
+        // npm runs only `prepare` when it links a folder. It does so in each installation, which checks would slow down.
+        *package = package.replace(r#""prepack": "tsc""#, r#""prepare": "tsc --noCheck""#);
     }
     files
 }
