@@ -15,7 +15,6 @@ use super::{
     change::{Change, read},
     project::{Project, cargo},
 };
-use crate::output::print_warnings;
 
 /// The start of a test's name, which the name of the trait follows.
 const TEST_PREFIX: &str = "schema_lock_of_";
@@ -40,8 +39,11 @@ pub(super) fn update(project: &Project, mode: Mode) -> Result<Vec<ServiceDescrip
     let names = untested.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
     let has_other_wire_names = untested.len() > services.len() - traits.len();
     if has_other_wire_names {
-        print_warnings([format!("not all of {names} have a trait: delete removed services from `{path}`")])?;
-        return Ok(services);
+        return Err(format!(
+            "at least one of {names} was removed, which breaks existing clients: to accept this, delete its entry \
+             from `{path}`\nIf the trait still exists, {HOW_TO_INCLUDE}."
+        )
+        .into());
     }
     if mode != Mode::AcceptBreaking {
         return Err(format!(

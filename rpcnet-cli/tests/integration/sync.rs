@@ -104,6 +104,18 @@ fn removing_a_service_needs_consent() -> TestResult {
 }
 
 #[test]
+fn a_removed_service_beside_one_with_another_wire_name_is_an_error() -> TestResult {
+    let project = Project::new()?;
+    project.replace("schema.lock", "\"Greeting\"", "\"hello.Greeting\"")?;
+    project.sync(&[], 0, "api.py")?;
+    project.replace("schema.lock", "\n]", r#", { "name": "Old", "methods": [], "types": {} }]"#)?;
+    for options in [&[][..], &["--check"], &["--accept-breaking"]] {
+        project.sync(options, 1, "at least one of `hello.Greeting`, `Old` was removed")?;
+    }
+    Ok(())
+}
+
+#[test]
 fn mistakes_in_the_table_name_their_cause() -> TestResult {
     let project = Project::new()?;
     let manifest = project.read("Cargo.toml")?;

@@ -21,9 +21,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Uses development mode, unless the environment names a settings file or an authority.
+/// Uses development mode, unless the environment has settings.
 fn config() -> Result<ClientConfig, ConfigError> {
-    if env::var_os("RPCNET_CONFIG").is_some() || env::var_os("RPCNET_CLIENT_CA_CERT").is_some() {
+    let has_settings = env::vars_os().any(|(name, _)| {
+        name == "RPCNET_CONFIG" || name.to_string_lossy().starts_with("RPCNET_CLIENT_")
+    });
+    if has_settings {
         return ClientConfig::from_env()?.build();
     }
     ClientConfig::development().build()

@@ -30,12 +30,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Uses development mode, unless the environment names a settings file or a certificate.
+/// Uses development mode, unless the environment has settings other than the address.
 fn config() -> Result<ServerConfig, ConfigError> {
     if env::var_os("RPCNET_CONFIG").is_some() {
-        return ServerConfig::from_env()?.with_tcp_fallback(true).build();
+        return ServerConfig::from_env()?.build();
     }
-    let builder = if env::var_os("RPCNET_SERVER_CERT").is_some() {
+    let has_settings = env::vars_os().any(|(name, _)| {
+        name.to_string_lossy().starts_with("RPCNET_SERVER_") && name != "RPCNET_SERVER_BIND_ADDR"
+    });
+    let builder = if has_settings {
         ServerConfig::from_env()?
     } else {
         ServerConfig::development()
