@@ -14,7 +14,7 @@ use crate::{
 #[derive(Clone, Copy)]
 pub(crate) enum Time {
     Duration,
-    SystemTime,
+    SinceEpoch,
     Rfc3339,
 }
 
@@ -28,7 +28,7 @@ impl Time {
     pub(crate) fn keys(self) -> Option<[&'static str; 2]> {
         match self {
             Self::Duration => Some(["secs", "nanos"]),
-            Self::SystemTime => Some(["secs_since_epoch", "nanos_since_epoch"]),
+            Self::SinceEpoch => Some(["secs_since_epoch", "nanos_since_epoch"]),
             Self::Rfc3339 => None,
         }
     }
@@ -37,7 +37,7 @@ impl Time {
     fn check(self, time: Option<Timestamp>) -> Transcoded<Timestamp> {
         let (seconds, expected) = match self {
             Self::Duration => (0..=TEN_THOUSAND_YEARS, "expected a duration from 0 to 10,000 years"),
-            Self::SystemTime => (0..=END_OF_YEAR_9999, "expected a time in the years 1970 to 9999"),
+            Self::SinceEpoch => (0..=END_OF_YEAR_9999, "expected a time in the years 1970 to 9999"),
             Self::Rfc3339 => (START_OF_YEAR_1..=END_OF_YEAR_9999, "expected a time in the years 1 to 9999"),
         };
         time.filter(|time| seconds.contains(&time.seconds) && NANOS.contains(&time.nanos))

@@ -29,7 +29,7 @@ impl Binder<'_> {
 
     pub(super) fn time(&self, message: &MessageDescriptor, ty: &Type) -> Option<Time> {
         match (message.full_name(), self.types.0.native(self.types.0.resolve(ty))?) {
-            (TIMESTAMP, Native::SystemTime) => Some(Time::SystemTime),
+            (TIMESTAMP, Native::SystemTime) => Some(Time::SinceEpoch),
             (TIMESTAMP, Native::DateTime) => Some(Time::Rfc3339),
             ("google.protobuf.Duration", Native::Duration) => Some(Time::Duration),
             _ => None,
