@@ -182,6 +182,7 @@ fn keys_are_private_and_never_written_through_links() -> TestResult {
     for key in ["ca-key.pem", "client-key.pem"] {
         assert_eq!(fs::metadata(folder.path(key))?.permissions().mode() & 0o777, 0o600);
     }
+    assert_eq!(fs::read_to_string(folder.path(".gitignore"))?, "*-key.pem\n");
     symlink("elsewhere", folder.path("server-key.pem"))?;
     folder.refuses(&["--server", "a"], "already exists")
 }
