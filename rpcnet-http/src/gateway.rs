@@ -57,9 +57,6 @@ pub enum StartError {
          `ServerBuilder::reflection`. If it requires authentication, use `GatewayBuilder::with_reflection_metadata`"
     )]
     Reflection(#[source] CallError<ReflectionError>),
-    /// An allowed origin or host name is invalid.
-    #[error("the HTTP gateway cannot start: {0}")]
-    Configuration(String),
 }
 
 impl Gateway {
@@ -210,8 +207,8 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, if a header, origin or host name is invalid, or
-    /// if the address cannot be bound.
+    /// Returns an error if the server does not describe its services, if the name of a header is invalid, or if the
+    /// address cannot be bound.
     ///
     /// # Panics
     ///
@@ -235,14 +232,17 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, or if a header, origin or host name is invalid.
+    /// Returns an error if the server does not describe its services, or if the name of a header is invalid.
     pub async fn into_service(self) -> Result<GatewayService<C>, StartError> {
         self.into_state(false).await.map(GatewayService::new)
     }
 
     async fn into_state(self, is_local: bool) -> Result<Arc<State<C>>, StartError> {
         let Self { channel, description_metadata, services, settings, .. } = self;
-        settings.browsers.check().map_err(|error| StartError::Configuration(error.to_string()))?;
+        // Released programs start with such an entry.
+        if let Err(error) = settings.browsers.check() {
+            tracing::error!("a setting of the HTTP gateway matches no request: {error}");
+        }
         for name in &settings.headers {
             Metadata::new().insert(name, "").map_err(StartError::Header)?;
         }

@@ -160,7 +160,10 @@ async fn base64_is_refused_in_the_place_of_bytes() -> TestResult {
 }
 
 #[tokio::test]
-async fn an_origin_that_no_page_has_prevents_the_start() {
-    let error = start(|gateway| gateway.with_allowed_origin("app.example")).await.expect_err("no scheme");
-    assert!(error.to_string().contains("write `https://app.example`"), "{error}");
+async fn an_origin_that_no_page_has_allows_no_page_and_other_clients_are_served() -> TestResult {
+    let (_server, gateway) =
+        start(|gateway| gateway.with_allowed_origin("*").with_allowed_host("a.example:8443")).await?;
+    assert_eq!(post(gateway.local_addr(), "trace", "", "").await?.0, 200);
+    assert_eq!(post(gateway.local_addr(), "trace", "", "origin: https://a.example\r\n").await?.0, 403);
+    Ok(())
 }

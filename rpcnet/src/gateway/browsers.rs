@@ -29,12 +29,11 @@ impl BrowserPolicy {
 
     /// Adds a name of this host.
     pub fn allow_host(&mut self, name: String) {
-        match check_host(name.trim()) {
-            Ok(()) => self.hosts.push(name.trim().to_owned()),
-            Err(reason) => {
-                self.mistake.get_or_insert(("with_allowed_host", reason));
-            }
+        if let Err(reason) = check_host(name.trim()) {
+            self.mistake.get_or_insert(("with_allowed_host", reason));
         }
+        // An invalid name is kept, because an empty list can allow all names.
+        self.hosts.push(name.trim().to_owned());
     }
 
     /// Checks the added origins and names.
