@@ -322,7 +322,7 @@ async fn restart_keeps_the_owner_group_and_mode_of_a_socket_file() {
     assert_eq!((uid, mode), (own_uid, if own_uid == 0 { default_mode } else { 0o600 }));
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[tokio::test]
 async fn restart_keeps_the_access_control_list_of_a_socket_file() {
     use rustix::fs::{XattrFlags, getxattr, setxattr};
