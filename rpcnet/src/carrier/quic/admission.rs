@@ -8,6 +8,7 @@
 //! all of them.
 
 use std::{
+    collections::VecDeque,
     convert::Infallible,
     net::SocketAddr,
     sync::{Arc, Weak},
@@ -43,7 +44,12 @@ struct Slots {
     validated: Vec<(Weak<()>, PeerKey)>,
     /// The slot of the client that has just sent a valid token, until its handshake starts.
     next: Option<Arc<()>>,
+    /// The receivers of the latest Retry packets.
+    retried: VecDeque<SocketAddr>,
 }
+
+/// The number of Retry packets whose receivers are remembered.
+const RETRIED_MAX: usize = 1024;
 
 impl Admission {
     pub(super) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
@@ -67,12 +73,19 @@ impl Admission {
 
 impl Slots {
     /// Decides how to respond to a client without a token, given the current number of handshakes.
-    fn decide(&mut self, handshakes: usize) -> Outcome {
+    ///
+    /// A client that was sent a Retry gets another one, even if slots have become free. Otherwise, an Initial packet
+    /// that was on its way would start a handshake beside the one with the token.
+    fn decide(&mut self, client: SocketAddr, handshakes: usize) -> Outcome {
         self.handshakes = handshakes;
         self.next = None;
         if self.are_full() {
             Outcome::close()
         } else if handshakes > self.handshakes_max / 2 {
+            self.retried.truncate(RETRIED_MAX - 1);
+            self.retried.push_front(client);
+            Outcome::retry()
+        } else if self.retried.contains(&client) {
             Outcome::retry()
         } else {
             Outcome::allow()
@@ -106,7 +119,7 @@ impl Limiter for Admission {
         if !self.accounts.admits_connection(client.into(), client) {
             return Outcome::close();
         }
-        self.slots.lock().decide(attempt.inflight_handshakes)
+        self.slots.lock().decide(client, attempt.inflight_handshakes)
     }
 }
 
@@ -164,6 +177,22 @@ mod tests {
         PeerKey::Local(number.into())
     }
 
+    fn client(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
+    #[test]
+    fn client_that_got_a_retry_starts_no_handshake_without_its_token() {
+        let mut slots = slots();
+        assert_eq!(slots.decide(client(1), 3), Outcome::retry());
+        assert_eq!(slots.decide(client(1), 0), Outcome::retry());
+        assert_eq!(slots.decide(client(2), 0), Outcome::allow());
+        for port in 0..=u16::MAX {
+            assert_eq!(slots.decide(client(port), 3), Outcome::retry());
+        }
+        assert_eq!(slots.retried.len(), RETRIED_MAX);
+    }
+
     #[test]
     fn one_address_gets_only_half_of_the_free_slots() {
         let mut slots = Slots { handshakes_max: 100, handshakes: 50, ..slots() };
@@ -180,7 +209,7 @@ mod tests {
 
     #[test]
     fn requires_retry_when_half_of_the_slots_are_in_use() {
-        let decisions = (0..6).map(|handshakes| slots().decide(handshakes)).collect::<Vec<_>>();
+        let decisions = (0..6).map(|handshakes| slots().decide(client(1), handshakes)).collect::<Vec<_>>();
         assert_eq!(
             decisions,
             [
@@ -197,14 +226,14 @@ mod tests {
     #[test]
     fn server_with_one_handshake_slot_sends_no_retry() {
         let mut slots = Slots { handshakes_max: 1, ..slots() };
-        assert_eq!(slots.decide(0), Outcome::allow());
-        assert_eq!(slots.decide(1), Outcome::close());
+        assert_eq!(slots.decide(client(1), 0), Outcome::allow());
+        assert_eq!(slots.decide(client(1), 1), Outcome::close());
     }
 
     #[test]
     fn validated_clients_get_the_remaining_slots() {
         let mut slots = slots();
-        assert_eq!(slots.decide(3), Outcome::retry());
+        assert_eq!(slots.decide(client(1), 3), Outcome::retry());
         assert!(!slots.are_full());
         slots.add_validated(host(1));
         assert!(slots.are_full());

@@ -39,6 +39,7 @@
 //! | Retired connection ids are kept for three round trips | `add_rare_frame` in `workarounds/reassembly.rs` | `RTT_MULTIPLIER`, `on_retire_connection_id`, `connection_id_interest` in `transport/connection/local_id_registry.rs` |
 //! | A stream's table of unacknowledged packets grows with each packet of the connection | `on_sent` in `workarounds/reassembly.rs` | `Set` in `transport/sync/data_sender/transmissions.rs`; `insert_or_update`, `resize` in `core/packet/number/map.rs` |
 //! | Most acknowledgements of skipped packet numbers are accepted | `on_acknowledged` in `workarounds/reassembly.rs` | `on_packet_ack` in `transport/space/tx_packet_numbers.rs`; `opt_ack` in `transport/space/application.rs` |
+//! | Two handshakes with one original connection id fail a debug assertion | `decide` in `admission.rs`, for clients that keep their address | `handle_initial_packet` in `transport/endpoint/initial.rs` |
 //! | Any number of packets without a connection is queued | `udp/sender.rs` | `queue` in `transport/endpoint/stateless_reset.rs`; `queue` in `transport/endpoint/retry.rs`; `queue` in `transport/endpoint/connection_close.rs` |
 //!
 //! # Addresses and paths
