@@ -157,12 +157,12 @@ impl Client {
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
             let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic).await?;
-            return Ok(Self::start(target, config, host, Some(first)));
+            return Ok(Self::start(target, config, host, Attempts::Many, Some(first)));
         }
         // The server may not have started yet.
         let limit = config.settings().connect_timeout;
         let mut last_error = timed_out(&target, limit);
-        let client = Self::start(target, config, host, None);
+        let client = Self::start(target, config, host, Attempts::Many, None);
         let on_failure = |error: &RpcError| {
             last_error = error.clone();
             if is_permanent(error) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -177,6 +177,7 @@ impl Client {
         target: Target,
         config: ClientConfig,
         host: Option<Arc<Host>>,
+        attempts: Attempts,
         first: Option<Established>,
     ) -> Self {
         let nowhere = (SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), Carrier::Quic);
@@ -189,7 +190,7 @@ impl Client {
             let message_bytes_max = config.message_bytes_max();
             let server_address = target.server_name().into();
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
-            let task = ReconnectTask::new(Arc::clone(&managed), target, config, services);
+            let task = ReconnectTask::new(Arc::clone(&managed), target, config, services, attempts);
             let upkeep = Upkeep::Reconnect(tokio::spawn(task.run(first)).abort_handle());
             Shared { managed, timeout, message_bytes_max, server_address, upkeep }
         });

@@ -12,6 +12,7 @@ use crate::{
     Client, ClientConfig, PeerIdentity, RpcError, Target,
     call::UserValue,
     carrier::{self, Connected},
+    client::Attempts,
     limits::{Accounts, Link, Share},
     proto::CloseCode,
     session::{
@@ -148,9 +149,11 @@ impl ServerMonitor {
     }
 
     /// Like [`ServerMonitor::connect`], but connects in the background. Must be called on an IO runtime.
+    ///
+    /// It makes few attempts, because all workers dial a director at once, and further handshakes would overload it.
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
-        Client::start(target, config, Some(Arc::clone(&self.shared.host)), None)
+        Client::start(target, config, Some(Arc::clone(&self.shared.host)), Attempts::Few, None)
     }
 
     /// Runs a task on an IO runtime until the server stops.

@@ -19,7 +19,7 @@ use crate::{
 pub enum Attempts {
     /// None, for an address that may belong to a stranger.
     One,
-    /// One at a time, for a client of many servers.
+    /// One at a time, for a client of many servers, or one of a director's many workers.
     Few,
     /// Three at a time, for a client of one server.
     Many,

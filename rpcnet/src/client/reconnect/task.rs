@@ -24,6 +24,7 @@ pub(in crate::client) struct ReconnectTask {
     target: Target,
     config: ClientConfig,
     services: Option<Services>,
+    attempts: Attempts,
     /// When the latest attempt has started.
     attempted_at: Instant,
     /// Keeps a fixed local port open for the next connection.
@@ -36,8 +37,9 @@ impl ReconnectTask {
         target: Target,
         config: ClientConfig,
         services: Option<Services>,
+        attempts: Attempts,
     ) -> Self {
-        Self { managed, target, config, services, attempted_at: Instant::now(), local_port: None }
+        Self { managed, target, config, services, attempts, attempted_at: Instant::now(), local_port: None }
     }
 
     /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops.
@@ -109,7 +111,7 @@ impl Owner for &mut ReconnectTask {
         self.attempted_at = Instant::now();
         self.managed.record_handshake(history.handshake.unwrap_or_default());
         let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
-        connect_hedged(&self.target, &config, &LoadReports::default(), history, Attempts::Many).await
+        connect_hedged(&self.target, &config, &LoadReports::default(), history, self.attempts).await
     }
 
     async fn on_change(&mut self, change: Change) {
