@@ -116,6 +116,13 @@ impl ConnectionArgs {
     }
 }
 
+/// The functions that the errors of a handshake suggest, and the options that have the same effect.
+const OPTION_OF_FUNCTION: [(&str, &str); 3] = [
+    ("`with_ca_cert`", "`--ca`"),
+    ("`with_cert_and_key`", "`--cert FILE --key FILE`"),
+    ("`with_server_name`", "`--server-name`"),
+];
+
 impl ConnectionOptions {
     pub(crate) async fn connect(&self, target: &str) -> Result<Connection, Box<dyn Error>> {
         let deadline = Instant::now() + self.timeout;
@@ -131,7 +138,11 @@ impl ConnectionOptions {
         if !self.verifies_server() && is_untrusted {
             return format!("{target} is not on this machine: pass the certificates to trust with `--ca FILE`").into();
         }
-        error.into()
+        let mut message = error.to_string();
+        for (function, option) in OPTION_OF_FUNCTION {
+            message = message.replace(function, option);
+        }
+        message.into()
     }
 
     fn verifies_server(&self) -> bool {

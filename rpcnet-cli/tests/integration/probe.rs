@@ -120,8 +120,9 @@ async fn authenticates_server_and_client() -> TestResult {
     let trusted = ["--ca", &ca, "--server-name", "greeter.example"];
     let identified = [&trusted[..], &["--cert", &cert, "--key", &key]].concat();
     check(&[&[&*addr], &*identified].concat(), 0, "alive")?;
-    check(&[&[&*addr], &trusted[..]].concat(), 1, "Error: ")?;
-    check(&[&addr, "--ca", &cert, "--cert", &cert, "--key", &key], 1, "Error: ")?;
+    check(&[&[&*addr], &trusted[..]].concat(), 1, "`--cert FILE --key FILE`")?;
+    check(&[&addr, "--ca", &cert, "--cert", &cert, "--key", &key], 1, "`--ca`")?;
+    check(&[&addr, "--ca", &ca, "--cert", &cert, "--key", &key], 1, "`--server-name`")?;
     check(&[&addr, "--cert", &cert], 2, "--key <FILE>")?;
 
     // In a container, these environment variables configure both the program and the probe.
