@@ -34,6 +34,21 @@ fn urls_are_refused_as_paths() {
     refused(ServerConfig::from_file("file:///etc/rpcnet.toml"), "write `/etc/rpcnet.toml`");
 }
 
+#[test]
+fn syntax_errors_name_characters_from_pasted_text() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("rpcnet.toml");
+    for (line, expected) in [
+        ("key\u{a0}= 'hunter2'", "a special space (U+00A0)"),
+        ("key =\u{202f}'hunter2'", "a special space (U+202F)"),
+        ("\u{200b}key = 'hunter2'", "an invisible character (U+200B)"),
+        ("key = “hunter2”", "a typographic quote (U+201C)"),
+    ] {
+        fs::write(&file, format!("[server] # Ada’s\r\n{line}\r\n")).expect("written");
+        refused(ServerConfig::from_file(&file), expected);
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn paths_may_contain_colons() {

@@ -8,12 +8,16 @@ use crate::ConfigError;
 /// Returns the entries of the table `section`.
 pub(super) fn entries(file: &File, section: &str) -> Result<Vec<Entry>, ConfigError> {
     let place = |offset: usize| {
-        let line = 1 + file.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        let line = 1 + lines_before(&file.text, offset);
         format!("{}:{line}", file.path.display())
     };
     let document = DeTable::parse(&file.text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
-        ConfigError::setting(place(start), error.message())
+        let reason = match line_at(&file.text, start).chars().find_map(lookalike) {
+            Some(advice) => format!("{}; the line contains {advice}", error.message()),
+            None => error.message().to_owned(),
+        };
+        ConfigError::setting(place(start), reason)
     })?;
     let mut entries = Vec::new();
     for (name, table) in document.get_ref() {
@@ -38,6 +42,26 @@ pub(super) fn entries(file: &File, section: &str) -> Result<Vec<Entry>, ConfigEr
         }
     }
     Ok(entries)
+}
+
+/// Returns the line that contains the byte at `offset`.
+fn line_at(text: &str, offset: usize) -> &str {
+    text.lines().nth(lines_before(text, offset)).unwrap_or_default()
+}
+
+fn lines_before(text: &str, offset: usize) -> usize {
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count()
+}
+
+/// Describes a character that web pages and word processors put in place of TOML's syntax.
+fn lookalike(character: char) -> Option<String> {
+    let (name, advice) = match character {
+        '‘' | '’' | '“' | '”' | '„' => ("a typographic quote", "write `\"`"),
+        '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => ("an invisible character", "remove it"),
+        _ if character.is_whitespace() && !character.is_ascii() => ("a special space", "write an ordinary one"),
+        _ => return None,
+    };
+    Some(format!("{name} (U+{:04X}): {advice}", u32::from(character)))
 }
 
 fn to_value(value: &DeValue<'_>) -> Result<Value, String> {
