@@ -30,6 +30,7 @@ mod deadline;
 mod decoded_size;
 #[cfg(feature = "reflection")]
 mod descriptions;
+mod dial_attempts;
 mod documented_calls;
 mod failures;
 mod fair_shares;
