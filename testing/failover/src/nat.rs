@@ -32,8 +32,11 @@ const DIRECTORS: [&str; 2] = ["10.1.0.1:7443", "10.1.0.2:7443"];
 const CALLERS: usize = 32;
 
 pub(crate) async fn run_in_namespace() -> Outcome {
+    if !rustix::process::geteuid().is_root() {
+        return Err("cannot create network namespaces: run the scenario as root".into());
+    }
     let status = process::start(&["unshare", "--net"], &["nat-inside"])?.wait().await?;
-    if status.success() { Ok(()) } else { Err(format!("the scenario ended with {status}; it needs root").into()) }
+    if status.success() { Ok(()) } else { Err(format!("the scenario ended with {status}").into()) }
 }
 
 /// Runs the scenario. The process must have a network namespace of its own.
