@@ -100,11 +100,12 @@ mod tests {
 
     #[test]
     fn calls_that_may_have_run_are_retried_only_if_idempotent_and_at_most_twice() {
-        assert!(!retries(&mut FailedAttempts::default(), Executed::Maybe, false));
-        let mut attempts = FailedAttempts::default();
-        let sent = (0..10).take_while(|_| retries(&mut attempts, Executed::Maybe, true)).count();
-        assert_eq!(sent, RETRIES_MAX as usize);
-        assert!(!retries(&mut FailedAttempts::default(), Executed::Yes, true));
+        for executed in [Executed::Maybe, Executed::Yes] {
+            assert!(!retries(&mut FailedAttempts::default(), executed, false));
+            let mut attempts = FailedAttempts::default();
+            let sent = (0..10).take_while(|_| retries(&mut attempts, executed, true)).count();
+            assert_eq!(sent, RETRIES_MAX as usize);
+        }
     }
 
     #[test]

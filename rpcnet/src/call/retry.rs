@@ -60,8 +60,8 @@ impl Verdict {
         match (Cause::of(error), error.executed()) {
             (Cause::Lost | Cause::Untrusted | Cause::MissingMethod, Executed::No) => Self::Resend,
             (Cause::Protocol | Cause::Undecodable | Cause::Busy, Executed::No) => Self::Retry,
-            (Cause::Lost | Cause::Untrusted | Cause::Protocol, Executed::Maybe) if is_idempotent => Self::Retry,
-            (Cause::Busy, _) if is_idempotent => Self::Retry,
+            (Cause::Lost | Cause::Untrusted | Cause::Busy, _) if is_idempotent => Self::Retry,
+            (Cause::Protocol, Executed::Maybe) if is_idempotent => Self::Retry,
             _ => Self::Fail,
         }
     }

@@ -26,6 +26,8 @@ mod client_runtime_shutdown;
 mod compression;
 #[cfg(feature = "config")]
 mod config;
+#[cfg(feature = "tcp")]
+mod cut_responses;
 mod deadline;
 mod decoded_size;
 #[cfg(feature = "reflection")]

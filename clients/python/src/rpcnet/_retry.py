@@ -23,9 +23,9 @@ def verdict_for(error: RpcError, is_idempotent: bool) -> Verdict:
         return Verdict.FAIL
     if not is_idempotent:
         return Verdict.FAIL
-    if error.kind is ErrorKind.OVERLOADED or _is_unavailable(error):
+    if error.kind in (*_LOST, ErrorKind.TLS, ErrorKind.OVERLOADED) or _is_unavailable(error):
         return Verdict.RETRY
-    if error.executed is Executed.MAYBE and error.kind in (*_LOST, ErrorKind.TLS, ErrorKind.PROTOCOL):
+    if error.executed is Executed.MAYBE and error.kind is ErrorKind.PROTOCOL:
         return Verdict.RETRY
     return Verdict.FAIL
 

@@ -22,7 +22,7 @@ interface Row {
   resumes: boolean;
 }
 
-const LOST: Row = { notRun: "resend", retriedIfIdempotent: ["maybe"], resumes: true };
+const LOST: Row = { notRun: "resend", retriedIfIdempotent: ["maybe", "yes"], resumes: true };
 const UNAVAILABLE: Row = { notRun: "retry", retriedIfIdempotent: ["maybe", "yes"], resumes: true };
 const PERMANENT: Row = { notRun: "fail", retriedIfIdempotent: [], resumes: false };
 
@@ -30,7 +30,7 @@ const ROWS: Partial<Record<ErrorKind, Row>> = {
   connection: LOST,
   draining: LOST,
   truncated: LOST,
-  tls: { notRun: "resend", retriedIfIdempotent: ["maybe"], resumes: false },
+  tls: { notRun: "resend", retriedIfIdempotent: ["maybe", "yes"], resumes: false },
   protocol: { notRun: "retry", retriedIfIdempotent: ["maybe"], resumes: false },
   unknownMethod: { notRun: "resend", retriedIfIdempotent: [], resumes: false },
   serialization: { notRun: "retry", retriedIfIdempotent: [], resumes: false },
