@@ -3,16 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use crate::{
-    Context, Metadata, PeerIdentity, RpcError, Service,
-    call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, UserValue, debug_fields, expired_unsent},
-    channel::{Channel, LocalStream, RequestSink, ResponseReceiver, sealed::Sealed},
+    PeerIdentity, RpcError, Service,
+    call::{Encode, Origin, Raw, Response, StreamingCall, UnaryCall, UserValue, debug_fields},
+    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
-    dispatch::{Arrival, Gate, Route, Router, local},
-    proto::RequestHead,
-    service::EncodedCall,
+    dispatch::{LocalSession, Router},
 };
 
 /// A channel to a service in the same process, without a network. Useful for tests and mocks.
@@ -108,16 +105,17 @@ impl InProcess {
         self
     }
 
-    /// Sets the value that handlers get from [`Context::user`] (default: none).
+    /// Sets the value that handlers get from [`Context::user`](crate::Context::user) (default: none).
     #[must_use]
     pub fn with_user(mut self, value: impl std::any::Any + Send + Sync) -> Self {
         self.user = Some(Arc::new(value));
         self
     }
 
-    fn context(&self, route: &Route, deadline: Option<Instant>, metadata: Metadata) -> Context {
+    /// Creates the session of one call, because each call may be made on another runtime.
+    fn session(&self) -> Arc<LocalSession> {
         let origin = Origin { identity: self.identity.clone(), user: self.user.clone(), ..Origin::default() };
-        Context::new(route.name, deadline, route.cancellable, origin, metadata)
+        LocalSession::unlimited(&self.router, origin)
     }
 
     /// Calls the method `name` with raw bytes, like [`Client::call`](crate::Client::call).
@@ -136,24 +134,9 @@ impl InProcess {
     pub async fn call(&self, name: &str, message: impl Into<Bytes>) -> Result<Bytes, RpcError> {
         let response = async {
             let call = UnaryCall::raw(name, self.timeout, false);
-            self.run(&call, call.metadata.clone(), message.into()).await.and_then(Reply::into_result)
+            self.unary(&call, Raw(message.into())).await?.into_result()
         };
         response.await.map_err(|error| error.in_call(name.to_owned()))
-    }
-
-    async fn run(&self, call: &UnaryCall, metadata: Metadata, message: Bytes) -> Result<Reply, RpcError> {
-        if call.deadline <= Instant::now() {
-            return Err(expired_unsent());
-        }
-        let gate = Gate::in_process(&self.router, self.identity.clone());
-        let route = match gate.admit(&RequestHead::new(0, 0, call.method_id), Arrival::Unary) {
-            Ok((route, _)) => route,
-            Err(refusal) => return Ok(refusal),
-        };
-        let context = self.context(route, Some(call.deadline), metadata);
-        let encoded = EncodedCall::new(call.method_id, message, call.encoding);
-        let handler = gate.prepare(route, encoded, context, Instant::now());
-        local::run_as_task(&gate, handler, call.deadline, ()).await
     }
 }
 
@@ -161,7 +144,7 @@ impl Sealed for InProcess {}
 
 impl Channel for InProcess {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        local::unary(call, request, |metadata, message| self.run(call, metadata, message)).await
+        self.session().unary(call, request).await
     }
 
     async fn streaming(
@@ -169,13 +152,7 @@ impl Channel for InProcess {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let gate = Gate::in_process(&self.router, self.identity.clone());
-        let start = |route: &Arc<Route>, message, metadata| {
-            let context = self.context(route, call.deadline, metadata);
-            let handler = gate.start_streaming(route, (message, call.encoding), context, ());
-            Ok(Arc::new(LocalStream { handler, meter: None }))
-        };
-        local::streaming(&gate, call, first, start).await
+        self.session().streaming(call, first).await
     }
 
     fn is_available(&self, _: &StreamingCall) -> bool {

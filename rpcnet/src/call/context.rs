@@ -8,6 +8,7 @@ use std::{
     mem,
     net::SocketAddr,
     pin::Pin,
+    ptr,
     sync::{
         Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
@@ -68,20 +69,20 @@ struct Inner {
     /// Whether the handler starts in its own task, instead of immediately when the request arrives.
     #[cfg(feature = "metrics")]
     is_queued: AtomicBool,
-    origin: Origin,
+    origin: Arc<Origin>,
     metadata: Metadata,
     /// The metadata to send with the response. `has_response_metadata` is true unless this metadata is empty.
     response_metadata: Mutex<Metadata>,
     has_response_metadata: AtomicBool,
     cancelled: AtomicBool,
     cancel_waker: AtomicWaker,
-    /// Whether the handler's task has started. Used only for calls that have their own QUIC stream.
+    /// Whether the handler has been polled.
     started: AtomicBool,
     slot: OnceLock<WeakSlot>,
 }
 
-/// The origin of a call. The default is an in-process call.
-#[derive(Clone, Default)]
+/// The part of the context that all calls of a caller share. The default is that of an in-process call.
+#[derive(Default)]
 pub(crate) struct Origin {
     pub(crate) peer: Option<SocketAddr>,
     /// The names in the caller's certificate.
@@ -89,21 +90,33 @@ pub(crate) struct Origin {
     pub(crate) user: Option<UserValue>,
     /// The lifecycle of the server that received the call.
     pub(crate) server: Option<Arc<Lifecycle>>,
-    /// The maximum size of a response in bytes. `None` for in-process calls, which have no limit.
-    pub(crate) response_bytes_max: Option<usize>,
+    /// The maximum size of a response in bytes. Empty for in-process calls, which have no limit.
+    pub(crate) response_bytes_max: OnceLock<usize>,
     /// The memory budget of the client that has made the call.
     pub(crate) memory: Option<Weak<dyn ClientMemory>>,
     /// The state of the client for calls to the caller, if the caller serves.
-    pub(crate) caller: Option<CallerHandle>,
-    /// The address in memory of the call's connection. Peers on a Unix socket have no other distinction.
-    pub(crate) connection: usize,
+    pub(crate) caller: OnceLock<CallerHandle>,
+    /// Identifies the call's connection. Peers on a Unix socket have no other distinction.
+    pub(crate) connection: Option<Weak<dyn Send + Sync>>,
+}
+
+impl Origin {
+    /// Returns the maximum size in bytes of a response.
+    pub(crate) fn response_bytes_max(&self) -> usize {
+        self.response_bytes_max.get().copied().unwrap_or(usize::MAX)
+    }
 }
 
 /// The value that the application has attached to a connection.
 pub(crate) type UserValue = Arc<dyn Any + Send + Sync>;
 
-/// A reference to a client, whose type this module does not know.
-pub(crate) type CallerHandle = Weak<dyn Any + Send + Sync>;
+/// Lets the layer that defines clients name their type, which a context only stores.
+pub(crate) trait CallsBack {
+    type Client;
+}
+
+/// A reference to the client with which handlers call their caller.
+pub(crate) type CallerHandle = Weak<<Context as CallsBack>::Client>;
 
 /// A handle that cancels a call, if it is still in flight.
 pub(crate) struct CancelHandle(Weak<Inner>);
@@ -137,6 +150,7 @@ impl Inner {
             *self.response_metadata.get_mut() = Metadata::default();
         }
         *self.cancelled.get_mut() = false;
+        *self.started.get_mut() = false;
         self.slot.take();
     }
 }
@@ -315,7 +329,7 @@ impl Context {
         method: &'static str,
         deadline: Option<Instant>,
         is_cancellable: bool,
-        origin: Origin,
+        origin: impl Into<Arc<Origin>>,
         metadata: Metadata,
     ) -> Self {
         let inner = Inner {
@@ -326,7 +340,7 @@ impl Context {
             received_at: Instant::now(),
             #[cfg(feature = "metrics")]
             is_queued: AtomicBool::new(true),
-            origin,
+            origin: origin.into(),
             metadata,
             response_metadata: Mutex::default(),
             has_response_metadata: AtomicBool::new(false),
@@ -354,7 +368,7 @@ impl Context {
 
     /// Returns whether the call has arrived on `connection`.
     pub(crate) fn is_from<C>(&self, connection: &Arc<C>) -> bool {
-        self.inner.origin.connection == Arc::as_ptr(connection).addr()
+        self.inner.origin.connection.as_ref().is_some_and(|own| ptr::addr_eq(own.as_ptr(), Arc::as_ptr(connection)))
     }
 
     /// Returns the call's slot. Empty until it has one.
@@ -363,20 +377,20 @@ impl Context {
     }
 
     pub(crate) fn caller_handle(&self) -> Option<&CallerHandle> {
-        self.inner.origin.caller.as_ref()
+        self.inner.origin.caller.get()
     }
 
     /// Returns the maximum size in bytes of the response.
     pub(crate) fn response_bytes_max(&self) -> usize {
-        self.inner.origin.response_bytes_max.unwrap_or(usize::MAX)
+        self.inner.origin.response_bytes_max()
     }
 
-    /// Records that the handler's task has started.
+    /// Records that the handler has been polled.
     pub(crate) fn start(&self) {
         self.inner.started.store(true, Ordering::Release);
     }
 
-    /// Returns whether the handler's task has started.
+    /// Returns whether the handler has been polled.
     pub(crate) fn has_started(&self) -> bool {
         self.inner.started.load(Ordering::Acquire)
     }
@@ -489,12 +503,12 @@ fn enter<T>(context: &mut Option<Context>, scope: impl FnOnce() -> T) -> T {
 pub(crate) struct ReusableContext {
     /// The context of the last call. `None` before the first call, and during [`ReusableContext::enter`].
     context: Option<Context>,
-    origin: Origin,
+    origin: Arc<Origin>,
 }
 
 impl ReusableContext {
-    pub(crate) fn new(origin: Origin) -> Self {
-        Self { context: None, origin }
+    pub(crate) fn new(origin: &Arc<Origin>) -> Self {
+        Self { context: None, origin: Arc::clone(origin) }
     }
 
     /// Prepares the context for the next call, whose request was received at the time `now`.

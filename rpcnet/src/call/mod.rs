@@ -25,7 +25,7 @@ mod streams;
 pub(crate) mod time_spent;
 mod timeline;
 
-pub(crate) use context::{CallerHandle, CancelHandle, Origin, ReusableContext, UserValue};
+pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext, UserValue};
 pub use context::{Context, ScopedFuture};
 pub(crate) use debug::debug_fields;
 pub(crate) use decoded::{ClientMemory, ReservedMemory, decode_counted};

@@ -111,14 +111,6 @@ impl Reply {
             status => Self::status(status, ""),
         }
     }
-
-    /// Returns the encoded value, or an error whose body is the handler's encoded error.
-    pub(crate) fn into_result(self) -> Result<Bytes, RpcError> {
-        match self.status {
-            Status::Ok => Ok(self.message.into_bytes()),
-            status => Err(RpcError::from_status(status, self.message.into_bytes())),
-        }
-    }
 }
 
 impl Message {

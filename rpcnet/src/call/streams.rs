@@ -20,7 +20,7 @@ pub(crate) struct StreamingHandler {
     pub(crate) requests: Arc<Queue>,
     /// Frames for the caller, including the final response.
     pub(crate) responses: Arc<Queue>,
-    context: Context,
+    pub(crate) context: Context,
 }
 
 impl StreamingHandler {

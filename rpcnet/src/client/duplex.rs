@@ -1,22 +1,24 @@
 //! Clients of connections on which both ends make calls: a client that serves, and its server's client for it.
 
-use std::{
-    convert::Infallible,
-    sync::{Arc, Weak},
-};
+use std::{convert::Infallible, sync::Arc};
 
 use super::{Client, ManagedConnection, Shared, Status, Upkeep};
 use crate::{
     ClientConfig, Context, ErrorKind, Executed, RpcError,
-    call::CallerHandle,
+    call::{CallerHandle, CallsBack},
     carrier,
     config::DEFAULT_TIMEOUT,
+    dispatch::Host,
     limits::Link,
     session::{
         calling::{Connection, Health, LateListener, LoadListener},
-        serving::{Duplex, Host, Session},
+        serving::{Duplex, Session},
     },
 };
+
+impl CallsBack for Context {
+    type Client = Shared;
+}
 
 impl Context {
     /// Returns a client for calls to the caller, or `None` if the caller does not serve.
@@ -31,7 +33,7 @@ impl Context {
     /// for them. At the limit of calls, they fail with [`ErrorKind::Overloaded`]. Three quarters of the permits for
     /// unary calls are reserved for them, which suffices for chains of four nested calls.
     pub fn caller(&self) -> Option<Client> {
-        Some(Client { shared: self.caller_handle()?.upgrade()?.downcast().ok()? })
+        Some(Client { shared: self.caller_handle()?.upgrade()? })
     }
 }
 
@@ -89,8 +91,7 @@ impl Client {
     }
 
     pub(crate) fn handle(&self) -> CallerHandle {
-        let handle: Weak<Shared> = Arc::downgrade(&self.shared);
-        handle
+        Arc::downgrade(&self.shared)
     }
 
     /// Uses the connection that the peer has opened.

@@ -24,10 +24,8 @@ use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError, Target,
     call::{Raw, UnaryCall},
     channel::Channel,
-    session::{
-        calling::{Connection, LateListener, LoadReports, tasks_dropped},
-        serving::Host,
-    },
+    dispatch::Host,
+    session::calling::{Connection, LateListener, LoadReports, tasks_dropped},
 };
 pub use connect::Attempts;
 use connect::{Preferred, connect, is_permanent, timed_out};
@@ -87,7 +85,7 @@ pub struct Client {
     shared: Arc<Shared>,
 }
 
-struct Shared {
+pub(crate) struct Shared {
     managed: Arc<ManagedConnection>,
     timeout: Duration,
     message_bytes_max: usize,

@@ -50,6 +50,7 @@ pub(crate) use limits::CALL_TIMEOUT;
 pub(crate) use listeners::ListenAddr;
 #[cfg(feature = "websocket")]
 pub(crate) use proxy::Proxy;
+pub(crate) use server::InlineHandlers;
 
 /// The timeout of calls whose channel and method set none.
 pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

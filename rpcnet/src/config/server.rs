@@ -42,9 +42,18 @@ pub(crate) struct ServerSettings {
     pub(crate) handshake_timeout: Duration,
     /// The number of IO threads, if it is set.
     pub(crate) io_threads: Option<usize>,
+    pub(crate) inline_handlers: InlineHandlers,
     pub(crate) listeners: Listeners,
     pub(crate) handover_socket: Option<PathBuf>,
     pub(crate) connection: ConnectionSettings,
+}
+
+/// The handlers whose first poll runs in the task that has received the call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum InlineHandlers {
+    Never,
+    Fast,
+    Always,
 }
 
 impl ServerSettings {
@@ -103,6 +112,7 @@ impl ServerConfig {
             limits_handshakes_per_io_thread: false,
             handshake_timeout: Duration::from_secs(10),
             io_threads: None,
+            inline_handlers: InlineHandlers::Fast,
             listeners: Listeners::default(),
             handover_socket: None,
             connection: ConnectionDraft::default(),
@@ -213,6 +223,7 @@ pub struct ServerConfigBuilder {
     pub(crate) limits_handshakes_per_io_thread: bool,
     handshake_timeout: Duration,
     io_threads: Option<usize>,
+    inline_handlers: InlineHandlers,
     pub(super) handover_socket: Option<PathBuf>,
     connection: ConnectionDraft,
     pub(super) places: Places,
@@ -397,6 +408,25 @@ impl ServerConfigBuilder {
         pub fn with_handover_socket(path: impl Into<PathBuf>) => handover_socket = Some(path.into());
     }
 
+    /// Sets whether fast handlers start in the task of their connection (default: `true`).
+    ///
+    /// If a method takes less than 20 us on average until it first waits, that part runs without a task of its own.
+    /// This about halves the cost of a small call. But if such a method blocks or computes in a few of its calls, the
+    /// other calls of the connection wait meanwhile. With `false`, every handler is a task from its start.
+    pub fn with_inline_handlers(mut self, enabled: bool) -> Self {
+        self.inline_handlers = if enabled { InlineHandlers::Fast } else { InlineHandlers::Never };
+        self
+    }
+
+    /// Treats all methods as fast. For tests, because few are without optimizations.
+    ///
+    /// Streams, large requests, methods with slots, and typed clients of `Server::channel` still get tasks.
+    #[doc(hidden)]
+    pub fn __with_forced_inline_handlers(mut self) -> Self {
+        self.inline_handlers = InlineHandlers::Always;
+        self
+    }
+
     /// Requires clients to authenticate themselves with a certificate (mutual TLS).
     ///
     /// `certificates` is a PEM file or PEM text (see [`Pem`]) with the certificates of the authorities that issue the
@@ -521,6 +551,7 @@ impl ServerConfigBuilder {
             limits: self.limits,
             handshake_timeout: self.handshake_timeout,
             io_threads: self.io_threads,
+            inline_handlers: self.inline_handlers,
             listeners: self.listeners,
             handover_socket: self.handover_socket,
             connection,

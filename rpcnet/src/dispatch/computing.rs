@@ -1,51 +1,224 @@
-//! Runs long computations without delaying the connections that share their runtime.
+//! Runs long polls without delaying the connections that share their runtime.
 //!
 //! The thread passes its other tasks to a new worker (`block_in_place`), and the system divides the cores between the
-//! two. The computation keeps a thread of the application runtime, with its stack size and its thread-local values.
+//! two. The poll keeps a thread of the application runtime, with its stack size and its thread-local values.
+//!
+//! Only as many polls of a method compute at once as the runtime has workers. So a handler waits for a core as a task
+//! waits for a worker. A blocked thread needs no core, and may be waiting for the next handler. While handlers wait,
+//! one of them therefore asks the system which threads are blocked, and raises the limit for these.
 
-use std::sync::Arc;
-
-use tokio::{
-    runtime::Handle,
-    sync::{OwnedSemaphorePermit, Semaphore},
-    task::block_in_place,
+use std::{
+    collections::HashMap,
+    convert::Infallible,
+    sync::{Arc, Weak},
+    time::Duration,
 };
 
-/// Limits one kind of computation to as many threads as the runtime has workers.
-#[derive(Debug)]
-pub(crate) struct ComputeSlots(Arc<Semaphore>);
+use parking_lot::Mutex;
+use tokio::{
+    runtime::Handle,
+    sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore},
+    task::block_in_place,
+    time::{Instant, sleep, sleep_until},
+};
 
-/// The permission for one computation.
-pub(crate) struct ComputeSlot {
-    _permit: Option<OwnedSemaphorePermit>,
+use crate::{
+    limits::{PeerKey, STARTS_PER_THREAD, Share},
+    sys::{SCHEDULING_DELAY_MAX, SystemThread},
+};
+
+/// The cores for one kind of computation. None of the semaphores is ever closed.
+pub(super) struct Cores {
+    workers: usize,
+    /// The places of each peer in the queue. They are few, so that other peers get their turn.
+    places: Mutex<HashMap<(PeerKey, Stage), Weak<Semaphore>>>,
+    /// One permit for each first poll, whether it computes or is blocked.
+    first_polls: Arc<Semaphore>,
+    /// One permit for each further poll that may begin.
+    queue: Arc<Semaphore>,
+    polls: Mutex<Polls>,
+    /// The time of the next check for blocked threads. Locked by the waiter that makes it.
+    next_check: AsyncMutex<Instant>,
+    /// Locked by the continuing handler that has waited longest.
+    oldest: AsyncMutex<()>,
 }
 
-impl ComputeSlots {
-    /// Creates the slots for `runtime`, which must be multi-threaded.
-    pub(crate) fn new(runtime: &Handle) -> Self {
-        Self(Arc::new(Semaphore::new(runtime.metrics().num_workers())))
+/// The polls in progress.
+struct Polls {
+    threads: Vec<SystemThread>,
+    /// The number of `threads` that were blocked at the last check, and may still be.
+    blocked: usize,
+    /// The number of permits of the queue that exist.
+    permits: usize,
+    /// The number of permits that should exist.
+    limit: usize,
+}
+
+/// The progress of the work that needs a core.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Stage {
+    Starting,
+    /// The handler has been polled, so it may hold something that others need.
+    Continuing,
+}
+
+/// The permission for one poll.
+pub(super) struct Core {
+    cores: Arc<Cores>,
+    /// `None` for an overdue handler.
+    permit: Option<OwnedSemaphorePermit>,
+    _first_poll: Option<OwnedSemaphorePermit>,
+    /// The thread of the poll, once it has begun.
+    thread: Option<SystemThread>,
+}
+
+impl Cores {
+    /// Creates the cores for `runtime`, which must be multi-threaded.
+    pub(super) fn new(runtime: &Handle) -> Arc<Self> {
+        let workers = runtime.metrics().num_workers();
+        Arc::new(Self {
+            workers,
+            places: Mutex::default(),
+            first_polls: Arc::new(Semaphore::new(workers + BLOCKED_STARTS_MAX)),
+            queue: Arc::new(Semaphore::new(workers)),
+            polls: Mutex::new(Polls { threads: Vec::new(), blocked: 0, permits: workers, limit: workers }),
+            next_check: AsyncMutex::new(Instant::now()),
+            oldest: AsyncMutex::new(()),
+        })
     }
 
     /// Waits for as long as a new computation would.
-    pub(crate) async fn wait_until_free(&self) {
-        drop(self.0.acquire().await);
+    pub(super) async fn wait_until_free(self: &Arc<Self>) {
+        self.wait_in_queue(Stage::Starting).await;
     }
 
-    /// Waits for a slot. The waiter needs one of its peer's `starts`, so that each peer has only a few places in the
-    /// queue.
-    pub(crate) fn acquire(&self, starts: Arc<Semaphore>) -> impl Future<Output = ComputeSlot> + use<> {
-        let slots = Arc::clone(&self.0);
-        // Neither semaphore is ever closed.
+    /// Waits for a core for the caller of `share`.
+    pub(super) fn acquire(self: &Arc<Self>, share: &Share, stage: Stage) -> impl Future<Output = Core> + use<> {
+        let places = self.places_of(share.link.peer_key(), stage);
+        let cores = Arc::clone(self);
         async move {
-            let _start = starts.acquire().await;
-            ComputeSlot { _permit: slots.acquire_owned().await.ok() }
+            let in_turn = async {
+                let _place = places.acquire().await;
+                cores.wait_in_queue(stage).await
+            };
+            tokio::select! {
+                biased;
+                core = in_turn => core,
+                core = cores.overdue(), if stage == Stage::Continuing => core,
+            }
+        }
+    }
+
+    fn places_of(&self, peer: PeerKey, stage: Stage) -> Arc<Semaphore> {
+        let mut all = self.places.lock();
+        if let Some(places) = all.get(&(peer, stage)).and_then(Weak::upgrade) {
+            return places;
+        }
+        if all.len() == all.capacity() {
+            all.retain(|_, places| places.strong_count() > 0);
+        }
+        let places = Arc::new(Semaphore::new(STARTS_PER_THREAD * self.workers));
+        all.insert((peer, stage), Arc::downgrade(&places));
+        places
+    }
+
+    async fn wait_in_queue(self: &Arc<Self>, stage: Stage) -> Core {
+        let first_poll = match stage {
+            Stage::Starting => Arc::clone(&self.first_polls).acquire_owned().await.ok(),
+            Stage::Continuing => None,
+        };
+        let permit = tokio::select! {
+            biased;
+            permit = Arc::clone(&self.queue).acquire_owned() => permit.ok(),
+            never = self.watch_threads() => match never {},
+        };
+        Core { cores: Arc::clone(self), permit, _first_poll: first_poll, thread: None }
+    }
+
+    /// Lets a handler continue beyond the limit, because the computations may be waiting for it without blocking.
+    ///
+    /// The wait grows with their number, so that long computations add threads ever more slowly.
+    async fn overdue(self: &Arc<Self>) -> Core {
+        let _oldest = self.oldest.lock().await;
+        let computing = self.polls.lock().computing().max(self.workers);
+        sleep(SCHEDULING_DELAY_MAX * computing as u32).await;
+        Core { cores: Arc::clone(self), permit: None, _first_poll: None, thread: None }
+    }
+
+    /// Keeps the limit up to date.
+    async fn watch_threads(&self) -> Infallible {
+        let mut next_check = self.next_check.lock().await;
+        loop {
+            sleep_until(*next_check).await;
+            self.check_threads();
+            *next_check = Instant::now() + CHECK_INTERVAL;
+        }
+    }
+
+    fn check_threads(&self) {
+        let mut blocked = self.polls.lock().threads.clone();
+        blocked.retain(|thread| !thread.is_runnable());
+        let mut polls = self.polls.lock();
+        // A thread also sleeps if its poll has ended meanwhile.
+        polls.blocked = polls.threads.iter().filter(|thread| blocked.contains(thread)).count();
+        let growth = if polls.computing() < self.workers { GROWTH } else { 1 };
+        polls.limit = self.workers + growth * polls.blocked;
+        self.apply_limit(&mut polls);
+    }
+
+    /// Adds permits to the queue, or removes unused ones.
+    fn apply_limit(&self, polls: &mut Polls) {
+        if polls.permits < polls.limit {
+            self.queue.add_permits(polls.limit - polls.permits);
+            polls.permits = polls.limit;
+        } else {
+            polls.permits -= self.queue.forget_permits(polls.permits - polls.limit);
         }
     }
 }
 
-impl ComputeSlot {
-    pub(crate) fn run<T>(self, work: impl FnOnce() -> T) -> T {
-        // `block_on` restores tokio's cooperative budget, without which a handler might never yield.
-        block_in_place(|| Handle::current().block_on(async { work() }))
+impl Polls {
+    fn computing(&self) -> usize {
+        self.threads.len().saturating_sub(self.blocked)
     }
 }
+
+impl Core {
+    pub(super) fn run<T>(mut self, work: impl FnOnce() -> T) -> T {
+        block_in_place(|| {
+            let thread = SystemThread::current();
+            self.cores.polls.lock().threads.push(thread);
+            self.thread = Some(thread);
+            // `block_on` restores tokio's cooperative budget, without which a handler might never yield.
+            Handle::current().block_on(async { work() })
+        })
+    }
+}
+
+impl Drop for Core {
+    fn drop(&mut self) {
+        let mut polls = self.cores.polls.lock();
+        if let Some(position) = polls.threads.iter().position(|thread| Some(*thread) == self.thread) {
+            polls.threads.swap_remove(position);
+        }
+        // Without waiters there are no checks, so the limit also falls as the polls end.
+        polls.blocked = polls.blocked.min(polls.threads.len());
+        polls.limit = polls.limit.min(self.cores.workers + GROWTH * polls.blocked);
+        self.cores.apply_limit(&mut polls);
+        if let Some(surplus) = self.permit.take_if(|_| polls.permits > polls.limit) {
+            surplus.forget();
+            polls.permits -= 1;
+        }
+    }
+}
+
+/// How often the threads are checked while handlers wait. A check takes three system calls for each thread.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The number of permits for each blocked thread while cores are idle. The next handlers will probably block, too, and
+/// 200 of them start within seven checks.
+const GROWTH: usize = 2;
+
+/// The number of blocked first polls at which a method starts no more handlers. A runtime stops when its 512 threads
+/// for blocking are in use, and this leaves some even if two methods block.
+const BLOCKED_STARTS_MAX: usize = 224;

@@ -235,7 +235,8 @@ mod tests {
     #[test]
     fn ready_handler_completes_at_first_poll() {
         let FirstPoll::Ready(reply) = echo().poll_once(call()) else { panic!("not ready at once") };
-        assert_eq!(reply.into_result().expect("a value"), "message");
+        assert_eq!(reply.status, Status::Ok);
+        assert_eq!(reply.message.as_slice(), b"message");
     }
 
     #[tokio::test]
@@ -252,7 +253,8 @@ mod tests {
         let FirstPoll::Pending(future) = waiting.poll_once(call()) else { panic!("not pending") };
         sender.send(()).expect("the handler waits");
         let reply = future.await;
-        assert_eq!(reply.into_result().expect("a value"), "message");
+        assert_eq!(reply.status, Status::Ok);
+        assert_eq!(reply.message.as_slice(), b"message");
     }
 
     #[test]

@@ -6,7 +6,8 @@
 //! | up to [`SHORT`] | a task of the application runtime | one connection can use all cores |
 //! | longer | [off the runtime's workers](super::computing) | the workers must stay free for connections |
 //!
-//! The first polls decide where a handler starts, and the later ones where it continues.
+//! Only a first poll runs inline. A handler that has waited continues as a task, because it may hold a lock that the
+//! next handler of its connection blocks on.
 
 use std::{
     sync::atomic::{AtomicI64, Ordering},
@@ -17,7 +18,6 @@ use std::{
 #[derive(Debug, Default)]
 pub(crate) struct OffloadPolicy {
     first_polls: Credit<{ FAST.as_nanos() as i64 }>,
-    later_polls: Credit<{ FAST.as_nanos() as i64 }>,
     all_polls: Credit<{ SHORT.as_nanos() as i64 }>,
 }
 
@@ -27,29 +27,28 @@ impl OffloadPolicy {
         self.first_polls.is_left()
     }
 
-    #[inline]
-    pub(crate) fn continues_inline(&self) -> bool {
-        self.later_polls.is_left()
-    }
-
     /// Returns whether the method's polls would delay the other tasks of their thread noticeably.
     #[inline]
     pub(super) fn computes(&self) -> bool {
         !self.all_polls.is_left()
     }
 
-    /// Records the duration of a first poll, on any thread.
+    /// Records the duration of a first poll that has run inline or on a worker.
     #[inline]
     pub(crate) fn record(&self, poll: Duration) {
         self.first_polls.record(poll);
         self.all_polls.record(poll);
     }
 
-    /// Records the duration of a later poll.
+    /// Records the duration of a poll that does not show whether the method can start inline.
     #[inline]
-    pub(crate) fn record_later(&self, poll: Duration) {
-        self.later_polls.record(poll);
+    pub(crate) fn record_other(&self, poll: Duration) {
         self.all_polls.record(poll);
+    }
+
+    /// Records that a first poll has called `block_in_place`. However short it was, the next one may wait for long.
+    pub(super) fn record_blocking(&self) {
+        self.first_polls.record(Duration::MAX);
     }
 }
 
@@ -146,8 +145,8 @@ mod tests {
     #[test]
     fn long_later_poll_does_not_prevent_an_inline_start() {
         let policy = warm();
-        policy.record_later(100 * MS);
-        assert!(policy.computes() && policy.runs_inline() && !policy.continues_inline());
+        policy.record_other(100 * MS);
+        assert!(policy.computes() && policy.runs_inline());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use futures::{Stream, future::join_all};
 use tokio::runtime::Handle;
 
 use super::{
-    ComputeSlots,
+    computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     offload::OffloadPolicy,
 };
@@ -49,10 +49,10 @@ pub(crate) struct Route {
     pub(crate) raw: bool,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
-    /// The slots for long polls. Empty unless the connections run on the runtime of the handlers.
+    /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.
     ///
     /// Each method has its own, so that a slow one does not delay the first calls of others.
-    pub(super) compute_slots: OnceLock<ComputeSlots>,
+    pub(super) cores: OnceLock<Arc<Cores>>,
     /// The slots of which each call needs one. Empty if the calls are not limited.
     pub(crate) pool: OnceLock<Arc<Pool>>,
     /// The number of calls that were refused before the interceptors saw them.
@@ -83,7 +83,7 @@ impl Route {
             raw,
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
-            compute_slots: OnceLock::new(),
+            cores: OnceLock::new(),
             pool: OnceLock::new(),
         }
     }
@@ -203,14 +203,14 @@ impl Router {
     /// Makes handlers that compute leave the workers of `runtime`, because connections run there.
     pub(crate) fn share_runtime(&self, runtime: &Handle) {
         for route in self.routes.values() {
-            route.compute_slots.get_or_init(|| ComputeSlots::new(runtime));
+            route.cores.get_or_init(|| Cores::new(runtime));
         }
     }
 
     /// Waits for as long as a new call of the busiest method would wait for a thread to compute on.
-    pub(crate) async fn wait_for_compute_slots(&self) {
-        let slots = self.routes.values().filter_map(|route| route.compute_slots.get());
-        join_all(slots.map(ComputeSlots::wait_until_free)).await;
+    pub(crate) async fn wait_for_cores(&self) {
+        let cores = self.routes.values().filter_map(|route| route.cores.get());
+        join_all(cores.map(Cores::wait_until_free)).await;
     }
 
     /// Returns the route of a method.
@@ -229,7 +229,7 @@ impl Router {
     }
 
     /// Creates a dispatcher for one of the services.
-    pub(crate) fn dispatcher(&self, service: usize) -> Box<dyn Dispatch> {
+    pub(super) fn dispatcher(&self, service: usize) -> Box<dyn Dispatch> {
         (self.services[service].make)()
     }
 

@@ -4,37 +4,41 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Gate, Route};
+use super::{Admitted, Gate, Starter};
 use crate::{
     Context,
     call::{ByteBudget, CallStreams, CountedMessages, Queue, StreamingHandler},
     codec::Body,
     limits::StreamBudget,
-    proto::{Encoding, Status},
+    proto::Status,
     service::{EncodedCall, Reply, response_frames},
 };
 
 impl Gate {
     /// Runs the handler of an admitted streaming call as a task. `kept` is dropped when the handler has stopped.
+    /// `register` gets the context before the handler can start.
     pub(crate) fn start_streaming(
         &self,
-        route: &Arc<Route>,
-        (message, encoding): (Body, Encoding),
-        context: Context,
+        admitted: Admitted<'_>,
+        message: Body,
         kept: impl Send + 'static,
+        register: impl FnOnce(&Context),
     ) -> StreamingHandler {
-        let budget = self.share.as_ref().map(|share| Box::new(StreamBudget::new(share)) as Box<dyn ByteBudget>);
+        let budget = self.share().map(|share| Box::new(StreamBudget::new(share)) as Box<dyn ByteBudget>);
         let requests = Arc::new(Queue::new(QUEUE_BYTES_MAX));
         let responses = Arc::new(Queue::with_budget(QUEUE_BYTES_MAX, budget));
         let streams = CallStreams {
             requests: Arc::clone(&requests),
             responses: Arc::clone(&responses),
-            response_bytes_max: context.response_bytes_max(),
+            response_bytes_max: self.origin.response_bytes_max(),
             messages: CountedMessages::default(),
         };
+        let call = EncodedCall::streaming(admitted.route.id, message, admitted.encoding, streams);
+        let call = Starter::new(self, Instant::now()).queue(admitted, call);
+        let context = call.context().clone();
+        register(&context);
         let mut end = FinalResponse { responses: Arc::clone(&responses), context: context.clone(), reply: None };
-        let call = EncodedCall::streaming(route.id, message, encoding, streams);
-        self.start(self.prepare(route, call, context.clone(), Instant::now()), move |reply| {
+        self.start(call, move |reply| {
             // `kept` is dropped before the final response is sent, because the caller may call again at once.
             drop(kept);
             end.reply = Some(reply);

@@ -293,7 +293,7 @@ const CONNECTIONS_GUARANTEED: usize = 64;
 /// The number of a peer's handlers that may wait for each thread of the runtime. The runtime runs tasks in the order of
 /// their arrival, so the handlers of other peers wait for this many polls. With fewer, threads would become idle before
 /// they get the next handlers.
-pub(super) const STARTS_PER_THREAD: usize = 16;
+pub(crate) const STARTS_PER_THREAD: usize = 16;
 
 /// How long a peer is blocked.
 const BLOCKED_FOR: Duration = Duration::from_secs(30);

@@ -217,6 +217,15 @@ impl CallPermit {
         Self { memory: MemoryReservation::new(share), is_streaming }
     }
 
+    /// Counts a unary call, and its request of `request_bytes` until the handler has ended.
+    pub(crate) fn with_request(share: &Arc<Share>, request_bytes: usize) -> Self {
+        let mut permit = Self::new(share, false);
+        if request_bytes > SMALL_MESSAGE_BYTES {
+            permit.memory = MemoryReservation::of_server(share, request_bytes);
+        }
+        permit
+    }
+
     /// Stops counting the call, and returns its memory reservation.
     pub(crate) fn into_memory(mut self) -> MemoryReservation {
         let nothing = MemoryReservation::new(&self.memory.share);

@@ -23,7 +23,7 @@ mod streams;
 mod turns;
 mod unread;
 
-pub(crate) use account::{Accounts, CountedConnection, Resource};
+pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD};
 pub(crate) use fair_share::Purpose;
 pub(crate) use memory::{CallPermit, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
 pub(crate) use peer_key::PeerKey;

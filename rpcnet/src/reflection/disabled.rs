@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::{
     call::UnaryCall,
-    proto::{Fields, SchemaVersion},
+    proto::{Encoding, SchemaVersion},
 };
 
 /// The schema of a service, of which there is none.
@@ -116,5 +116,5 @@ impl CallerUsage {
         Self
     }
 
-    pub(crate) fn count(&self, _: (usize, usize), _: &Fields, _: Instant) {}
+    pub(crate) fn count(&self, _: (usize, usize), _: u64, _: Encoding, _: Instant) {}
 }

@@ -15,10 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{CallerSchema, MethodUsage, REFLECTION_SERVICE, ServiceDescription, registry::Registry};
-use crate::{
-    call::method_id,
-    proto::{Encoding, Fields},
-};
+use crate::{call::method_id, proto::Encoding};
 
 /// The versions of a service that clients use.
 pub(super) struct ServiceVersions {
@@ -110,11 +107,11 @@ impl CallerUsage {
 
     /// Counts a call that arrived at `now`. The method is given by the positions of its service and within that.
     #[inline]
-    pub(crate) fn count(&self, (service, method): (usize, usize), fields: &Fields, now: Instant) {
+    pub(crate) fn count(&self, (service, method): (usize, usize), schema: u64, encoding: Encoding, now: Instant) {
         let Some(Counting { registry, counts, positions }) = &self.0 else { return };
         let Some(Some(registered)) = registry.services.get(service) else { return };
-        let position = match fields.schema {
-            0 if matches!(fields.encoding, Encoding::MessagePack | Encoding::Rows) => {
+        let position = match schema {
+            0 if matches!(encoding, Encoding::MessagePack | Encoding::Rows) => {
                 positions[service].load(Ordering::Relaxed).into()
             }
             // Calls with JSON do not depend on a version.

@@ -14,12 +14,11 @@ use tokio::{sync::watch, time::Instant};
 use super::{Server, ServerShared, certificates, channel::LocalSessions, hooks::Hooks, io, peers::Peers};
 use crate::{
     ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
-    dispatch::Router,
+    dispatch::{Host, Router},
     health::{HealthServer, HealthState},
     interceptors::{Interceptor, is_none},
     reflection::internal::Registry,
     service::InterceptedService,
-    session::serving::Host,
 };
 
 /// Collects services and handlers, and starts a [`Server`].

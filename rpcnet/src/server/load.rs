@@ -226,7 +226,7 @@ impl ServerMonitor {
         let asked = Instant::now();
         let router = Arc::clone(&self.shared.host.router);
         let ran = self.shared.host.application.spawn(async move {
-            router.wait_for_compute_slots().await;
+            router.wait_for_cores().await;
             asked.elapsed()
         });
         // This fails only if the runtime has shut down. The delay does not matter then, because no handlers run.

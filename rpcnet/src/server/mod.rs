@@ -40,7 +40,7 @@ pub use users::User;
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
 
-use crate::{ServerConfig, lifecycle::Lifecycle, limits::Resource, session::serving::Host, sys::Latch};
+use crate::{ServerConfig, dispatch::Host, lifecycle::Lifecycle, limits::Resource, sys::Latch};
 
 /// The state that a server shares with its connections and monitors.
 pub(crate) struct ServerShared {

@@ -18,14 +18,14 @@ use tokio::{
 
 use super::{
     calling::{CallingSettings, Connection, Direction, LoadReports},
-    serving::{Host, Session},
+    serving::Session,
 };
 use crate::{
     ClientConfig, ErrorKind, Executed, RawResponseStream, RpcError, ServerConfig, Streaming,
     call::{Encode, Raw, Response, StreamingCall, UnaryCall, method_id},
     carrier::{self, Connected, FrameReceiver, memory},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::bidirectional},
-    dispatch::Router,
+    dispatch::{Host, Router},
     limits::Resource,
     proto::{FrameKind, Hello, LANE_MESSAGE_BYTES_MAX, RequestHead, ResponseHead, Status, StreamKind},
     reflection::internal::Registry,

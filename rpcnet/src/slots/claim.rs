@@ -4,7 +4,20 @@ use std::{cmp::Reverse, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::proto::Transfer;
+use crate::{Context, Metadata, call::StreamingCall, proto::Transfer};
+
+/// The priority of a resumed stream, whose caller has already waited once. It exceeds all that users can set.
+const RESUMPTION_PRIORITY: i16 = i8::MAX as i16 + 1;
+
+/// Returns the priority of a call with this metadata, or else that of the handler which makes it.
+pub(crate) fn priority_of(metadata: &Metadata) -> i16 {
+    metadata.priority().or_else(|| Context::current()?.metadata().priority()).map_or(0, i16::from)
+}
+
+/// Returns the priority of a streaming call that is sent with `metadata`.
+pub(crate) fn priority_of_stream(call: &StreamingCall, metadata: &Metadata) -> i16 {
+    if call.is_resumption { RESUMPTION_PRIORITY } else { priority_of(metadata) }
+}
 
 /// The position of a waiting call. The smallest rank goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,8 +7,9 @@
 mod claim;
 mod ledger;
 mod pool;
+mod semaphore;
 
-pub(crate) use claim::{Claim, Rank};
+pub(crate) use claim::{Claim, Rank, priority_of, priority_of_stream};
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;
 pub(crate) use pool::{Pool, SlotUse, WeakSlot};

@@ -12,12 +12,13 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::{
-    sync::{Notify, OwnedSemaphorePermit, Semaphore},
-    time::Instant,
-};
+use tokio::{sync::Notify, time::Instant};
 
-use super::{Claim, Holder, ledger::Ledger};
+use super::{
+    Claim, Holder,
+    ledger::Ledger,
+    semaphore::{PrioritySemaphore, Ticket},
+};
 use crate::{
     Context,
     proto::{AnnouncedPool, Transfer},
@@ -28,7 +29,7 @@ pub(crate) struct Pool {
     size: u32,
     methods: Vec<u64>,
     /// One permit for each free slot, whichever connection holds it.
-    permits: Arc<Semaphore>,
+    permits: Arc<PrioritySemaphore>,
     state: Mutex<State>,
 }
 
@@ -41,7 +42,7 @@ struct State {
 impl Pool {
     pub(crate) fn new(size: u32, methods: Vec<u64>) -> Self {
         let state = State { ledger: Ledger::new(size, Instant::now()), borrowers: HashMap::new() };
-        Self { size, methods, permits: Arc::new(Semaphore::new(size as usize)), state: Mutex::new(state) }
+        Self { size, methods, permits: PrioritySemaphore::new(size as usize), state: Mutex::new(state) }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -81,9 +82,7 @@ impl Pool {
         Some(Claim::transfer(rivals, number, granted, Instant::now()))
     }
 
-    async fn acquire(self: Arc<Self>, holder: Holder) -> Slot {
-        // The semaphore is never closed.
-        let permit = Arc::clone(&self.permits).acquire_owned().await.ok();
+    fn occupy(self: Arc<Self>, holder: Holder, permit: Ticket) -> Slot {
         self.change(|ledger| ledger.start_call(holder));
         Slot(Arc::new(Occupied { pool: self, holder, is_lingering: AtomicBool::new(false), _permit: permit }))
     }
@@ -123,7 +122,7 @@ struct Occupied {
     holder: Holder,
     is_lingering: AtomicBool,
     /// Released after the ledger is updated, so that calls which wait at the server cannot starve the borrowers.
-    _permit: Option<OwnedSemaphorePermit>,
+    _permit: Ticket,
 }
 
 impl Slot {
@@ -162,8 +161,11 @@ pub(crate) enum SlotUse {
 }
 
 impl SlotUse {
-    pub(crate) fn new(pool: &Arc<Pool>, holder: Holder) -> Self {
-        Self::Waiting(Box::pin(Arc::clone(pool).acquire(holder)))
+    /// Gives a call its place among those that wait at the server.
+    pub(crate) fn new(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
+        let permit = pool.permits.acquire(priority);
+        let pool = Arc::clone(pool);
+        Self::Waiting(Box::pin(async move { pool.occupy(holder, permit.await) }))
     }
 
     /// Waits until the call of `context` has a slot.

@@ -8,6 +8,7 @@ pub(crate) mod port;
 #[cfg_attr(not(linux), path = "portable_readiness.rs")]
 mod readiness;
 pub(crate) mod sockets;
+mod thread_state;
 mod threads;
 #[cfg(feature = "tcp")]
 #[cfg_attr(not(unix), path = "without_unix.rs")]
@@ -18,7 +19,8 @@ use std::time::Duration;
 
 pub use latch::Latch;
 pub(crate) use readiness::Readiness;
-pub(crate) use threads::{Gather, PerRuntime, PerThread, yield_task};
+pub(crate) use thread_state::SystemThread;
+pub(crate) use threads::{Gather, PerRuntime, PerThread, detect_block_in_place, drop_after_ready_tasks, yield_task};
 pub(crate) use uptime::uptime;
 
 /// The longest time for which a busy machine usually delays a thread. After a longer delay, the thread was blocked or

@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    task::{Context, Poll},
+    task::{Context, Poll, Wake, Waker},
 };
 
 use parking_lot::Mutex;
@@ -69,6 +69,35 @@ pub(crate) fn yield_task(cx: &mut Context<'_>) {
     let _ = pin!(yield_now()).poll(cx);
 }
 
+/// Drops `value` when a [yielding](yield_task) task would be scheduled. That is also when the current task calls
+/// `block_in_place`, because its worker then continues on another thread.
+pub(crate) fn drop_after_ready_tasks<T: Send + Sync + 'static>(value: T) {
+    defer(Arc::new(Deferred(value)));
+}
+
+/// Runs `poll`, and also returns whether it has called `block_in_place` on a worker of the runtime.
+pub(crate) fn detect_block_in_place<T>(poll: impl FnOnce() -> T) -> (T, bool) {
+    let probe = Arc::new(Deferred(()));
+    let is_deferred = || Arc::strong_count(&probe) > 1;
+    defer(Arc::clone(&probe));
+    let is_on_worker = is_deferred();
+    let output = poll();
+    (output, is_on_worker && !is_deferred())
+}
+
+/// A value in the place of a yielding task. Waking it only drops it.
+struct Deferred<T>(T);
+
+impl<T> Wake for Deferred<T> {
+    fn wake(self: Arc<Self>) {
+        drop(self);
+    }
+}
+
+fn defer<T: Send + Sync + 'static>(value: Arc<Deferred<T>>) {
+    yield_task(&mut Context::from_waker(&Waker::from(value)));
+}
+
 /// Lets a task that collects the output of others run after all of them.
 ///
 /// A multi-threaded runtime polls a task right after the first one that wakes it, so each batch would have one message.
@@ -94,6 +123,16 @@ mod tests {
     use std::thread;
 
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn detects_block_in_place_and_nothing_else() {
+        let detected = tokio::spawn(async {
+            let ((), plain) = detect_block_in_place(thread::yield_now);
+            let ((), in_place) = detect_block_in_place(|| tokio::task::block_in_place(|| ()));
+            (plain, in_place)
+        });
+        assert_eq!(detected.await.expect("no panic"), (false, true));
+    }
 
     #[test]
     fn values_do_not_accumulate_when_threads_are_replaced() {

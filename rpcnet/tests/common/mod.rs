@@ -1,6 +1,7 @@
 //! A service that reports the events of its handlers, and functions for starting it.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses its own part")]
 
+pub mod application;
 pub mod carriers;
 pub mod frozen;
 pub mod proxy;

@@ -13,6 +13,7 @@ mod batcher;
 mod black_hole;
 mod blocked_thread;
 mod blocking;
+mod blocking_handlers;
 mod both_directions;
 mod busy_runtime;
 mod call_permits;

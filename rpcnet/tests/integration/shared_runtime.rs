@@ -1,69 +1,59 @@
 //! Servers whose connections share a multi-threaded runtime with their handlers.
 
 use std::{
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
-use parking_lot::Mutex;
+use bytes::Bytes;
 use rpcnet::{Client, ClientConfig, ErrorKind, Executed, RpcError, Server, ServerBuilder, ServerConfig};
 use tokio::{
-    runtime::{Builder, Runtime},
     sync::Semaphore,
     task::{JoinSet, coop::consume_budget},
 };
 
 use crate::common::{
     self, Event, ProbeClient, TEST_TIMEOUT,
+    application::Application,
     carriers::{Way, on_each},
     development,
     proxy::Proxy,
 };
 
-/// A runtime that can be dropped by a task of another one.
-struct Application(Option<Runtime>);
-
-impl Application {
-    fn with_workers(workers: usize) -> Self {
-        let runtime =
-            Builder::new_multi_thread().worker_threads(workers).thread_name("application").enable_all().build();
-        Self(Some(runtime.expect("a runtime")))
-    }
-
-    async fn run<T: Send + 'static>(&self, future: impl Future<Output = T> + Send + 'static) -> T {
-        self.0.as_ref().expect("not dropped").spawn(future).await.expect("no panic")
-    }
-
-    async fn start(&self, server: ServerBuilder) -> Server {
-        self.run(server.start()).await.expect("a free port")
-    }
-}
-
-impl Drop for Application {
-    fn drop(&mut self) {
-        self.0.take().expect("dropped once").shutdown_background();
-    }
-}
-
-/// A place at which threads block until the test lets them pass.
+/// A place at which threads stay until the test lets them pass.
 #[derive(Clone)]
 struct Barrier {
     /// Gets a permit for each thread that arrives.
     arrived: Arc<Semaphore>,
-    passes: Arc<Mutex<mpsc::Receiver<()>>>,
-    pass: mpsc::Sender<()>,
+    passes: Arc<AtomicUsize>,
 }
 
 impl Barrier {
     fn new() -> Self {
-        let (pass, passes) = mpsc::channel();
-        Self { arrived: Arc::new(Semaphore::new(0)), passes: Arc::new(Mutex::new(passes)), pass }
+        Self { arrived: Arc::new(Semaphore::new(0)), passes: Arc::default() }
     }
 
+    /// Stays at the barrier without using a core.
     fn block(&self) {
+        self.stay(|| thread::sleep(Duration::from_millis(1)));
+    }
+
+    /// Stays at the barrier as a thread that needs a core.
+    fn compute(&self) {
+        self.stay(thread::yield_now);
+    }
+
+    fn stay(&self, pause: impl Fn()) {
+        let start = Instant::now();
         self.arrived.add_permits(1);
-        self.passes.lock().recv_timeout(TEST_TIMEOUT).expect("the test lets the thread pass");
+        while self.passes.try_update(SeqCst, SeqCst, |passes| passes.checked_sub(1)).is_err() {
+            assert!(start.elapsed() < TEST_TIMEOUT, "the test lets the thread pass");
+            pause();
+        }
     }
 
     async fn wait_for(&self, threads: u32) {
@@ -71,35 +61,42 @@ impl Barrier {
     }
 
     fn let_pass(&self, threads: usize) {
-        (0..threads).for_each(|_| self.pass.send(()).expect("the receiver lives"));
+        self.passes.fetch_add(threads, SeqCst);
     }
 }
 
-/// Returns a server whose method `compute` blocks at `barrier`.
+/// Returns a server whose method `compute` computes at `barrier`.
 fn computing_server(barrier: &Barrier) -> ServerBuilder {
     let barrier = barrier.clone();
     let compute = move |_| {
-        barrier.block();
+        barrier.compute();
         async { Ok(thread::current().name().unwrap_or_default().to_owned()) }
     };
     let server = Server::builder(development().build().expect("valid"));
     server.register("compute", compute).register("echo", async |bytes| Ok(bytes))
 }
 
+fn call_many(client: &Client, method: &'static str, count: usize, calls: &mut JoinSet<Result<Bytes, RpcError>>) {
+    for _ in 0..count {
+        let client = client.clone();
+        calls.spawn(async move { client.call(method, "").await });
+    }
+}
+
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn server_answers_while_handlers_compute_on_all_workers() {
     const WORKERS: usize = 2;
-    const CALLS: usize = 5;
+    // More than an address may have in the queue of the runtime.
+    const CALLS: usize = 50;
     let application = Application::with_workers(WORKERS);
     let barrier = Barrier::new();
     let server = application.start(computing_server(&barrier)).await;
     let client = common::raw_client(&server).await;
     let mut calls = JoinSet::new();
-    for _ in 0..CALLS {
-        let client = client.clone();
-        calls.spawn(async move { client.call("compute", "").await });
-    }
+    call_many(&client, "compute", WORKERS, &mut calls);
     barrier.wait_for(WORKERS as u32).await;
+    call_many(&client, "compute", CALLS - WORKERS, &mut calls);
     common::until("all calls have arrived", || server.calls_in_flight() == CALLS).await;
 
     let newcomer = common::raw_client(&server).await;
@@ -113,6 +110,40 @@ async fn server_answers_while_handlers_compute_on_all_workers() {
 }
 
 #[tokio::test]
+async fn started_handler_continues_while_its_method_computes_on_all_workers() {
+    let application = Application::with_workers(1);
+    let barrier = Barrier::new();
+    let may_continue = Arc::new(Semaphore::new(0));
+    let state = (barrier.clone(), Arc::clone(&may_continue));
+    let run = move |request: Bytes| {
+        let (barrier, may_continue) = state.clone();
+        async move {
+            if request.is_empty() {
+                barrier.compute();
+            } else {
+                barrier.arrived.add_permits(1);
+                may_continue.acquire().await.expect("never closed").forget();
+                barrier.let_pass(1);
+            }
+            Ok("")
+        }
+    };
+    let server = application.start(Server::builder(development().build().expect("valid")).register("run", run)).await;
+    let client = common::raw_client(&server).await;
+    let mut calls = JoinSet::new();
+    for request in ["wait, and end the computation", ""] {
+        let client = client.clone();
+        calls.spawn(async move { client.call("run", request).await });
+        barrier.wait_for(1).await;
+    }
+    may_continue.add_permits(1);
+    for response in calls.join_all().await {
+        response.expect("a response");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
     const COMPUTING: Duration = Duration::from_millis(200);
     let application = Application::with_workers(1);
@@ -132,6 +163,7 @@ async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn call_that_expires_while_others_compute_never_runs() {
     let application = Application::with_workers(1);
     let barrier = Barrier::new();
@@ -167,14 +199,15 @@ async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() {
     const LARGE: usize = 80_000;
     const CALLS: usize = 10;
     let application = Application::with_workers(1);
     let barrier = Barrier::new();
-    let blocking = barrier.clone();
+    let computing = barrier.clone();
     let fetch = move |_| {
-        blocking.block();
+        computing.compute();
         async { Ok(vec![7_u8; LARGE]) }
     };
     // There is memory for three responses.
@@ -183,10 +216,9 @@ async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() 
     let proxy = Proxy::to(server.local_addr());
     let client = common::raw_client_over(&proxy, common::relaxed_client()).await;
     let mut calls = JoinSet::new();
-    for _ in 0..CALLS {
-        let client = client.clone();
-        calls.spawn(async move { client.call("fetch", "").await });
-    }
+    call_many(&client, "fetch", 1, &mut calls);
+    barrier.wait_for(1).await;
+    call_many(&client, "fetch", CALLS - 1, &mut calls);
     common::until("all calls have arrived", || server.calls_in_flight() == CALLS).await;
 
     proxy.swallow(true);

@@ -62,6 +62,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     with_feature!("websocket", "allowed_origins", |builder, value| Ok(builder.with_allowed_origins(entries(value)?))),
     ("calls_to_clients", |builder, value| Ok(builder.with_calls_to_clients(value.parse()?))),
     ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
+    ("inline_handlers", |builder, value| Ok(builder.with_inline_handlers(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
     ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),

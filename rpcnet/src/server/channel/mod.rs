@@ -1,7 +1,5 @@
 //! A channel into a running server.
 
-mod link;
-mod session;
 mod sessions;
 
 use std::{any::Any, sync::Arc, time::Duration};
@@ -16,11 +14,10 @@ use crate::{
     call::{Encode, Response, StreamingCall, UnaryCall, debug_fields},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
-    dispatch::local,
+    dispatch::LocalSession,
     limits::Refusal,
     target::NO_ADDR,
 };
-use session::LocalSession;
 
 /// A channel into a running [`Server`] of the same process, without a network. [`Server::channel`] creates it.
 ///
@@ -46,11 +43,11 @@ impl Server {
 
 impl ServerChannel {
     fn session(&self) -> Result<Arc<LocalSession>, RpcError> {
-        if let Some(session) = self.session.load_full().filter(|session| !session.link.is_closed()) {
+        if let Some(session) = self.session.load_full().filter(|session| !session.is_evicted()) {
             return Ok(session);
         }
         self.check_identity()?;
-        let session = LocalSessions::open(&self.shared, self.caller.clone().unwrap_or_default());
+        let session = LocalSessions::open(&self.shared, self.caller.clone());
         self.session.store(Some(Arc::clone(&session)));
         Ok(session)
     }
@@ -76,8 +73,7 @@ impl Sealed for ServerChannel {}
 
 impl Channel for ServerChannel {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        let session = self.session()?;
-        local::unary(call, request, |metadata, message| session.unary(call, metadata, message)).await
+        self.session()?.unary(call, request).await
     }
 
     async fn streaming(
@@ -85,9 +81,7 @@ impl Channel for ServerChannel {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let session = self.session()?;
-        let start = |route: &_, message, metadata| session.start_stream(route, call, message, metadata);
-        local::streaming(&session.gate, call, first, start).await
+        self.session()?.streaming(call, first).await
     }
 
     /// A draining server counts as closed, so that its streams do not resume on it.

@@ -7,13 +7,13 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::session::LocalSession;
-use crate::{RemoteCaller, server::ServerShared};
+use crate::{RemoteCaller, dispatch::LocalSession, server::ServerShared};
 
 /// The sessions of a server's channels. Concurrent calls of one caller share a session, even if a gateway asks for
 /// a channel for each of them.
 pub(crate) struct LocalSessions {
-    by_caller: Mutex<HashMap<RemoteCaller, Weak<LocalSession>>>,
+    /// The key is `None` for the calls of this program.
+    by_caller: Mutex<HashMap<Option<RemoteCaller>, Weak<LocalSession>>>,
     stop_task: Once,
 }
 
@@ -22,18 +22,18 @@ impl LocalSessions {
         Self { by_caller: Mutex::default(), stop_task: Once::new() }
     }
 
-    pub(super) fn open(server: &Arc<ServerShared>, caller: RemoteCaller) -> Arc<LocalSession> {
+    pub(super) fn open(server: &Arc<ServerShared>, caller: Option<RemoteCaller>) -> Arc<LocalSession> {
         let Self { by_caller, stop_task } = &server.local_sessions;
         stop_task.call_once(|| drop(server.host.application.spawn(cancel_when_stopped(Arc::clone(server)))));
         let mut sessions = by_caller.lock();
         let existing = sessions.get(&caller).and_then(Weak::upgrade);
-        if let Some(session) = existing.filter(|session| !session.link.is_closed()) {
+        if let Some(session) = existing.filter(|session| !session.is_evicted()) {
             return session;
         }
         if sessions.len() == sessions.capacity() {
             sessions.retain(|_, session| session.strong_count() > 0);
         }
-        let session = Arc::new(LocalSession::new(&server.host, &caller));
+        let session = LocalSession::new(&server.host, caller.as_ref());
         sessions.insert(caller, Arc::downgrade(&session));
         session
     }
@@ -43,6 +43,6 @@ async fn cancel_when_stopped(server: Arc<ServerShared>) {
     server.life().stopped().await;
     let sessions: Vec<_> = server.local_sessions.by_caller.lock().values().filter_map(Weak::upgrade).collect();
     for session in sessions {
-        session.link.stop();
+        session.stop();
     }
 }

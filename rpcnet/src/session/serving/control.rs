@@ -37,11 +37,8 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
         return pending().await;
     }
     // The hello is stored before the response is sent, because the client may open lanes as soon as the response
-    // arrives. It cannot be set already, since there is only one control stream.
-    let _ = session.hello.set(hello);
-    if let Some(duplex) = &session.duplex {
-        let _ = duplex.greeted.set(());
-    }
+    // arrives.
+    session.on_hello(hello);
     let mut lender = lends_slots.then(|| Lender::start(host.router.pools(), session.gate.holder, &mut out));
     let (mut told, mut ended) = (false, false);
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);

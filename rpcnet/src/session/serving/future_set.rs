@@ -1,7 +1,7 @@
 //! A set of futures that one task polls, each only when it was woken.
 //!
 //! `FuturesUnordered` allocates for each future, and wakes its task again whenever it has polled all of them. With one
-//! waiting handler, that would be a second poll of the session for each call.
+//! busy lane, that would be a second poll of the session for each call.
 
 use std::{
     cmp::Reverse,
@@ -77,7 +77,7 @@ impl<T> Default for FutureSet<T> {
 
 impl<T> FutureSet<T> {
     /// Adds a value, which the caller must [poll](Self::poll).
-    pub(super) fn insert(&mut self, value: T) -> Key {
+    fn insert(&mut self, value: T) -> Key {
         let slot = match self.free.pop() {
             Some(Reverse(slot)) if slot < self.slots.len() => slot,
             _ => self.add_slot(),

@@ -10,7 +10,6 @@ mod duplex;
 mod future_set;
 mod lane;
 mod lender;
-mod message_bytes;
 mod outlet;
 mod own_stream;
 mod responder;
@@ -22,84 +21,28 @@ mod watch;
 use std::{
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use tokio::{
-    runtime::{Handle, RuntimeFlavor},
-    time::Instant,
-};
+use tokio::time::Instant;
 
 #[cfg(feature = "tcp")]
 pub(crate) use drain::stop_grace;
 pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
 pub(crate) use duplex::Duplex;
-pub(crate) use message_bytes::MessageBytes;
 
 use crate::{
-    MethodKind, PeerIdentity, ServerConfig,
+    Metadata, PeerIdentity,
     call::{Origin, Reply, UserValue, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
-    dispatch::{ComputeSlots, Gate, Route, Router},
-    limits::{Accounts, MemoryReservation, Refusal, ResponseSizes, Share},
+    dispatch::{Arrival, Gate, Host, MessageBytes, Request},
+    limits::{MemoryReservation, Refusal, Share},
     proto::{CloseCode, Compression, Hello, RequestHead, Status},
-    reflection::internal::{CallerUsage, Registry},
-    sys::PerThread,
 };
 use drain::Drain;
 use streams::Streams;
-
-/// The services and limits that all serving sessions of a program share.
-pub(crate) struct Host {
-    pub(crate) router: Arc<Router>,
-    pub(crate) registry: Arc<Registry>,
-    pub(crate) accounts: Arc<Accounts>,
-    /// The runtime of slow handlers, and of all tasks that handlers spawn.
-    pub(crate) application: Handle,
-    /// Whether the connections run on `application` as well.
-    pub(crate) shares_runtime: bool,
-    /// The slots for compressing and decompressing, if the runtime is shared.
-    compression_slots: Option<ComputeSlots>,
-    pub(crate) message_bytes: PerThread<MessageBytes>,
-    /// The number of streaming calls in progress.
-    pub(crate) streams: AtomicUsize,
-    /// The number of open lanes.
-    lanes: AtomicUsize,
-    /// The hashed id of the cluster node, or 0 if there is none yet.
-    node: Arc<AtomicU64>,
-    compression: Compression,
-    hello_timeout: Duration,
-}
-
-impl Host {
-    /// Creates a host whose handlers run on the current runtime.
-    pub(crate) fn new(config: &ServerConfig, router: Router, registry: Arc<Registry>, node: Arc<AtomicU64>) -> Self {
-        let settings = config.settings();
-        let application = Handle::current();
-        // A single-threaded runtime cannot pass its tasks to another thread while a handler computes.
-        let shares_runtime =
-            settings.io_threads.is_none() && application.runtime_flavor() == RuntimeFlavor::MultiThread;
-        if shares_runtime {
-            router.share_runtime(&application);
-        }
-        Self {
-            shares_runtime,
-            compression_slots: shares_runtime.then(|| ComputeSlots::new(&application)),
-            router: Arc::new(router),
-            registry,
-            accounts: Arc::new(Accounts::new(settings.limits.clone(), application.metrics().num_workers())),
-            application,
-            message_bytes: PerThread::default(),
-            streams: AtomicUsize::new(0),
-            lanes: AtomicUsize::new(0),
-            node,
-            compression: settings.connection.compression,
-            hello_timeout: settings.handshake_timeout,
-        }
-    }
-}
 
 /// The state that the streams and handlers of a connection share.
 pub(crate) struct Session {
@@ -107,15 +50,12 @@ pub(crate) struct Session {
     carrier: Arc<Connection>,
     share: Arc<Share>,
     gate: Gate,
-    user: Option<UserValue>,
     has_control_stream: AtomicBool,
     /// The caller's hello frame. Empty until it has arrived.
     hello: OnceLock<Hello>,
     message_bytes: Arc<MessageBytes>,
-    usage: CallerUsage,
     drain: Drain,
     duplex: Option<Box<Duplex>>,
-    response_sizes: ResponseSizes,
     /// The number of streams on which no request has started.
     unused_streams: AtomicUsize,
     /// Whether a lane has used up its turn in the current poll of the session.
@@ -132,17 +72,20 @@ impl Session {
         duplex: Option<Box<Duplex>>,
     ) -> Arc<Self> {
         let share = Share::new(&host.accounts, Arc::clone(carrier) as _, identity);
-        Arc::new(Self {
-            gate: Gate::of_connection(&host.router, &host.application, &share),
-            share,
+        let origin = Origin {
+            peer: Some(share.link.peer_addr()),
             user,
+            connection: Some(Arc::downgrade(carrier) as _),
+            ..Origin::default()
+        };
+        Arc::new(Self {
+            gate: Gate::new(host, &share, origin),
+            share,
             has_control_stream: AtomicBool::new(false),
             hello: OnceLock::new(),
             message_bytes: host.message_bytes.get_or(MessageBytes::default),
-            usage: CallerUsage::new(&host.registry),
             drain: Drain::default(),
             duplex,
-            response_sizes: ResponseSizes::default(),
             unused_streams: AtomicUsize::new(0),
             is_turn_over: AtomicBool::new(false),
             host: Arc::clone(host),
@@ -175,46 +118,16 @@ impl Session {
         self.share.is_closing.store(true, Ordering::SeqCst);
     }
 
-    /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
-    async fn run_compression<T>(&self, work: impl FnOnce() -> T) -> T {
-        match &self.host.compression_slots {
-            Some(slots) => slots.acquire(self.share.starts()).await.run(work),
-            None => work(),
+    /// Stores the caller's hello. There is only one, since there is only one control stream.
+    fn on_hello(&self, hello: Hello) {
+        let _ = self.hello.set(hello);
+        let origin = &self.gate.origin;
+        let _ = origin.response_bytes_max.set(self.response_bytes_max());
+        if let Some(duplex) = self.duplex() {
+            let _ = origin.caller.set(duplex.caller.clone());
         }
-    }
-
-    /// Returns the part of the [`Context`](crate::Context) that is the same for all calls on this connection.
-    fn origin(&self) -> Origin {
-        Origin {
-            peer: Some(self.share.link.peer_addr()),
-            identity: self.share.identity.clone(),
-            user: self.user.clone(),
-            server: Some(Arc::clone(&self.host.accounts.life)),
-            response_bytes_max: Some(self.response_bytes_max()),
-            memory: Some(Arc::downgrade(&self.share) as _),
-            caller: self.duplex().map(|duplex| duplex.caller.clone()),
-            connection: Arc::as_ptr(&self.carrier).addr(),
-        }
-    }
-
-    /// Counts a call whose whole request has arrived at `now`.
-    #[inline]
-    fn count_call(&self, route: &Route, head: &RequestHead, now: Instant) {
-        self.usage.count((route.service, route.position), &head.fields, now);
-    }
-
-    /// Returns the deadline for the handler of a request that has arrived at `now`.
-    ///
-    /// It is slightly earlier than the caller's deadline. If the handler misses it, the caller still receives the
-    /// server's error, which tells how the time was spent.
-    #[inline]
-    fn deadline(&self, route: &Route, head: &RequestHead, now: Instant) -> Option<Instant> {
-        let left_ms = head.time_left_ms - (head.time_left_ms / 32).min(RESPONSE_MS_MAX);
-        let left = (left_ms != 0).then(|| Duration::from_millis(left_ms.into()));
-        let longest = self.share.limits().timeout_max;
-        match route.kind {
-            MethodKind::Unary => Some(now + left.map_or(longest, |left| left.min(longest))),
-            _ => left.map(|left| now + left),
+        if let Some(duplex) = &self.duplex {
+            let _ = duplex.greeted.set(());
         }
     }
 
@@ -228,13 +141,22 @@ impl Session {
         let caller = self.hello.get().map_or(u64::MAX, |hello| hello.message_bytes_max);
         usize::try_from(caller).unwrap_or(usize::MAX).min(self.share.limits().message_bytes_max)
     }
+}
 
-    /// Replaces a reply that is too large. If the reply refuses a call that had been admitted, also counts the refusal.
-    fn finish(&self, reply: Reply) -> Reply {
-        if matches!(reply.status, Status::Expired | Status::RequestTooLarge) {
-            self.host.accounts.refusals.count_status(reply.status);
-        }
-        reply.bounded(self.response_bytes_max())
+/// Translates the head of a request for the gate.
+///
+/// The handler gets slightly less time than the caller has. If it misses its deadline, the caller still receives the
+/// server's error, which tells how the time was spent.
+#[inline]
+fn request(head: &RequestHead, arrival: Arrival) -> Request<'_> {
+    let left_ms = head.time_left_ms - (head.time_left_ms / 32).min(RESPONSE_MS_MAX);
+    Request {
+        method_id: head.method_id,
+        arrival,
+        time_left: (left_ms != 0).then(|| Duration::from_millis(left_ms.into())),
+        fields: &head.fields,
+        metadata: Metadata::default(),
+        priority: None,
     }
 }
 

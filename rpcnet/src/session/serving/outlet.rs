@@ -13,11 +13,12 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Session, message_bytes::MessageBytes};
+use super::Session;
 use crate::{
     RpcError,
     call::{Queue, Shortcut, call_cancelled},
     carrier::{SendStream, quic::SentBuffers},
+    dispatch::MessageBytes,
     limits::Share,
 };
 

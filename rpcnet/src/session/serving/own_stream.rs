@@ -8,16 +8,16 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
-use super::{Session, outlet::Outlet, reserve_reply, sleep_until_some, streaming::StreamingCall};
+use super::{Session, outlet::Outlet, request, reserve_reply, sleep_until_some, streaming::StreamingCall};
 use crate::{
-    Context, ErrorKind, RpcError,
+    ErrorKind, RpcError,
     carrier::{FrameReceiver, SendStream},
     codec::{Body, decompress},
-    dispatch::{Arrival, Route},
+    dispatch::{Arrival, ReplyFuture, Starter, count_late_refusal},
     lifecycle::CountGuard,
     limits::{CallPermit, MemoryReservation, Purpose},
     proto::{Compression, FrameKind, RequestHead, Status, put_frame},
-    service::{EncodedCall, Reply},
+    service::Reply,
 };
 
 /// A reply, and the memory that is reserved for it until the client has acknowledged it. Refusals need none.
@@ -47,54 +47,48 @@ pub(super) async fn serve(
         send.send(response.freeze()).await?;
         return send.finish().map(|()| None);
     };
-    let is_streaming = arrival == Arrival::Streaming;
+    let is_streaming = arrival.is_streaming();
     let counted = is_streaming.then(|| CountGuard::begin(&session.host.streams));
     let open = session.open_call(send.id());
     let compression =
         if is_streaming { Compression::None } else { head.fields.take_compression(session.compression()) };
-    let admitted =
-        session.gate.admit(&head, arrival).and_then(|(route, metadata)| match stream.add(metadata.memory_bytes()) {
-            Ok(()) => Ok((route, metadata)),
-            Err(_) => Err(Reply::status(session.share.refuse_for_memory(), "")),
-        });
+    let admitted = session.gate.admit(request(&head, arrival), Instant::now()).and_then(|admitted| {
+        let reserved = stream.add(admitted.metadata.memory_bytes());
+        reserved.map(|()| admitted).map_err(|_| Reply::status(session.share.refuse_for_memory(), ""))
+    });
     // The encoded metadata would keep a whole receive buffer allocated until the call ends.
     head.fields.metadata = Bytes::new();
-    let (route, metadata) = match admitted {
+    let admitted = match admitted {
         Ok(admitted) => admitted,
         Err(refusal) => return respond(session, send, head.call_id, refusal).await.map(|()| None),
     };
-    let deadline = session.deadline(route, &head, Instant::now());
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallPermit::new(&session.share, is_streaming);
-    let read = match route.raw && is_streaming {
+    let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
-        false => read_request(session, &mut frames, permit, deadline, compression).await?,
+        false => read_request(session, &mut frames, permit, admitted.deadline, compression).await?,
     };
     let (message, permit) = match read {
         Ok(read) => read,
-        Err(refusal) => return respond(session, send, head.call_id, session.finish(refusal)).await.map(|()| None),
+        Err(refusal) => {
+            count_late_refusal(&session.share, &refusal);
+            return respond(session, send, head.call_id, refusal).await.map(|()| None);
+        }
     };
-    session.count_call(route, &head, Instant::now());
-    let context = Context::new(route.name, deadline, route.cancellable, session.origin(), metadata);
-    open.start(&context);
     // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.
     let stream = Arc::new(stream);
     if let Some(counted) = counted {
-        let handler = session.gate.start_streaming(
-            route,
-            (message, head.fields.encoding),
-            context,
-            (permit, Arc::clone(&stream)),
-        );
+        let kept = (permit, Arc::clone(&stream));
+        let handler = session.gate.start_streaming(admitted, message, kept, |context| open.start(context));
         let send = Outlet::new(session, send, &handler.responses);
         let frames = Box::new(frames);
         return Ok(Some(StreamingCall { session, frames, send, open, handler, _memory: stream, _counted: counted }));
     }
-    let call = EncodedCall::new(route.id, message, head.fields.encoding);
-    let CountedReply(reply, _memory) =
-        run(session, &mut frames, (route, call, context), permit, Arc::clone(&stream)).await;
-    respond(session, send, head.call_id, session.finish(reply)).await.map(|()| None)
+    let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
+    open.start(call.context());
+    let CountedReply(reply, _memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
+    respond(session, send, head.call_id, reply).await.map(|()| None)
 }
 
 /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
@@ -128,7 +122,8 @@ async fn read_request(
             let owned = Arc::clone(session);
             let task = session.host.application.spawn(async move {
                 let reserve = |length: usize| permit.memory.add(length.saturating_sub(permit.memory.bytes()));
-                let message = owned.run_compression(|| decompress(message, compression, bytes_max, reserve)).await?;
+                let work = || decompress(message, compression, bytes_max, reserve);
+                let message = owned.host.run_compression(&owned.share, work).await?;
                 Ok((message, permit))
             });
             let Ok(read) = task.await else { return Ok(Err(Reply::dropped(false))) };
@@ -154,14 +149,14 @@ async fn read_request(
 async fn run(
     session: &Session,
     frames: &mut FrameReceiver,
-    (route, call, context): (&Arc<Route>, EncodedCall, Context),
+    call: ReplyFuture,
     mut permit: CallPermit,
     stream: Arc<MemoryReservation>,
 ) -> CountedReply {
-    let (compression, bytes_max) = (session.compression(), session.response_bytes_max());
-    let handler = session.gate.prepare(route, call, context, Instant::now());
-    let handler = handler.map(move |reply| reply.bounded(bytes_max).compress(compression));
-    let mut task = session.gate.start_unary(handler, move |reply| {
+    let compression = session.compression();
+    let bytes_max = session.response_bytes_max();
+    let call = call.finishing_with(move |reply| reply.bounded(bytes_max).compress(compression));
+    let mut task = session.gate.start_unary(call, move |reply| {
         drop(stream);
         // The response counts from here on, because handlers may return faster than the session sends responses.
         let reply = reserve_reply(&mut permit.memory, reply.message.as_slice().len(), reply);

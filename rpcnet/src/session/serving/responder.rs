@@ -2,11 +2,10 @@
 
 use std::{
     future::poll_fn,
-    pin::pin,
     sync::{Arc, atomic::Ordering},
 };
 
-use futures::poll;
+use futures::future::BoxFuture;
 
 use super::{Session, own_stream::send_until_last, reserve_reply, response_queue::ResponseQueue, sleep_until_some};
 use crate::{
@@ -27,74 +26,61 @@ pub(super) struct Responder {
     call_id: u32,
     /// `None` once the call's id is free.
     permit: Option<CallPermit>,
-    /// Counts a large request as queued until its handler starts.
-    queued: Option<Charge>,
-    /// Whether the handler has been polled.
-    started: bool,
+    context: Context,
     responded: bool,
 }
 
 impl Responder {
-    /// Creates the responder of a call whose handler has started.
     pub(super) fn new(
         session: &Arc<Session>,
         queue: Arc<ResponseQueue>,
         (lane_id, call_id): (u64, u32),
+        context: Context,
         permit: CallPermit,
     ) -> Self {
         let session = Arc::clone(session);
-        Self { session, queue, lane_id, call_id, permit: Some(permit), queued: None, started: true, responded: false }
+        Self { session, queue, lane_id, call_id, permit: Some(permit), context, responded: false }
     }
 
-    /// Records that the handler has not started, and that its request takes `request_bytes` until then.
-    pub(super) fn wait_for_start(&mut self, request_bytes: usize) {
-        self.started = false;
-        if request_bytes > SMALL_MESSAGE_BYTES {
-            self.queued = Some(Charge::new(&self.session.share, Resource::Queued, request_bytes));
+    /// Waits for memory for the response, runs the handler, and sends the response. A large request counts as queued
+    /// from now until the handler starts.
+    pub(super) fn start(mut self, mut call: ReplyFuture, request_bytes: usize) -> impl Future<Output = ()> + Send {
+        let is_large = request_bytes > SMALL_MESSAGE_BYTES;
+        let queued = is_large.then(|| Charge::new(&self.session.share, Resource::Queued, request_bytes));
+        async move {
+            if let Some(permit) = &mut self.permit {
+                tokio::select! {
+                    biased;
+                    () = call.reserve_response(&mut permit.memory, &self.session.gate.response_sizes) => {}
+                    // If the call is abandoned, it completes when it is polled below.
+                    _ = abandoned(&self.context) => {}
+                }
+            }
+            drop(queued);
+            self.finish(call).await;
         }
     }
 
-    /// Runs the handler and sends its response. If the handler has not started, first waits for memory for the
-    /// response.
-    pub(super) async fn run(mut self, mut handler: ReplyFuture) {
-        let method_id = handler.route().id;
-        if !self.started {
-            let context = handler.context().clone();
-            tokio::select! {
-                biased;
-                () = self.reserve_response(&mut handler) => {}
-                // If the call is abandoned, `handler` completes when it is polled below.
-                _ = abandoned(&context) => {}
+    /// Runs the handler to its end, and sends the response.
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` would store its arguments twice in each task")]
+    pub(super) fn finish(self, mut call: ReplyFuture) -> impl Future<Output = ()> + Send {
+        async move {
+            let reply = (&mut call).await;
+            if let Some(sending) = self.respond(call.route().id, reply) {
+                sending.await;
             }
         }
-        self.started = true;
-        self.queued = None;
-        let reply = (&mut handler).await;
-        // A larger response is refused, so later calls must not reserve memory for its full size.
-        let bytes = reply.message.as_slice().len().min(self.session.response_bytes_max());
-        self.session.response_sizes.record(method_id, bytes);
-        self.respond(reply, handler.context().clone()).await;
     }
 
-    /// Waits until there is memory for the response that the handler will probably return.
-    async fn reserve_response(&mut self, handler: &mut ReplyFuture) {
-        // The estimate includes the responses of the calls that computed before this one.
-        poll_fn(|cx| handler.poll_ready(cx)).await;
-        let Some(permit) = &mut self.permit else { return };
-        let mut reserved = pin!(permit.memory.reserve(self.session.response_sizes.expected(handler.route().id)));
-        if poll!(&mut reserved).is_pending() {
-            // The calls of other clients need not wait for this one.
-            handler.release_slot();
-            reserved.await;
-        }
-    }
-
-    /// Sends the response on the lane, or on a separate stream if it is large.
+    /// Sends a small response on the lane. For a large one, returns the future that sends it on a separate stream.
     ///
     /// Reserves memory for the response immediately, not when the returned future is polled. Many of these futures may
     /// be waiting while all threads are busy.
-    pub(super) fn respond(mut self, reply: Reply, context: Context) -> impl Future<Output = ()> + Send {
-        let mut reply = self.session.finish(reply);
+    pub(super) fn respond(mut self, method_id: u64, reply: Reply) -> Option<BoxFuture<'static, ()>> {
+        let bytes_max = self.session.response_bytes_max();
+        // A larger response is refused, so later calls must not reserve memory for its full size.
+        self.session.gate.response_sizes.record(method_id, reply.message.as_slice().len().min(bytes_max));
+        let mut reply = reply.bounded(bytes_max);
         let bytes = reply.message.as_slice().len();
         let is_large = bytes > LANE_MESSAGE_BYTES_MAX;
         if let Some(permit) = &mut self.permit {
@@ -105,17 +91,16 @@ impl Responder {
                 permit.memory.wait_for_server();
             }
         }
-        async move {
-            match reply.message.as_slice().len() > LANE_MESSAGE_BYTES_MAX {
-                // The future is boxed, because it would make the task of every call larger.
-                true => Box::pin(self.respond_on_stream(reply, &context)).await,
-                false => self.push(&reply),
-            }
+        if reply.message.as_slice().len() > LANE_MESSAGE_BYTES_MAX {
+            return Some(Box::pin(self.respond_on_stream(reply)));
         }
+        self.push(&reply);
+        None
     }
 
     /// Sends a large response on a separate stream, unless the caller cancels or its deadline passes.
-    async fn respond_on_stream(&mut self, reply: Reply, context: &Context) {
+    async fn respond_on_stream(mut self, reply: Reply) {
+        let context = &self.context.clone();
         let failure = tokio::select! {
             sent = self.send_on_stream(reply) => match sent {
                 Ok((mut stream, _memory)) => {
@@ -139,7 +124,7 @@ impl Responder {
         let compression = self.session.compression();
         let reply = match compression == Compression::None {
             true => reply,
-            false => self.session.run_compression(|| reply.compress(compression)).await,
+            false => self.session.host.run_compression(&self.session.share, || reply.compress(compression)).await,
         };
         // The stream takes memory even if the compressed response is tiny. This cannot fail, because more memory is
         // already reserved for the uncompressed response.
@@ -178,7 +163,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.responded {
-            self.fail(&Reply::dropped(self.started));
+            self.fail(&Reply::dropped(self.context.has_started()));
         }
     }
 }

@@ -165,7 +165,7 @@ async fn identify(session: &Arc<Session>, (receive, send): Stream) -> Result<Box
         _ if session.hello.get().is_none() => return Err(ProtocolError::StreamBeforeHello.into()),
         StreamKind::Lane => return Ok(Box::pin(serve_lane(session, frames, send).map(Event::StreamEnded))),
         StreamKind::Call => Arrival::Unary,
-        StreamKind::Streaming => Arrival::Streaming,
+        StreamKind::Streaming => Arrival::Streaming(0),
         StreamKind::Response => return Err(ProtocolError::UnknownStream { kind: kind.byte() }.into()),
     };
     Ok(Box::pin(own_stream::serve(session, arrival, frames, send).map(|served| match served {

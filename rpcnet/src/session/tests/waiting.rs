@@ -1,4 +1,4 @@
-//! Handlers that wait in their lane, as on a runtime that they share with the connection.
+//! Handlers that start in their lane, and then wait.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -85,14 +85,14 @@ impl OpenLane {
 }
 
 #[tokio::test(start_paused = true)]
-async fn fast_handlers_wait_without_tasks_and_count_as_calls() {
+async fn waiting_handlers_have_tasks_of_their_own_and_count_as_calls() {
     let mut lane = OpenLane::new().await;
     settle().await;
     let tasks = Handle::current().metrics().num_alive_tasks();
     for id in 0..100 {
         lane.request(id, "hold", 0, b"").await;
     }
-    assert_eq!(Handle::current().metrics().num_alive_tasks(), tasks);
+    assert_eq!(Handle::current().metrics().num_alive_tasks(), tasks + 100);
     assert_eq!(lane.served.used(Resource::Calls), 100);
     lane.release.add_permits(100);
     for id in 0..100 {
@@ -159,22 +159,4 @@ async fn handlers_continue_while_the_client_does_not_read() {
     }
     ids.sort_unstable();
     assert!(ids.into_iter().eq(0..2 * half));
-}
-
-#[tokio::test(start_paused = true)]
-async fn waiting_handlers_move_to_tasks_when_their_method_becomes_slow() {
-    let mut lane = OpenLane::new().await;
-    lane.request(0, "hold", 0, b"").await;
-    let route = lane.served.host.router.route(method_id("hold")).expect("registered");
-    route.offload.record_later(SECOND);
-    let spawned = Handle::current().metrics().num_alive_tasks();
-    // Cancelling wakes the handler in its lane, which must pass it on without losing the wakeup.
-    let mut cancel = BytesMut::new();
-    put_cancel(&mut cancel, 0);
-    lane.requests.send(cancel.freeze()).await.expect("room");
-    assert_eq!(lane.response().await, (0, Status::Cancelled));
-    lane.request(1, "hold", 0, b"").await;
-    assert_eq!(Handle::current().metrics().num_alive_tasks(), spawned + 1);
-    lane.release.add_permits(1);
-    assert_eq!(lane.response().await, (1, Status::Ok));
 }

@@ -6,14 +6,11 @@ use tokio::time::Instant;
 
 use super::{Lease, Line, borrowed::Borrowed};
 use crate::{
-    Context, ErrorKind, Executed, Metadata, RpcError,
+    ErrorKind, Executed, RpcError,
     call::{StreamingCall, UnaryCall},
     session::calling::{CallPermit, Connection, ResponseFuture, StreamPermit, permits::OwnedCallPermit},
-    slots::Rank,
+    slots::{Rank, priority_of, priority_of_stream},
 };
-
-/// The priority of a resumed stream, whose caller has already waited once. It exceeds all that users can set.
-const RESUMPTION_PRIORITY: i16 = i8::MAX as i16 + 1;
 
 /// The properties of a call that matter while it waits.
 #[derive(Clone, Copy, Debug)]
@@ -36,7 +33,7 @@ impl Need {
             method_id: call.method_id,
             method: call.method(),
             is_stream: false,
-            rank: Rank::new(priority(&call.metadata), call.started_at()),
+            rank: Rank::new(priority_of(&call.metadata), call.started_at()),
             starts_by: call.deadline,
             ends_by: Some(call.deadline),
         }
@@ -44,7 +41,7 @@ impl Need {
 
     /// Describes a streaming call.
     pub fn streaming(call: &StreamingCall) -> Self {
-        let priority = if call.is_resumption { RESUMPTION_PRIORITY } else { priority(&call.metadata) };
+        let priority = priority_of_stream(call, &call.metadata);
         Self {
             method_id: call.method_id,
             method: call.method(),
@@ -63,11 +60,6 @@ impl Need {
         );
         RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message)
     }
-}
-
-/// Returns the priority of a call, or else that of the handler which makes it.
-fn priority(metadata: &Metadata) -> i16 {
-    metadata.priority().or_else(|| Context::current()?.metadata().priority()).map_or(0, i16::from)
 }
 
 /// The resources that are reserved for one call on a connection. Dropping them passes them on.

@@ -1,9 +1,8 @@
 //! Serves one lane, which is a stream that many small unary calls share.
 //!
-//! This file reads the requests in turns. [`calls`] runs fast handlers one after the other, and [`writer`] sends their
-//! responses as one batch. Slow handlers run as tasks, and return their responses through the [`ResponseQueue`].
+//! This file reads the requests in turns. [`calls`] passes them to the gate, and [`writer`] sends the responses as one
+//! batch. Handlers that run as tasks return their responses through the [`ResponseQueue`].
 
-mod backend_batching;
 mod batch_size;
 mod calls;
 mod writer;
@@ -78,22 +77,20 @@ impl<'a> Lane<'a> {
     fn poll_serve(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<bool, RpcError>> {
         self.calls.response_queue.register(cx);
         let is_blocked = !mem::take(&mut self.continues_batch) && self.poll_flush(cx)?.is_pending();
-        self.calls.clock = Instant::now();
-        // Handlers continue even if their client does not read, because they may hold locks or transactions.
-        self.calls.resume_woken(if is_blocked { 0 } else { self.calls.writer.batch_bytes_max() }, cx);
         if is_blocked {
             // No requests are served meanwhile, so that responses cannot accumulate here.
             self.receive.pause();
             return Poll::Pending;
         }
+        self.calls.starter.clock = Instant::now();
         self.calls.collect_responses();
-        let turn_end = self.calls.clock + TURN_TIME;
+        let turn_end = self.calls.starter.clock + TURN_TIME;
         loop {
             let served = self.serve_frames(turn_end);
             self.calls.count_message_bytes();
             let more = served?;
-            if self.calls.clock > turn_end {
-                self.continues_batch = self.may_continue_batch() && self.batch_size.continues(self.calls.clock);
+            if self.calls.starter.clock > turn_end {
+                self.continues_batch = self.may_continue_batch() && self.batch_size.continues(self.calls.starter.clock);
                 if !self.continues_batch {
                     // The turn ends even if the flush is incomplete. The next poll continues it.
                     let _ = self.poll_flush(cx)?;
@@ -172,14 +169,14 @@ impl<'a> Lane<'a> {
         let host = &self.session.host;
         // Tasks that a handler spawns run on the application runtime, not on an IO thread.
         let _application = (!host.shares_runtime).then(|| host.application.enter());
-        self.calls.clock = Instant::now();
+        self.calls.starter.clock = Instant::now();
         let batch_bytes_max = self.calls.writer.batch_bytes_max();
         let mut frames = 0_u32;
         while let Some(Frame { kind, payload }) = self.reader.next()? {
             frames = frames.wrapping_add(1);
             if frames.is_multiple_of(FRAMES_PER_CLOCK) {
                 // Requests update the clock themselves, but other frames do not.
-                self.calls.clock = Instant::now();
+                self.calls.starter.clock = Instant::now();
             }
             match kind {
                 FrameKind::Request => {
@@ -191,7 +188,7 @@ impl<'a> Lane<'a> {
                 FrameKind::Void => {}
                 _ => return Err(kind.unexpected()),
             }
-            if self.calls.clock > turn_end || self.calls.writer.batch_bytes() >= batch_bytes_max {
+            if self.calls.starter.clock > turn_end || self.calls.writer.batch_bytes() >= batch_bytes_max {
                 return Ok(true);
             }
         }

@@ -92,11 +92,6 @@ impl<'a> Writer<'a> {
         reply.head(call_id).put(self.out.end(), message);
     }
 
-    /// Keeps the permit of a call until the carrier has its response.
-    pub(super) fn keep_until_sent(&mut self, permit: CallPermit) {
-        self.permits.push(permit);
-    }
-
     /// Moves the responses and permits of calls to the batch.
     pub(super) fn put_completed(&mut self, completed: &mut CompletedCalls) {
         if !completed.frames.is_empty() {

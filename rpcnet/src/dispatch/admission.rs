@@ -1,0 +1,200 @@
+//! Decides whether a call may run, and until when.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{Gate, Route, router::is_optional_method};
+use crate::{
+    Metadata, MethodKind, PeerIdentity,
+    limits::Share,
+    proto::{CloseCode, Encoding, Fields, Status},
+    service::Reply,
+};
+
+/// A call without its message, as an entrance describes it.
+pub(crate) struct Request<'a> {
+    pub(crate) method_id: u64,
+    pub(crate) arrival: Arrival,
+    /// The time after which the caller needs the reply.
+    pub(crate) time_left: Option<Duration>,
+    pub(crate) fields: &'a Fields,
+    /// The metadata of a local call. That of a remote one is encoded in `fields`.
+    pub(crate) metadata: Metadata,
+    /// The priority of a local call. That of a remote one is in its metadata.
+    pub(crate) priority: Option<i16>,
+}
+
+/// The way in which a call has arrived.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Arrival {
+    /// A unary call together with its message, which has this many bytes.
+    Whole(usize),
+    /// A unary call whose message is still to be read.
+    Unary,
+    /// A streaming call, of whose first message this many bytes have arrived.
+    Streaming(usize),
+}
+
+impl Arrival {
+    #[inline]
+    pub(crate) fn is_streaming(self) -> bool {
+        matches!(self, Self::Streaming(_))
+    }
+
+    #[inline]
+    fn bytes(self) -> usize {
+        match self {
+            Self::Whole(bytes) | Self::Streaming(bytes) => bytes,
+            Self::Unary => 0,
+        }
+    }
+}
+
+/// A call that may run. Only [`Gate::admit`] creates one, and no handler starts without it.
+pub(crate) struct Admitted<'a> {
+    pub(crate) route: &'a Arc<Route>,
+    pub(crate) deadline: Option<Instant>,
+    pub(crate) metadata: Metadata,
+    pub(super) priority: Option<i16>,
+    pub(super) encoding: Encoding,
+    /// The fingerprint of the caller's schema, or 0.
+    pub(super) schema: u64,
+}
+
+impl Gate {
+    /// Admits a request that has arrived at `now`, or returns the reply that refuses it.
+    #[inline(always)]
+    pub(crate) fn admit(&self, request: Request<'_>, now: Instant) -> Result<Admitted<'_>, Reply> {
+        let Request { method_id, arrival, mut time_left, fields, mut metadata, priority } = request;
+        if self.share().is_some_and(|share| share.refuses_calls()) {
+            return Err(self.refuse(None, Status::Draining));
+        }
+        let Some(route) = self.router.route(method_id) else {
+            return Err(self.refuse_unknown(method_id));
+        };
+        if !self.is_allowed(route) {
+            return Err(self.deny(route));
+        }
+        if let Some(share) = self.share().filter(|_| fields.are_unsupported()) {
+            share.log("call refused: it uses a feature of a newer version of rpcnet", "");
+            return Err(self.refuse(Some(route), Status::Unsupported));
+        }
+        if (route.kind == MethodKind::Unary) == arrival.is_streaming() {
+            return Err(self.refuse_kind(route));
+        }
+        if let Some(share) = self.share() {
+            check_limits(share, route, arrival).map_err(|status| self.refuse(Some(route), status))?;
+            if !fields.metadata.is_empty() {
+                metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
+            }
+            if !has_memory(share, arrival, &metadata) {
+                route.refused.fetch_add(1, Ordering::Relaxed);
+                return Err(Reply::status(share.refuse_for_memory(), ""));
+            }
+            if !arrival.is_streaming() {
+                let longest = share.limits().timeout_max;
+                time_left = Some(time_left.map_or(longest, |left| left.min(longest)));
+            }
+        }
+        let deadline = time_left.map(|left| now + left);
+        Ok(Admitted { route, deadline, metadata, priority, encoding: fields.encoding, schema: fields.schema })
+    }
+
+    /// Returns whether the caller may call a method that has slots.
+    pub(crate) fn may_use_slots(&self) -> bool {
+        self.router.routes().any(|route| route.pool.get().is_some() && self.is_allowed(route))
+    }
+
+    #[inline]
+    fn is_allowed(&self, route: &Route) -> bool {
+        PeerIdentity::is_allowed(self.origin.identity.as_ref(), route.allowed_peers)
+    }
+
+    /// Counts a refusal, and returns its reply. It also counts for `route`, if one is given.
+    #[cold]
+    fn refuse(&self, route: Option<&Route>, status: Status) -> Reply {
+        if let Some(route) = route {
+            route.refused.fetch_add(1, Ordering::Relaxed);
+        }
+        if let Some(share) = self.share() {
+            share.accounts.refusals.count_status(status);
+        }
+        Reply::status(status, "")
+    }
+
+    #[cold]
+    fn refuse_unknown(&self, method_id: u64) -> Reply {
+        let Some(share) = self.share().filter(|_| !is_optional_method(method_id)) else {
+            return Reply::status(Status::UnknownMethod, "");
+        };
+        share.log(
+            "call refused: unknown method; the client has another version of the service, or the wrong server",
+            "",
+        );
+        self.refuse(None, Status::UnknownMethod)
+    }
+
+    #[cold]
+    fn deny(&self, route: &Route) -> Reply {
+        if let Some(share) = self.share() {
+            let names = self.origin.identity.as_ref().map(|identity| format!("its certificate is for {identity}"));
+            let caller = names.as_deref().unwrap_or("the client has no certificate");
+            share.log("call refused: the client may not call ", format_args!("`{}` ({caller})", route.name));
+        }
+        self.refuse(Some(route), Status::PermissionDenied)
+    }
+
+    #[cold]
+    fn refuse_kind(&self, route: &Route) -> Reply {
+        let (is, called) =
+            if route.kind == MethodKind::Unary { ("unary", "streaming") } else { ("streaming", "unary") };
+        let status = self.refuse(Some(route), Status::MalformedRequest).status;
+        Reply::status(status, format!("`{}` is a {is} method, but was called as a {called} one", route.name))
+    }
+}
+
+/// Returns the status with which the limits of its caller refuse a call.
+#[inline]
+fn check_limits(share: &Share, route: &Route, arrival: Arrival) -> Result<(), Status> {
+    if arrival.bytes() > share.limits().message_bytes_max {
+        return Err(Status::RequestTooLarge);
+    }
+    if share.has_too_many_panics(route.id) {
+        let reason = "call refused: the client's address causes more than 100 panics per second in ";
+        share.log(reason, format_args!("`{}`", route.name));
+        return Err(Status::Overloaded);
+    }
+    if !share.has_room_for_call(arrival.is_streaming()) {
+        share.log("call refused: the client has too many calls in flight", "");
+        return Err(Status::Overloaded);
+    }
+    Ok(())
+}
+
+fn decode_metadata(share: &Share, fields: &Fields) -> Result<Metadata, Status> {
+    Metadata::decode(&fields.metadata).ok_or_else(|| {
+        // Checking the metadata costs the server more than the client.
+        share.disconnect(CloseCode::Protocol, "client disconnected: protocol violation: invalid metadata");
+        Status::MalformedRequest
+    })
+}
+
+#[inline]
+fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata) -> bool {
+    match arrival {
+        Arrival::Whole(bytes) => share.has_room_on_lane(bytes + metadata.memory_bytes()),
+        Arrival::Unary | Arrival::Streaming(_) => share.has_room_for_stream(),
+    }
+}
+
+/// Counts a reply as a refusal if it refuses a call that had been admitted.
+#[inline]
+pub(crate) fn count_late_refusal(share: &Share, reply: &Reply) {
+    if matches!(reply.status, Status::Expired | Status::RequestTooLarge) {
+        share.accounts.refusals.count_status(reply.status);
+    }
+}

@@ -1,0 +1,48 @@
+//! Applies the limits and statistics of a server to the messages of a local stream.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use super::{LocalSession, Served};
+use crate::{
+    RpcError,
+    channel::StreamMeter,
+    dispatch::Host,
+    limits::{MemoryReservation, Purpose, Share},
+};
+
+/// A guard that counts a streaming call and its messages. It keeps the session open, so that the server can stop it.
+pub(super) struct OpenStream {
+    session: Arc<LocalSession>,
+    host: Arc<Host>,
+    share: Arc<Share>,
+}
+
+impl OpenStream {
+    pub(super) fn new(session: &Arc<LocalSession>, server: &Served) -> Self {
+        server.host.streams.fetch_add(1, Ordering::SeqCst);
+        Self { session: Arc::clone(session), host: Arc::clone(&server.host), share: Arc::clone(&server.share) }
+    }
+}
+
+impl StreamMeter for OpenStream {
+    fn admit_request(&self, bytes: usize, queued: usize) -> Result<MemoryReservation, RpcError> {
+        let bytes_max = self.share.limits().message_bytes_max;
+        if bytes > bytes_max {
+            return Err(RpcError::request_too_large(bytes, bytes_max));
+        }
+        let mut memory = MemoryReservation::of_server(&self.share, 0);
+        memory.add_received(bytes + queued, Purpose::Existing)?;
+        self.session.count_bytes(bytes, 0);
+        Ok(memory)
+    }
+
+    fn count_responses(&self, bytes: usize) {
+        self.session.count_bytes(0, bytes);
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.host.streams.fetch_sub(1, Ordering::SeqCst);
+    }
+}

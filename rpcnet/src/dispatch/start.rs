@@ -1,0 +1,134 @@
+//! Creates the context and the handler of an admitted call, and polls a fast handler once.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::{task::coop::has_budget_remaining, time::Instant};
+
+use super::{
+    Admitted, Gate, ReplyFuture, Route, count_late_refusal,
+    dispatcher::{Dispatch, FirstPoll},
+};
+use crate::{
+    Context,
+    call::ReusableContext,
+    codec::{Body, copy_if_small},
+    config::InlineHandlers,
+    proto::LANE_MESSAGE_BYTES_MAX,
+    service::{EncodedCall, Reply},
+    slots::SlotUse,
+};
+
+/// The state of a unary call when its entrance continues with the next one.
+pub(crate) enum Begun {
+    Replied(Reply),
+    /// The call needs a [task](super::tasks).
+    Running(ReplyFuture),
+}
+
+/// Starts the calls of a gate one after the other. It reuses its memory, so a call that completes at its first poll
+/// allocates nothing.
+pub(crate) struct Starter<'a> {
+    gate: &'a Gate,
+    context: ReusableContext,
+    /// One dispatcher for each service, created at its first inline call.
+    dispatchers: Vec<Option<Box<dyn Dispatch>>>,
+    /// The current time. The owner sets it, and the poll of a handler advances it.
+    pub(crate) clock: Instant,
+}
+
+impl<'a> Starter<'a> {
+    pub(crate) fn new(gate: &'a Gate, now: Instant) -> Self {
+        Self { gate, context: ReusableContext::new(&gate.origin), dispatchers: Vec::new(), clock: now }
+    }
+
+    /// Begins a unary call. If its handler is usually fast, polls it once in the current task.
+    #[inline(always)]
+    pub(crate) fn begin(&mut self, admitted: Admitted<'_>, message: Bytes) -> Begun {
+        let gate = self.gate;
+        let route = admitted.route;
+        if !gate.starts_inline(route) {
+            // The call may wait for a long time, so it must not keep a whole packet buffer alive.
+            return Begun::Running(self.queue_unary(admitted, copy_if_small(message).into()));
+        }
+        let call = EncodedCall::new(route.id, message, admitted.encoding);
+        self.open_context(admitted);
+        if self.dispatchers.is_empty() {
+            self.dispatchers.resize_with(gate.router.services(), || None);
+        }
+        let dispatcher = self.dispatchers[route.service].get_or_insert_with(|| gate.router.dispatcher(route.service));
+        let started_at = self.clock;
+        let polled = self.context.enter(|| dispatcher.poll_once(call));
+        self.clock = Instant::now();
+        route.offload.record(self.clock - started_at);
+        match polled {
+            FirstPoll::Ready(reply) => {
+                if let Some(share) = gate.share() {
+                    count_late_refusal(share, &reply);
+                }
+                Begun::Replied(reply)
+            }
+            FirstPoll::Pending(handler) => {
+                let share = gate.share().cloned();
+                let call = ReplyFuture::new(handler, self.context.share(), Arc::clone(route), share, started_at);
+                Begun::Running(call.after_first_poll())
+            }
+            FirstPoll::Panicked => Begun::Replied(route.panicked(gate.share().map(Arc::as_ref))),
+        }
+    }
+
+    /// Returns the future of a unary call, without polling its handler.
+    pub(crate) fn queue_unary(&mut self, admitted: Admitted<'_>, message: Body) -> ReplyFuture {
+        let call = EncodedCall::new(admitted.route.id, message, admitted.encoding);
+        self.queue(admitted, call)
+    }
+
+    /// Returns the future of a call of any kind, without polling its handler.
+    pub(super) fn queue(&mut self, admitted: Admitted<'_>, call: EncodedCall) -> ReplyFuture {
+        let gate = self.gate;
+        let route = Arc::clone(admitted.route);
+        let priority = || admitted.priority.or_else(|| admitted.metadata.priority().map(i16::from)).unwrap_or(0);
+        let slot = route.pool.get().map(|pool| SlotUse::new(pool, gate.holder, priority()));
+        self.open_context(admitted);
+        let handler = gate.router.dispatcher(route.service).into_future(call);
+        ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock).with_slot(slot)
+    }
+
+    /// Counts a call whose request has arrived, and creates its context.
+    #[inline(always)]
+    fn open_context(&mut self, admitted: Admitted<'_>) {
+        let Admitted { route, deadline, metadata, encoding, schema, .. } = admitted;
+        if let Some(limits) = &self.gate.limits {
+            limits.usage.count((route.service, route.position), schema, encoding, self.clock);
+        }
+        self.context.reset(self.clock, route.name, deadline, route.cancellable, metadata);
+    }
+
+    /// Returns the context of the last call, which has replied at its first poll.
+    pub(crate) fn last_context(&mut self) -> Context {
+        let context = self.context.share();
+        context.start();
+        context
+    }
+
+    /// Frees the context of the last call, with its metadata.
+    pub(crate) fn free_context(&mut self) {
+        self.context = ReusableContext::new(&self.gate.origin);
+    }
+}
+
+impl Gate {
+    /// Returns whether the first poll of a handler may run in the current task.
+    #[inline]
+    fn starts_inline(&self, route: &Route) -> bool {
+        let is_wanted = match self.inline_handlers {
+            InlineHandlers::Fast => route.offload.runs_inline(),
+            InlineHandlers::Never => false,
+            InlineHandlers::Always => true,
+        };
+        // A call must have its slot, and the memory for a large response, before its handler starts.
+        let has_to_wait = || route.pool.get().is_some() || self.response_sizes.exceed(route.id, LANE_MESSAGE_BYTES_MAX);
+        // Tokio never starts a task whose cooperative budget is used up.
+        is_wanted && !has_to_wait() && has_budget_remaining()
+    }
+}

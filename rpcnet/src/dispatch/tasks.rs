@@ -1,0 +1,101 @@
+//! Gives handlers tasks of their own on the application runtime.
+
+use std::{future::poll_fn, sync::Arc};
+
+use futures::{FutureExt, future::lazy};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use super::{Gate, ReplyFuture};
+use crate::{Context, service::Reply, sys::drop_after_ready_tasks};
+
+impl Gate {
+    /// Spawns the future that `run` makes of a call.
+    ///
+    /// The runtime polls tasks in the order of their arrival, so a peer with thousands of calls would delay the
+    /// handlers of all others. Therefore, only a few of its handlers may wait there for their first poll. The others
+    /// wait in tasks that are not ready.
+    pub(crate) fn spawn<F>(&self, call: ReplyFuture, run: impl FnOnce(ReplyFuture) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let Some(limits) = self.limits.as_ref().filter(|_| !call.has_started()) else {
+            self.application.spawn(run(call));
+            return;
+        };
+        let shares_runtime = limits.io.id() == self.application.id();
+        let start = move |permit: Option<OwnedSemaphorePermit>, call: F| {
+            let release = lazy(move |_| match shares_runtime {
+                // A worker checks its sockets when its queue is empty, so the next handlers must not refill it.
+                true => drop_after_ready_tasks(permit),
+                false => drop(permit),
+            });
+            release.then(|()| call)
+        };
+        let starts = Arc::clone(&limits.starts);
+        if let Ok(permit) = Arc::clone(&starts).try_acquire_owned() {
+            self.application.spawn(start(Some(permit), run(call)));
+            return;
+        }
+        let application = self.application.clone();
+        let context = call.context().clone();
+        let is_cancellable = call.route().cancellable;
+        let call = run(call);
+        limits.io.spawn(async move {
+            let permit = tokio::select! {
+                biased;
+                permit = starts.acquire_owned() => permit.ok(),
+                // A cancelled call releases its memory when it is polled, and its handler does not run.
+                () = poll_fn(|cx| context.poll_cancelled(cx)), if is_cancellable => None,
+            };
+            application.spawn(start(permit, call));
+        });
+    }
+
+    /// Runs a call as a task, and passes its reply to `then`.
+    pub(super) fn start(&self, call: ReplyFuture, then: impl FnOnce(Reply) + Send + 'static) {
+        self.spawn(call, |call| call.map(then));
+    }
+
+    /// Runs the handler of an admitted unary call as a task, and passes its reply through `then`.
+    pub(crate) fn start_unary<R: Send + 'static>(
+        &self,
+        call: ReplyFuture,
+        then: impl FnOnce(Reply) -> R + Send + 'static,
+    ) -> HandlerTask<R> {
+        let (sender, reply) = oneshot::channel();
+        let context = call.context().clone();
+        // The receiver is gone if the call was abandoned.
+        self.start(call, move |reply| drop(sender.send(then(reply))));
+        HandlerTask { reply, context }
+    }
+}
+
+/// A handler that runs as a task. Dropping it cancels the call, unless its method is `no_cancel`.
+pub(crate) struct HandlerTask<R> {
+    /// Receives the reply, or an error if the handler was dropped.
+    reply: oneshot::Receiver<R>,
+    context: Context,
+}
+
+impl<R: From<Reply>> HandlerTask<R> {
+    /// Tells the handler that its reply is no longer wanted.
+    pub(crate) fn cancel(&self) {
+        self.context.cancel();
+    }
+
+    /// Waits for the reply.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub(crate) async fn reply(&mut self) -> R {
+        let reply = (&mut self.reply).await;
+        reply.unwrap_or_else(|_| Reply::dropped(self.context.has_started()).into())
+    }
+}
+
+impl<R> Drop for HandlerTask<R> {
+    fn drop(&mut self) {
+        self.context.cancel();
+    }
+}

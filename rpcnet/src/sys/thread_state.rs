@@ -1,0 +1,37 @@
+//! Tells whether another thread of this process computes or is blocked.
+
+use std::{fs, io::Read};
+
+/// A thread's id in the operating system, or `None` on a system without `/proc`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SystemThread(Option<u32>);
+
+impl SystemThread {
+    pub(crate) fn current() -> Self {
+        thread_local!(static ID: Option<u32> = current_id());
+        Self(ID.with(|id| *id))
+    }
+
+    /// Returns whether the thread runs or waits for a core. Returns `false` if the system does not tell.
+    ///
+    /// The thread's CPU time would not do, because it also stands still while other processes have the cores.
+    pub(crate) fn is_runnable(self) -> bool {
+        self.0.and_then(state) == Some(b'R')
+    }
+}
+
+fn current_id() -> Option<u32> {
+    fs::read_link("/proc/thread-self").ok()?.file_name()?.to_str()?.parse().ok()
+}
+
+/// Reads the state from a line such as `4711 (name) R 1 …`.
+fn state(id: u32) -> Option<u8> {
+    let mut line = [0; LINE_START_BYTES];
+    let mut file = fs::File::open(format!("/proc/self/task/{id}/stat")).ok()?;
+    file.read_exact(&mut line).ok()?;
+    let end_of_name = line.iter().rposition(|byte| *byte == b')')?;
+    line.get(end_of_name + ") ".len()).copied()
+}
+
+/// Enough for the id, the longest name and the state.
+const LINE_START_BYTES: usize = 64;

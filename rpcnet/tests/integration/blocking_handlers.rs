@@ -1,0 +1,142 @@
+//! Code that works under `tokio::spawn` works in a handler.
+
+use std::{
+    collections::HashSet,
+    sync::{Arc, Barrier},
+    thread,
+    time::Duration,
+};
+
+use futures::future::{BoxFuture, try_join_all};
+use rpcnet::{ServerConfigBuilder, prelude::*};
+use tokio::{
+    runtime::Handle,
+    sync::{Mutex, Notify, Semaphore},
+    task::{self, LocalSet, block_in_place, yield_now},
+};
+
+use crate::common::{self, application::Application, development};
+
+const WORKERS: usize = 2;
+
+#[rpcnet::service]
+trait Job {
+    async fn run(&self) -> Result<String, ()>;
+}
+
+/// A handler that runs a function, and responds with the id of the task in which it has started.
+struct Handler(Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>);
+
+impl Job for Handler {
+    async fn run(&self) -> Result<String, ()> {
+        let task = task::id();
+        self.0().await;
+        Ok(task.to_string())
+    }
+}
+
+struct Served {
+    server: Server,
+    client: JobClient,
+    _application: Application,
+}
+
+async fn serve<S, F>(config: ServerConfigBuilder, state: S, run: impl Fn(Arc<S>) -> F + Send + Sync + 'static) -> Served
+where
+    S: Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    let state = Arc::new(state);
+    let handler = Handler(Box::new(move || Box::pin(run(Arc::clone(&state)))));
+    let application = Application::with_workers(WORKERS);
+    let server = Server::builder(config.build().expect("valid")).service(JobServer::new(handler));
+    let server = application.start(server).await;
+    let client = JobClient::new(common::raw_client(&server).await);
+    Served { server, client, _application: application }
+}
+
+impl Served {
+    /// Makes concurrent calls over a connection, and then on the server's channel.
+    async fn call_at_once(&self, calls: usize) {
+        try_join_all((0..calls).map(|_| self.client.run())).await.expect("all remote calls complete");
+        let local = JobClient::new(self.server.channel());
+        try_join_all((0..calls).map(|_| local.run())).await.expect("all local calls complete");
+    }
+}
+
+#[tokio::test]
+async fn more_handlers_block_at_once_than_there_are_workers() {
+    const CALLS: usize = 100;
+    let meet = async |all: Arc<Barrier>| {
+        block_in_place(|| all.wait());
+    };
+    serve(development(), Barrier::new(CALLS), meet).await.call_at_once(CALLS).await;
+}
+
+#[tokio::test]
+async fn handlers_block_at_once_after_they_have_waited() {
+    const CALLS: usize = 100;
+    let meet = async |all: Arc<Barrier>| {
+        yield_now().await;
+        block_in_place(|| all.wait());
+    };
+    serve(development(), Barrier::new(CALLS), meet).await.call_at_once(CALLS).await;
+}
+
+#[tokio::test]
+async fn handlers_wait_while_they_hold_a_connection_of_a_synchronous_pool() {
+    const QUERY: Duration = Duration::from_millis(5);
+    let query = async |pool: Arc<Semaphore>| {
+        let _connection = block_in_place(|| {
+            thread::sleep(QUERY);
+            Handle::current().block_on(pool.acquire())
+        });
+        tokio::time::sleep(QUERY).await;
+    };
+    serve(development(), Semaphore::new(2), query).await.call_at_once(50).await;
+}
+
+#[tokio::test]
+async fn inline_handler_gets_a_lock_that_an_earlier_call_of_its_connection_holds() {
+    #[derive(Default)]
+    struct Shared {
+        lock: Mutex<()>,
+        is_wanted: Notify,
+    }
+    let lock = async |shared: Arc<Shared>| match shared.lock.try_lock() {
+        Ok(_guard) => shared.is_wanted.notified().await,
+        Err(_) => block_in_place(|| {
+            shared.is_wanted.notify_one();
+            drop(shared.lock.blocking_lock());
+        }),
+    };
+    serve(development().__with_forced_inline_handlers(), Shared::default(), lock).await.call_at_once(2).await;
+}
+
+#[tokio::test]
+async fn switch_gives_every_handler_a_task() {
+    const CALLS: usize = 500;
+    let served = serve(development().with_inline_handlers(false), (), async |_| ()).await;
+    let tasks = try_join_all((0..CALLS).map(|_| served.client.run())).await.expect("responses");
+    assert_eq!(tasks.iter().collect::<HashSet<_>>().len(), CALLS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn handler_can_block_although_its_local_caller_cannot() {
+    let handler = Handler(Box::new(|| Box::pin(async { block_in_place(|| ()) })));
+    let config = development().__with_forced_inline_handlers().build().expect("valid");
+    let server = Server::builder(config).service(JobServer::new(handler)).start().await.expect("a free port");
+    let call = JobClient::new(server.channel()).run();
+    LocalSet::new().run_until(call).await.expect("no panic");
+}
+
+#[tokio::test]
+async fn burst_of_handlers_that_wait_and_then_compute_completes() {
+    const COMPUTATION: Duration = Duration::from_millis(3);
+    let compute = async |_| {
+        yield_now().await;
+        let start = std::time::Instant::now();
+        while start.elapsed() < COMPUTATION {}
+    };
+    serve(development().__with_forced_inline_handlers(), (), compute).await.call_at_once(100).await;
+}
