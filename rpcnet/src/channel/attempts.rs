@@ -1,8 +1,8 @@
 //! Runs interceptors around each attempt of a call.
 
-use std::{any::Any, future::Future, sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
-use super::{Channel, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
+use super::{Channel, LocalServer, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     RpcError,
     call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
@@ -65,8 +65,8 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         Self { channel: self.channel.for_caller(caller), interceptors: Arc::clone(&self.interceptors) }
     }
 
-    fn server_channel(&self) -> Option<&dyn Any> {
-        self.channel.server_channel()
+    fn local_server(&self) -> Option<LocalServer> {
+        self.channel.local_server()
     }
 
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

@@ -1,7 +1,6 @@
 //! Runs interceptors around the calls of typed clients.
 
 use std::{
-    any::Any,
     future::{Future, poll_fn},
     pin::{Pin, pin},
     sync::{
@@ -15,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use tokio::time::{sleep_until, timeout_at};
 
-use super::{Channel, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
+use super::{Channel, LocalServer, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     Executed, RpcError,
     call::{Encode, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
@@ -96,8 +95,8 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         Self { channel: self.channel.for_caller(caller), interceptor: Arc::clone(&self.interceptor) }
     }
 
-    fn server_channel(&self) -> Option<&dyn Any> {
-        self.channel.server_channel()
+    fn local_server(&self) -> Option<LocalServer> {
+        self.channel.local_server()
     }
 
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {

@@ -11,6 +11,7 @@ mod intercepted;
 mod json;
 #[cfg(feature = "json")]
 mod json_position;
+mod local_server;
 mod local_stream;
 mod pump;
 mod receiver;
@@ -20,7 +21,7 @@ pub(crate) mod resume;
 mod sink;
 pub(crate) mod streaming;
 
-use std::{any::Any, future::Future, sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
@@ -30,6 +31,8 @@ pub use intercepted::InterceptedChannel;
 pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
 pub use json_position::JsonPosition;
+pub use local_server::LocalServer;
+pub(crate) use local_server::ServerState;
 pub(crate) use local_stream::{LocalStream, StreamMeter};
 use pump::{RequestError, pump};
 pub(crate) use receiver::{ConnectionHealth, ResponseSource, StreamConnection};
@@ -108,9 +111,9 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
         self.clone()
     }
 
-    /// Returns the `ServerChannel` that this channel is or wraps.
+    /// Returns the server of the `ServerChannel` that this channel is or wraps.
     #[doc(hidden)]
-    fn server_channel(&self) -> Option<&dyn Any> {
+    fn local_server(&self) -> Option<LocalServer> {
         None
     }
 

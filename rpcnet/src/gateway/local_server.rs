@@ -1,4 +1,4 @@
-//! The server behind a gateway's channel, if it runs in the same process.
+//! Lets a gateway follow the settings and the shutdown of a server in the same process.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -9,41 +9,40 @@ use tokio::task::JoinSet;
 
 use super::Drain;
 use crate::{
-    Channel, ServerChannel, call::debug_fields, lifecycle, reflection::ServiceDescription, server::ServerShared,
+    Channel,
+    channel::{LocalServer, ServerState},
+    lifecycle,
+    reflection::ServiceDescription,
 };
-
-/// The server of a [`ServerChannel`].
-pub struct LocalServer(Arc<ServerShared>);
 
 impl LocalServer {
     /// Returns `None` for other channels.
     pub fn of(channel: &impl Channel) -> Option<Self> {
-        let channel: &ServerChannel = channel.server_channel()?.downcast_ref()?;
-        Some(Self(Arc::clone(&channel.shared)))
+        channel.local_server()
     }
 
     /// Returns whether the server is not draining, and passes its readiness checks.
     pub fn is_ready(&self) -> bool {
-        self.0.readiness().is_ok()
+        self.0.is_ready()
     }
 
     /// Returns whether the server refuses clients without an identity.
     pub fn requires_identity(&self) -> bool {
-        !self.0.config.settings().admits_without_tls(None)
+        !self.0.config().settings().admits_without_tls(None)
     }
 
     /// Returns whether the server must not be reachable from other machines.
     pub fn is_for_development(&self) -> bool {
-        self.0.config.settings().is_for_development
+        self.0.config().settings().is_for_development
     }
 
     /// Returns the maximum duration of a unary call.
     pub fn timeout_max(&self) -> Duration {
-        self.0.config.settings().limits.timeout_max
+        self.0.config().settings().limits.timeout_max
     }
 
     pub(super) fn descriptions(&self) -> impl Iterator<Item = &ServiceDescription> {
-        self.0.host.registry.descriptions()
+        self.0.registry().descriptions()
     }
 
     /// Makes a gateway shut down with the server, which waits for it. Dropping the returned task undoes this.
@@ -51,7 +50,7 @@ impl LocalServer {
         let attached = Attached::new(self.0);
         let mut task = JoinSet::new();
         task.spawn(async move {
-            let life = attached.0.life();
+            let life = attached.0.lifecycle();
             life.draining().await;
             drain.start();
             let is_shutting_down = |phase: &_| *phase != lifecycle::Phase::Draining { until: None };
@@ -63,21 +62,19 @@ impl LocalServer {
     }
 }
 
-debug_fields!(LocalServer {});
-
 /// A guard that counts a gateway of a server.
-struct Attached(Arc<ServerShared>);
+struct Attached(Arc<dyn ServerState>);
 
 impl Attached {
-    fn new(server: Arc<ServerShared>) -> Self {
-        server.gateways.fetch_add(1, Ordering::SeqCst);
+    fn new(server: Arc<dyn ServerState>) -> Self {
+        server.gateways().fetch_add(1, Ordering::SeqCst);
         Self(server)
     }
 }
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        self.0.gateways.fetch_sub(1, Ordering::SeqCst);
-        self.0.life().notify_ended();
+        self.0.gateways().fetch_sub(1, Ordering::SeqCst);
+        self.0.lifecycle().notify_ended();
     }
 }

@@ -9,10 +9,10 @@ mod stalled;
 #[cfg(feature = "tcp")]
 mod tls;
 
+pub use crate::channel::LocalServer;
 pub use browsers::BrowserPolicy;
 pub use descriptions::Source;
 pub use drain::{Drain, InFlight, LAST_WRITES, Phase};
-pub use local_server::LocalServer;
 pub use stalled::{StalledStreams, UNREAD_MIN};
 #[cfg(feature = "tcp")]
 pub use tls::{TlsClient, TlsServer};

@@ -2,7 +2,10 @@
 
 mod sessions;
 
-use std::{any::Any, sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
 
 use arc_swap::ArcSwapOption;
 
@@ -10,12 +13,14 @@ pub(super) use sessions::LocalSessions;
 
 use super::{Server, ServerShared};
 use crate::{
-    RemoteCaller, RpcError,
+    RemoteCaller, RpcError, ServerConfig,
     call::{Encode, Response, StreamingCall, UnaryCall, debug_fields},
-    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
+    channel::{Channel, LocalServer, RequestSink, ResponseReceiver, ServerState, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
     dispatch::LocalSession,
+    lifecycle::Lifecycle,
     limits::Refusal,
+    reflection::internal::Registry,
     target::NO_ADDR,
 };
 
@@ -26,7 +31,7 @@ use crate::{
 /// `allow` refuse them. The gateways for gRPC and HTTP pass on the [`RemoteCaller`] of each request.
 #[derive(Clone)]
 pub struct ServerChannel {
-    pub(crate) shared: Arc<ServerShared>,
+    shared: Arc<ServerShared>,
     /// `None` for the calls of this program.
     caller: Option<RemoteCaller>,
     /// Opened by the first call, and again after an eviction.
@@ -105,9 +110,31 @@ impl Channel for ServerChannel {
         Self { shared: Arc::clone(&self.shared), caller: Some(caller.clone()), session: Arc::default() }
     }
 
-    fn server_channel(&self) -> Option<&dyn Any> {
-        Some(self)
+    fn local_server(&self) -> Option<LocalServer> {
+        Some(LocalServer(Arc::clone(&self.shared) as _))
     }
 }
 
 debug_fields!(ServerChannel { caller });
+
+impl ServerState for ServerShared {
+    fn config(&self) -> &ServerConfig {
+        &self.config
+    }
+
+    fn registry(&self) -> &Registry {
+        &self.host.registry
+    }
+
+    fn lifecycle(&self) -> &Lifecycle {
+        self.life()
+    }
+
+    fn is_ready(&self) -> bool {
+        self.readiness().is_ok()
+    }
+
+    fn gateways(&self) -> &AtomicUsize {
+        &self.gateways
+    }
+}
