@@ -1,0 +1,143 @@
+//! Starts the servers of a column, and connects its caller.
+
+use std::{future::ready, io, path::PathBuf, sync::Arc};
+
+use rpcnet::{
+    Carrier, Client, InProcess, PeerIdentity, Server, ServerConfig, ServerConfigBuilder, Service, Target,
+    metrics::CallMetrics,
+};
+use rpcnet_cluster::{ClusterClient, StaticWorkers, WorkerInfo};
+use tempfile::TempDir;
+
+use crate::{
+    callers::{Caller, GrpcCaller, HttpCaller},
+    columns::{Column, Director, Entrance},
+    rig::until,
+    service::{Handler, WordsClient, WordsServer},
+    settings::{self, MEMBER, MESSAGE_BYTES_MAX, SLOTS},
+};
+
+const PIPE_BYTES: usize = 64 * 1024;
+
+/// The servers of a column, which run until this is dropped.
+pub(crate) struct Servers {
+    column: Column,
+    /// The worker, followed by the directors in front of it. Empty for `InProcess`.
+    pub(crate) chain: Vec<Arc<Server>>,
+    /// The server that makes reverse calls, and the connection to it.
+    hub: Option<(Server, Client)>,
+    directory: TempDir,
+}
+
+impl Servers {
+    pub(crate) async fn start(column: Column, handler: &Handler) -> (Self, Box<dyn Caller>) {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut servers = Self { column, chain: Vec::new(), hub: None, directory };
+        if column.entrance != Entrance::InProcess {
+            servers.add_worker(handler).await;
+        }
+        for &director in column.directors.iter().rev() {
+            servers.add_director(director).await;
+        }
+        let caller = servers.caller(handler).await;
+        (servers, caller)
+    }
+
+    pub(crate) fn worker(&self) -> &Server {
+        self.chain.first().expect("a column with a server")
+    }
+
+    /// Returns the server that a call reaches first.
+    pub(crate) fn front(&self) -> &Arc<Server> {
+        self.chain.last().expect("a column with a server")
+    }
+
+    async fn add_worker(&mut self, handler: &Handler) {
+        let config = self.config().with_max_message_size(MESSAGE_BYTES_MAX);
+        let mut builder = Server::builder(built(config)).service(service(handler));
+        if self.column.has_slots {
+            builder = builder.slots(SLOTS, ["Words"]);
+        }
+        self.chain.push(Arc::new(builder.start().await.expect("a worker")));
+    }
+
+    async fn add_director(&mut self, director: Director) {
+        let builder = Server::builder(built(self.config()));
+        let builder = match director {
+            Director::Client => builder.service(WordsServer::forward(self.connect(Carrier::Tcp).await)),
+            Director::ServerChannel => builder.service(WordsServer::forward(self.front().channel())),
+            Director::Cluster => {
+                let workers = StaticWorkers::new([WorkerInfo::at(self.front().local_addr())]);
+                let channel = ClusterClient::new(workers, settings::client()).channel("");
+                until(|| channel.connected_count() == 1).await;
+                builder.service(WordsServer::forward(channel))
+            }
+        };
+        self.chain.push(Arc::new(builder.start().await.expect("a director")));
+    }
+
+    async fn caller(&mut self, handler: &Handler) -> Box<dyn Caller> {
+        match self.column.entrance {
+            Entrance::Connection(carrier) => Box::new(WordsClient::new(self.connect(carrier).await)),
+            Entrance::Reverse => Box::new(WordsClient::new(self.connect_in_reverse().await)),
+            Entrance::InProcess => {
+                let channel = InProcess::new(service(handler)).with_peer_identity(PeerIdentity::new([MEMBER]));
+                Box::new(WordsClient::new(channel))
+            }
+            Entrance::ServerChannel => Box::new(WordsClient::new(self.front().channel())),
+            Entrance::Http => Box::new(HttpCaller::start(self.front().channel()).await),
+            Entrance::Grpc => Box::new(GrpcCaller::start(self.front().channel(), built(self.config())).await),
+        }
+    }
+
+    async fn connect(&self, carrier: Carrier) -> Client {
+        let addr = self.front().local_addr();
+        let target = match carrier {
+            Carrier::Quic => addr.into(),
+            Carrier::Tcp => format!("tcp://{addr}").into(),
+            Carrier::WebSocket => format!("wss://{addr}/rpc").into(),
+            Carrier::Unix => Target::unix(self.unix_socket()),
+            Carrier::Stream => pipes_to(Arc::clone(self.front())),
+            other => panic!("no target for the carrier {other}"),
+        };
+        let client = Client::connect(target, settings::client()).await.expect("a connection");
+        assert_eq!(client.carrier(), carrier);
+        client
+    }
+
+    async fn connect_in_reverse(&mut self) -> Client {
+        let hub = Server::builder(built(self.config().with_calls_to_clients(true))).start().await.expect("a hub");
+        let connection = self.front().connect(hub.local_addr(), settings::client()).await.expect("a connection");
+        let peer = hub.wait_for_peer(|_| true).await.expect("a running hub");
+        self.hub = Some((hub, connection));
+        peer.client
+    }
+
+    fn config(&self) -> ServerConfigBuilder {
+        let config = settings::server(self.column.start);
+        match self.column.entrance {
+            Entrance::Connection(Carrier::Unix) => config.with_unix_socket(self.unix_socket()),
+            _ => config,
+        }
+    }
+
+    fn unix_socket(&self) -> PathBuf {
+        self.directory.path().join("socket")
+    }
+}
+
+fn service(handler: &Handler) -> impl Service {
+    WordsServer::new(handler.clone()).with_interceptor((CallMetrics::server(), handler.clone()))
+}
+
+fn built(config: ServerConfigBuilder) -> ServerConfig {
+    config.build().expect("valid settings")
+}
+
+fn pipes_to(server: Arc<Server>) -> Target {
+    Target::from_streams("pipe", move || {
+        let (near, far) = tokio::io::duplex(PIPE_BYTES);
+        let served = server.serve_stream(far, None, Some(PeerIdentity::new([MEMBER])));
+        ready(served.map(|()| near).map_err(io::Error::other))
+    })
+}

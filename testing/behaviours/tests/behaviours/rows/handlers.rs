@@ -1,0 +1,45 @@
+//! The task in which a handler runs.
+
+use std::{
+    sync::{Arc, Barrier},
+    thread,
+    time::Duration,
+};
+
+use futures::future::join_all;
+use tokio::task::{self, block_in_place, yield_now};
+
+use crate::{columns::Start, rig::Rig, service::Method, settings::SLOTS};
+
+/// A server that measures its handlers moves a method to tasks after a few polls of this length.
+const SLOW_POLL: Duration = Duration::from_millis(2);
+const CALLS_OF_EACH_SPEED: usize = 4;
+
+/// A handler that starts inline changes its task when it waits. Methods with slots always start as tasks.
+pub(super) async fn first_poll_runs_where_it_is_forced_to(rig: &Rig) {
+    let expected = if rig.column.start == Start::Inline && !rig.column.has_slots { "inline" } else { "task" };
+    for poll_time in [Duration::ZERO, SLOW_POLL] {
+        rig.handler.answer_with(async move |_| {
+            let first_task = task::try_id();
+            thread::sleep(poll_time);
+            yield_now().await;
+            Ok(if task::try_id() == first_task { "task" } else { "inline" }.to_owned())
+        });
+        for _ in 0..CALLS_OF_EACH_SPEED {
+            rig.call(Method::Unary, &["where"]).await.assert_answers(&[expected]);
+        }
+    }
+}
+
+pub(super) async fn more_handlers_can_block_than_there_are_workers(rig: &Rig) {
+    let all_blocked = Arc::new(Barrier::new(SLOTS));
+    rig.handler.answer_with(|word| async move {
+        // A first poll that runs inline would block its connection.
+        yield_now().await;
+        block_in_place(|| all_blocked.wait());
+        Ok(word)
+    });
+    for outcome in join_all((0..SLOTS).map(|_| rig.call(Method::Unary, &["a"]))).await {
+        outcome.assert_answers(&["a"]);
+    }
+}

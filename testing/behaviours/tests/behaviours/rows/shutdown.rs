@@ -1,0 +1,42 @@
+//! Servers that drain.
+
+use rpcnet::{Server, ShutdownOutcome};
+
+use super::context;
+use crate::{
+    rig::{Rig, RunningCall},
+    settings::PATIENCE,
+};
+
+pub(super) async fn worker_completes_its_calls(rig: &Rig) {
+    rig.handler.answer_with(async |word| {
+        context().draining().await;
+        Ok(word)
+    });
+    let calls = start_each_kind(rig).await;
+    shut_down(rig.servers.worker(), calls).await;
+}
+
+pub(super) async fn director_completes_its_calls(rig: &Rig) {
+    let director = rig.servers.front();
+    let monitor = director.monitor();
+    rig.handler.answer_with(|word| async move {
+        monitor.draining().await;
+        Ok(word)
+    });
+    let calls = start_each_kind(rig).await;
+    shut_down(director, calls).await;
+}
+
+async fn start_each_kind(rig: &Rig) -> Vec<RunningCall> {
+    let calls: Vec<_> = rig.kinds().map(|kind| rig.call(kind, &["first", "last"])).collect();
+    rig.handler.started.until_len(calls.len()).await;
+    calls
+}
+
+async fn shut_down(server: &Server, calls: Vec<RunningCall>) {
+    assert_eq!(server.shutdown(PATIENCE).await, ShutdownOutcome::Complete);
+    for call in calls {
+        call.await.assert_answers(&["first", "last"]);
+    }
+}
