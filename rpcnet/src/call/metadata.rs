@@ -159,6 +159,12 @@ impl Metadata {
         self.text(PRIORITY)?.trim().parse().ok()
     }
 
+    /// Returns metadata with only the entry of the priority, if there is one.
+    pub(crate) fn priority_entry(&self) -> Option<Self> {
+        let entry = self.entries()[self.find(PRIORITY)?].clone();
+        Some(Self { entries: Some(Arc::new(vec![entry])) })
+    }
+
     /// Returns the value of `name`.
     pub fn get(&self, name: &str) -> Option<&Bytes> {
         let at = self.find(name)?;

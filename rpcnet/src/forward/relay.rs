@@ -9,8 +9,8 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future::ready};
 
 use super::{ForwardedReply, failure};
 use crate::{
-    CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, MethodResult, Reply,
-    Requests, RpcError, Streaming, StreamingCallResult,
+    CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
+    MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
     call::{
         CallStreams,
         signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
@@ -124,12 +124,18 @@ impl Relay {
         Self { encoding: call.encoding, response_metadata: CapturedMetadata::new(), request_error: None }
     }
 
-    /// Returns a caller with the deadline of the current call, even if the channel's or the method's timeout is
-    /// shorter.
+    /// Returns a caller with the priority and the deadline of the current call, even if the channel's or the method's
+    /// timeout is shorter.
     fn caller<C: Channel>(&self, channel: C) -> Caller<C> {
-        let time_left = Context::current().and_then(|context| context.time_left());
+        let context = Context::current();
+        let time_left = context.as_ref().and_then(Context::time_left);
         let timeout = time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR));
-        Caller::forwarding(channel, timeout, self.response_metadata.clone())
+        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone());
+        // The call may also wait behind the channel: in a further director, or at the worker.
+        match context.and_then(|context| context.metadata().priority_entry()) {
+            Some(priority) => caller.with_metadata(priority),
+            None => caller,
+        }
     }
 
     /// Returns the caller's requests. If they fail, the worker's call is cancelled.
@@ -144,7 +150,7 @@ impl Relay {
     /// Waits for the worker's single response, and returns it as the reply.
     async fn reply<R: WireOutcome>(self, response: impl Future<Output = CallResult<R>>) -> Reply {
         let response = response.await;
-        self.copy_response_metadata();
+        add_to_response(&self.response_metadata.get());
         match response {
             Ok(value) => R::from_value(value).into_reply(self.encoding),
             Err(error) => self.error_reply::<R>(error, Executed::No),
@@ -157,7 +163,7 @@ impl Relay {
         responses: impl Future<Output = StreamingCallResult<R>>,
         streams: CallStreams,
     ) -> Reply {
-        let responses = match responses.inspect(|_| self.copy_response_metadata()).await {
+        let responses = match responses.inspect(|_| add_to_response(&self.response_metadata.get())).await {
             Ok(responses) => responses,
             Err(error) => return self.error_reply::<R>(error, Executed::No),
         };
@@ -170,15 +176,9 @@ impl Relay {
             Item::Value(value, encode) => encode(value, lists, out),
             Item::End(reply) => Err(reply),
         };
-        SendItems::new(items, encode, self.encoding, streams).await
-    }
-
-    fn copy_response_metadata(&self) {
-        let Some(context) = Context::current() else { return };
-        for (name, value) in self.response_metadata.get().iter() {
-            // An entry is left out if it does not fit beside the entries of the director's interceptors.
-            let _ = context.insert_response_metadata(name, value.clone());
-        }
+        let reply = SendItems::new(items, encode, self.encoding, streams).await;
+        add_to_response(&self.response_metadata.at_end());
+        reply
     }
 
     /// Returns the reply for a failed call, which is known to have come as far as `executed`.
@@ -203,6 +203,15 @@ impl Relay {
             *class = error.class().or(*class);
         }
         reply
+    }
+}
+
+/// Adds a worker's metadata to the response of the current call.
+fn add_to_response(metadata: &Metadata) {
+    let Some(context) = Context::current() else { return };
+    for (name, value) in metadata.iter() {
+        // An entry is left out if it does not fit beside the entries of the director's interceptors.
+        let _ = context.insert_response_metadata(name, value.clone());
     }
 }
 
