@@ -26,7 +26,7 @@ pub(crate) const BASE64: GeneralPurpose =
 /// Returns the headers of a request as metadata, except the reserved ones.
 pub(crate) fn of_request(headers: &HeaderMap) -> Result<Metadata, ConnectError> {
     let mut entries = Vec::new();
-    for header in headers.keys().filter(|name| !is_reserved(name.as_str())) {
+    for header in headers.keys().filter(|name| *name == PRIORITY || !is_reserved(name.as_str())) {
         let name = header.as_str();
         let lines = headers.get_all(header).iter().map(HeaderValue::as_bytes);
         let invalid = |problem| ConnectError::invalid_argument(format!("the header `{name}` {problem}"));
@@ -110,5 +110,8 @@ fn is_reserved(name: &str) -> bool {
         _ => PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
     }
 }
+
+/// The only reserved header that becomes metadata.
+const PRIORITY: &str = "rpcnet-priority";
 
 const BINARY_SUFFIX: &str = "-bin";
