@@ -9,15 +9,29 @@ use std::{
 use futures::future::join_all;
 use tokio::task::{self, block_in_place, yield_now};
 
-use crate::{columns::Start, rig::Rig, service::Method, settings::SLOTS};
+use crate::{
+    columns::{Column, Director, Entrance, Start},
+    rig::Rig,
+    service::Method,
+    settings::SLOTS,
+};
 
 /// A server that measures its handlers moves a method to tasks after a few polls of this length.
 const SLOW_POLL: Duration = Duration::from_millis(2);
 const CALLS_OF_EACH_SPEED: usize = 4;
 
-/// A handler that starts inline changes its task when it waits. Methods with slots always start as tasks.
+/// Methods with slots always start as tasks. So do typed calls on `server.channel()`, whose task is the application's.
+fn starts_inline(column: Column) -> bool {
+    let is_called_locally = match column.directors.last() {
+        Some(director) => *director == Director::ServerChannel,
+        None => column.entrance == Entrance::ServerChannel,
+    };
+    column.start == Start::Inline && !column.has_slots && !is_called_locally
+}
+
+/// A handler that starts inline changes its task when it waits.
 pub(super) async fn first_poll_runs_where_it_is_forced_to(rig: &Rig) {
-    let expected = if rig.column.start == Start::Inline && !rig.column.has_slots { "inline" } else { "task" };
+    let expected = if starts_inline(rig.column) { "inline" } else { "task" };
     for poll_time in [Duration::ZERO, SLOW_POLL] {
         rig.handler.answer_with(async move |_| {
             let first_task = task::try_id();
