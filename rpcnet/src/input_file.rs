@@ -42,8 +42,10 @@ pub fn text_of(reader: impl Read) -> io::Result<String> {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    check_path(path, Path::new("")).map_err(|reason| io::Error::new(io::ErrorKind::NotFound, reason))?;
-    File::open(path)
+    File::open(path).map_err(|error| match find_mistake(path) {
+        Some(mistake) => io::Error::new(io::ErrorKind::NotFound, mistake),
+        None => error,
+    })
 }
 
 /// Refuses a URL or a leading `~` in place of a path, unless `directory` has an entry with such a name.
@@ -51,6 +53,19 @@ pub(crate) fn check_path(path: &Path, directory: &Path) -> Result<(), String> {
     let Some(reason) = path.to_str().and_then(path_mistake) else { return Ok(()) };
     let exists = path.components().next().is_some_and(|first| directory.join(first).exists());
     if exists { Ok(()) } else { Err(reason) }
+}
+
+/// Explains why a path is probably not meant as typed. The mistake may follow the directory of a
+/// configuration file.
+pub(crate) fn find_mistake(path: &Path) -> Option<String> {
+    path.ancestors().filter_map(|directory| check_path(path.strip_prefix(directory).ok()?, directory).err()).last()
+}
+
+/// Names a socket that cannot be used in an error message. A mistyped path is replaced with its correction, because a
+/// URL may contain a password.
+#[cfg(any(feature = "tcp", linux))]
+pub(crate) fn socket_name(path: &Path) -> String {
+    find_mistake(path).map_or_else(|| format!("`{}`", path.display()), |mistake| format!("({mistake})"))
 }
 
 /// Explains why text is not a path. Repeats only local URLs, because others may contain a password.

@@ -61,6 +61,15 @@ impl Warnings {
     }
 }
 
+#[cfg(feature = "websocket")]
+#[test]
+fn mistyped_origins_and_socket_paths_are_logged_with_a_correction() {
+    let warnings = Warnings::of_all_tests();
+    development().with_allowed_origins(["wss://app.example"]).with_unix_socket("unix:a.sock").build().expect("valid");
+    assert!(warnings.contain("such as `https://app.example`"));
+    assert!(warnings.contain("write `a.sock`"));
+}
+
 #[tokio::test]
 async fn connected_client_warns_before_its_certificate_expires() {
     let warnings = Warnings::of_all_tests();

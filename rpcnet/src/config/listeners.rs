@@ -2,13 +2,10 @@
 
 #![cfg_attr(not(feature = "websocket"), allow(dead_code))]
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-};
+use std::{net::SocketAddr, path::PathBuf};
 
 use super::{ConfigError, ServerConfigBuilder};
-use crate::input_file::check_path;
+use crate::input_file::find_mistake;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listeners {
@@ -103,8 +100,8 @@ impl ServerConfigBuilder {
         let sockets =
             [("with_unix_socket", &self.listeners.unix_socket), ("with_handover_socket", &self.handover_socket)];
         for (setting, path) in sockets {
-            if let Some(path) = path {
-                check_path(path, Path::new("")).map_err(|reason| ConfigError::setting(setting, reason))?;
+            if let Some(mistake) = path.as_deref().and_then(find_mistake) {
+                tracing::warn!("`{setting}` takes its value as the name of a file: {mistake}");
             }
         }
         #[cfg(feature = "websocket")]

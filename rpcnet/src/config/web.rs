@@ -67,8 +67,7 @@ impl ServerConfigBuilder {
             }
         }
         let proxies = proxies.iter().map(|text| network(text.trim())).collect::<Result<_, _>>()?;
-        let origins = origins.iter().map(|text| origin::parse(text)).collect::<Result<_, _>>();
-        let origins = origins.map_err(|reason| ConfigError::setting("with_allowed_origins", reason))?;
+        let origins = origins.iter().map(|text| allowed_origin(text.trim())).collect::<Result<_, _>>()?;
         Ok(WebSettings { plaintext_addr, proxies, origins })
     }
 }
@@ -122,6 +121,23 @@ fn network(text: &str) -> Result<IpNet, ConfigError> {
         let reason = format!("`{text}` is neither an IP address nor a network such as `10.0.0.0/8`");
         ConfigError::setting("with_trusted_proxies", reason)
     })
+}
+
+/// Accepts every scheme with a host, and warns if no page can have this origin.
+fn allowed_origin(text: &str) -> Result<String, ConfigError> {
+    match origin::parse(text) {
+        Ok(origin) => Ok(origin),
+        Err(reason) if is_scheme_and_host(text) => {
+            tracing::warn!("an entry of `with_allowed_origins` matches no web page: {reason}");
+            Ok(origin::literal(text))
+        }
+        Err(reason) => Err(ConfigError::setting("with_allowed_origins", reason)),
+    }
+}
+
+fn is_scheme_and_host(text: &str) -> bool {
+    let Some((_, host)) = text.trim_end_matches('/').split_once("://") else { return false };
+    host.bytes().all(|byte| byte.is_ascii_graphic() && !b"/*?@".contains(&byte))
 }
 
 #[cfg(test)]

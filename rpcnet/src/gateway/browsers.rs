@@ -23,6 +23,7 @@ impl BrowserPolicy {
             Err(_) if text.eq_ignore_ascii_case("null") || text.is_empty() => self.origins.push(text.to_owned()),
             Err(reason) => {
                 self.mistake.get_or_insert(("with_allowed_origin", reason));
+                self.origins.push(origin::literal(text));
             }
         }
     }

@@ -1,18 +1,21 @@
 //! Paths, origins and host names that cannot be meant as typed.
 
-use std::{fmt::Debug, fs};
+use std::{
+    fmt::{Debug, Display},
+    fs,
+};
 
-use rpcnet::{__channel::gateway::BrowserPolicy, ClientConfig, ConfigError, ServerConfig};
+use rpcnet::{__channel::gateway::BrowserPolicy, ClientConfig, Server, ServerConfig};
 
 #[track_caller]
-fn refused(result: Result<impl Debug, ConfigError>, expected: &str) {
+fn refused(result: Result<impl Debug, impl Display>, expected: &str) {
     let error = result.expect_err(expected).to_string();
     assert!(error.contains(expected), "{error}");
     assert!(!error.contains("hunter2"), "{error}");
 }
 
 #[test]
-fn urls_are_refused_as_paths() {
+fn urls_are_refused_as_paths_when_a_file_is_read() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rpcnet.toml");
     for (path, expected) in [
@@ -23,15 +26,40 @@ fn urls_are_refused_as_paths() {
         ("https://ada:hunter2@vault.example/a.pem", "not a URL"),
         ("~/a.pem", "write the full path"),
     ] {
-        refused(ServerConfig::without_tls().with_unix_socket(path).build(), expected);
-        refused(ServerConfig::without_tls().with_handover_socket(path).build(), expected);
         refused(ClientConfig::builder().with_ca_cert(path).build(), expected);
-        for key in ["unix_socket", "handover_socket", "client_ca_cert"] {
-            fs::write(&file, format!("[server]\n{key} = '{path}'")).expect("written");
-            refused(ServerConfig::from_file(&file), expected);
-        }
+        fs::write(&file, format!("[client]\nca_cert = '{path}'")).expect("written");
+        refused(ClientConfig::from_file(&file).expect(path).build(), expected);
+
+        fs::write(&file, format!("[server]\ncert = '{path}'\nkey = '{path}'")).expect("written");
+        let identity = rpcnet::Identity::self_signed(["localhost"]).expect("a name");
+        ServerConfig::from_file(&file).expect(path).with_identity(identity).build().expect("the paths are replaced");
     }
     refused(ServerConfig::from_file("file:///etc/rpcnet.toml"), "write `/etc/rpcnet.toml`");
+}
+
+#[cfg(linux)]
+#[tokio::test]
+async fn a_url_as_the_path_of_a_socket_is_only_an_error_if_it_cannot_be_bound() {
+    for key in ["unix_socket", "handover_socket"] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("rpcnet.toml");
+        let start = |path: &str| {
+            ServerConfig::without_tls().with_unix_socket(path).with_handover_socket(path).build().expect(path);
+            fs::write(&file, format!("[server]\ndevelopment = true\n{key} = '{path}'")).expect("written");
+            Server::builder(ServerConfig::from_file(&file).expect(path).build().expect(path)).start()
+        };
+        for path in ["unix:a.sock", "FILE:a.sock"] {
+            let _server = start(path).await.expect(path);
+            assert!(folder.path().join(path).exists(), "{key}: {path}");
+        }
+        for (path, expected) in [
+            ("unix:///run/a.sock", "write `/run/a.sock`"),
+            ("https://file:hunter2@vault.example/a.sock", "not a URL"),
+            ("~/a.sock", "write the full path"),
+        ] {
+            refused(start(path).await, expected);
+        }
+    }
 }
 
 #[test]
@@ -62,16 +90,13 @@ fn paths_may_contain_colons() {
 }
 
 #[test]
-fn servers_and_gateways_refuse_origins_that_no_page_has() {
+fn servers_and_gateways_refuse_origins_that_are_no_scheme_and_host() {
     for (origin, expected) in [
         ("wss://app.example/rpc", "such as `https://app.example`"),
-        ("WS://localhost:8080", "such as `http://localhost:8080`"),
         ("localhost:5173", "`http://localhost:5173`"),
         ("https://app.example/shop?token=hunter2", "write `https://app.example`"),
-        ("https://app.example#top", "write `https://app.example`"),
         ("https://ada:hunter2@app.example", "no user or password"),
         ("https://a.example,https://b.example", "an entry of its own"),
-        ("https://app.example:99999", "an optional port"),
         ("https://bücher.example", "Punycode"),
         ("*", "wildcards"),
     ] {
@@ -79,6 +104,22 @@ fn servers_and_gateways_refuse_origins_that_no_page_has() {
         let mut policy = BrowserPolicy::default();
         policy.allow_origin(origin);
         refused(policy.check(), expected);
+    }
+}
+
+#[test]
+fn other_origins_that_no_page_has_are_kept() {
+    for (origin, expected) in [
+        ("WS://localhost:8080", "such as `http://localhost:8080`"),
+        ("https://app.example#top", "write `https://app.example`"),
+        ("https://app.example:99999", "an optional port"),
+        ("https://a.example,b.example", "an entry of its own"),
+    ] {
+        ServerConfig::without_tls().with_allowed_origins([origin]).build().expect(origin);
+        let mut policy = BrowserPolicy::default();
+        policy.allow_origin(origin);
+        refused(policy.check(), expected);
+        assert!(policy.allows_origin(origin.as_bytes()) && !policy.allows_origin(b"https://app.example"), "{origin}");
     }
 }
 

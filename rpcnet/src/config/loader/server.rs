@@ -54,7 +54,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     }),
     ("client_auth_optional", |builder, value| Ok(builder.with_client_auth_optional(value.parse()?))),
     ("allowed_clients", |builder, value| Ok(builder.with_allowed_clients(value.words()?))),
-    with_feature!("tcp", "unix_socket", |builder, value| Ok(builder.with_unix_socket(value.path()?))),
+    with_feature!("tcp", "unix_socket", |builder, value| Ok(builder.with_unix_socket(value.literal_path()?))),
     with_feature!("websocket", "plaintext_websocket", |builder, value| {
         Ok(builder.with_plaintext_websocket(value.string()?))
     }),
@@ -63,7 +63,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("calls_to_clients", |builder, value| Ok(builder.with_calls_to_clients(value.parse()?))),
     ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
     ("inline_handlers", |builder, value| Ok(builder.with_inline_handlers(value.parse()?))),
-    ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.path()?))),
+    ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.literal_path()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
     ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),
     ("max_unary_timeout", |builder, value| Ok(builder.with_max_unary_timeout(value.duration()?))),

@@ -149,19 +149,27 @@ impl Value {
 
     /// Returns a path. A relative path in a configuration file is resolved against the directory of that file.
     pub fn path(&self) -> Parsed<PathBuf> {
-        let path = match self.string()? {
-            "" => return Err(EMPTY.to_owned()),
-            text => Path::new(text),
-        };
-        let directory = self.directory.as_deref().unwrap_or(Path::new(""));
-        check_path(path, directory)?;
-        Ok(directory.join(path))
+        check_path(Path::new(self.string()?), self.directory())?;
+        self.literal_path()
+    }
+
+    /// Returns a path like [`Value::path`], even if it looks like a URL.
+    pub(super) fn literal_path(&self) -> Parsed<PathBuf> {
+        match self.string()? {
+            "" => Err(EMPTY.to_owned()),
+            path => Ok(self.directory().join(path)),
+        }
+    }
+
+    fn directory(&self) -> &Path {
+        self.directory.as_deref().unwrap_or(Path::new(""))
     }
 
     /// Returns a PEM file or PEM text.
     pub fn pem(&self) -> Parsed<Pem> {
         let text = self.string()?;
-        if Pem::is_text(text) { Ok(text.into()) } else { Ok(self.path()?.into()) }
+        // The program may still replace this value, so a mistyped path is only an error when its file is read.
+        if Pem::is_text(text) { Ok(text.into()) } else { Ok(self.literal_path()?.into()) }
     }
 
     /// Returns one or more PEM files or texts. An empty list is an error, because it would turn verification off.
