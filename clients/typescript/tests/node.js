@@ -104,6 +104,10 @@ export async function the_environment_chooses_the_proxy_except_for_loopback() {
     equal(proxyFor("wss://outside.test", false), undefined);
     for (const host of ["a.inside.test", "localhost:1", "127.0.0.1", "[::1]"])
       equal(proxyFor(`wss://${host}`), undefined);
+    for (const unusable of ["socks5://ada:secret@p:1080", "http://", "not a URL"]) {
+      process.env = { ALL_PROXY: unusable };
+      equal(proxyFor("wss://outside.test"), undefined);
+    }
   } finally {
     process.env = original;
   }
