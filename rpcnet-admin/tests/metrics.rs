@@ -125,7 +125,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     client.erase().await.expect_err("not allowed");
     let mut endless = client.watch().await?;
     endless.next().await.ok_or("no item")??;
-    let impatient = client.with_timeout(std::time::Duration::from_millis(10));
+    let impatient = client.with_timeout(std::time::Duration::from_secs(1));
     assert!(impatient.watch().await.is_err(), "the only slot is in use");
     let attempts = connection.with_attempt_interceptor(CallMetrics::attempts());
     GreetingClient::new(attempts).greet("Ada".into()).await?;

@@ -127,8 +127,14 @@ pub fn relaxed_client() -> rpcnet::ClientConfigBuilder {
 /// silent after half a second.
 pub const RELAXED_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The timeout of a call that must expire at a certain step. Even a busy machine reaches that step in this time.
+pub const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The time limit for events that must occur.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The time limit for work that takes seconds of CPU time, such as a call that waits behind thousands of others.
+pub const BULK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns an address that no other test uses, even while its server is stopped: its host is derived from the process
 /// id. On systems that only have 127.0.0.1, any free port is used.

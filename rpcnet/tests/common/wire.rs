@@ -74,7 +74,8 @@ pub fn quic_client_with(interceptor: impl PacketInterceptor, identity: &Identity
     start_quic_client("127.0.0.1", identity, Limits::new(), interceptor)
 }
 
-fn start_quic_client(
+/// Returns a client that sends from `host`.
+pub fn start_quic_client(
     host: &str,
     identity: &Identity,
     limits: Limits,

@@ -9,10 +9,12 @@ use std::{
 };
 
 use rpcnet::{Client, ClientConfig, Executed, Identity, Server, ServerConfig};
-use s2n_quic::provider::packet_interceptor::PacketInterceptor;
+use s2n_quic::provider::{limits::Limits, packet_interceptor::PacketInterceptor};
 use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
 
-use crate::common::{RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, wire};
+use crate::common::{
+    BULK_TIMEOUT, RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, wire,
+};
 
 async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
     let config = config.build().expect("valid");
@@ -89,11 +91,14 @@ impl PacketInterceptor for OnlyPathChallenges {
 async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
+    // The idle timeout must not be what disconnects the clients.
+    let config = config.with_idle_timeout(2 * BULK_TIMEOUT);
+    let limits = Limits::new().with_max_idle_timeout(2 * BULK_TIMEOUT).expect("a valid timeout");
     // A lost probe for a larger MTU would block the first path as well.
     let server = echo_server(config.with_max_mtu(1500)).await;
     let proxy = Proxy::to(server.local_addr());
     let is_attacking = Arc::new(AtomicBool::new(false));
-    let client = wire::quic_client_with(OnlyPathChallenges(Arc::clone(&is_attacking)), &identity);
+    let client = wire::start_quic_client("127.0.0.1", &identity, limits, OnlyPathChallenges(Arc::clone(&is_attacking)));
     let mut attackers = Vec::new();
     for _ in 0..80 {
         attackers.push(wire::RawClient::greet(client.clone(), proxy.addr(), &[]).await);
@@ -111,7 +116,7 @@ async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() 
     let (monitor, start) = (server.monitor(), Instant::now());
     // 64 attackers may stay connected.
     while monitor.load().connections > 65 {
-        assert!(start.elapsed() < Duration::from_secs(25), "only the idle timeout of 30 seconds would disconnect them");
+        assert!(start.elapsed() < BULK_TIMEOUT, "{} clients stay connected", monitor.load().connections);
         assert_eq!(honest.call("echo", "x").await.expect("a response"), "x");
     }
 }

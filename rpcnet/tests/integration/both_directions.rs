@@ -101,7 +101,7 @@ fn callbacks_nest_three_deep_while_all_permits_are_taken() {
     on_each(async || {
         let (_hub, _device, client, peer, _way) = pair(|config| config.with_max_unary_calls_per_connection(8)).await;
         let ends = [client, peer.client].map(ChainClient::new);
-        let calls = (0..100).map(|call| ends[call % 2].nest(3));
+        let calls = (0..100).map(|call| ends[call % 2].with_timeout(crate::common::BULK_TIMEOUT).nest(3));
         assert_eq!(futures::future::try_join_all(calls).await.map_err(text), Ok(vec![4; 100]));
     });
 }

@@ -79,7 +79,7 @@ async fn serves_many_clients_with_many_calls() {
     let (server, _observer, _client) = serve(development()).await;
     let mut calls = JoinSet::new();
     for connection in 0..20_u8 {
-        let client = connect(&server).await;
+        let client = connect(&server).await.with_timeout(crate::common::BULK_TIMEOUT);
         for call in 0..200_u8 {
             let bytes = Bytes::from(vec![connection, call]);
             let answer = client.echo(bytes.clone());

@@ -244,7 +244,7 @@ async fn deadline_error_tells_that_the_server_was_at_its_limit_of_concurrent_cal
     let (server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let first = tokio::spawn(client.wait_without_cancel());
     observer.expect(Event::Started).await;
-    let error = rpc(client.with_timeout(Duration::from_millis(50)).wait().await);
+    let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).wait().await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
     let text = error.to_string();
     assert!(text.starts_with(&format!("Probe.wait: {} after ", server.local_addr())), "{text}");

@@ -73,7 +73,7 @@ async fn dropped_server_runs_stop_hooks() {
 
 #[tokio::test]
 async fn stop_hooks_of_a_dropped_server_run_after_its_connections_are_closed() {
-    let (server, mut observer, client) = serve(development()).await;
+    let (server, mut observer, client) = serve(development().with_bind_addr(common::own_addr())).await;
     // The server waits for this handler for a quarter of a second.
     let call = tokio::spawn(client.wait_without_cancel());
     observer.expect(Event::Started).await;

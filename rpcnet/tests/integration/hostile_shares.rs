@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt, future::join_all};
+use futures::future::join_all;
 use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
 use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
 use tokio::{runtime::Builder, time::timeout};
@@ -350,10 +350,14 @@ async fn greedy_clients_are_disconnected_one_at_a_time() {
     }
     let honest = common::connect(&server).await;
     let started = Instant::now();
+    honest.time_left().await.expect("the server makes room");
     while started.elapsed() < Duration::from_millis(100) {
         honest.time_left().await.expect("no call is refused");
     }
-    let closed = greedy.iter_mut().filter_map(|(client, _)| client.connection.accept().now_or_never()).count();
+    // The close frame may arrive after the last response.
+    let count_closed = || greedy.iter().filter(|(client, _)| client.connection.handle().ping().is_err()).count();
+    until("a client is disconnected", || count_closed() > 0).await;
+    let closed = count_closed();
     // After a second, the next client may be disconnected.
     assert!(closed == 1 || started.elapsed() > Duration::from_secs(1), "{closed} clients were disconnected");
 }

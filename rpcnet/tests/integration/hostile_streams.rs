@@ -257,13 +257,14 @@ async fn disconnects_client_that_stalls_before_its_request() {
         ("no head of a stream", CALL_STREAM, &[]),
         ("a part of a head of a stream", CALL_STREAM, &head[..10]),
     ];
-    for (name, kind, bytes) in cases {
-        let attacked = AttackedServer::with_stall_timeout_of(Duration::from_millis(200)).await;
+    let checks = cases.map(|(name, kind, bytes)| async move {
+        let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
         let mut client = attacked.client().await;
         let _stream = client.open(kind, bytes).await;
         assert_eq!(close_code(client).await, CLOSED_FOR_UNREAD, "{name}");
         attacked.holds("nothing", |bytes| bytes == 0).await;
-    }
+    });
+    futures::future::join_all(checks).await;
 }
 
 #[tokio::test]

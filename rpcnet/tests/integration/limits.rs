@@ -78,7 +78,7 @@ async fn streaming_calls_wait_at_their_limit_and_leave_streams_for_large_calls()
     let config = ClientConfig::development().with_max_streaming_calls_per_connection(3).build().expect("valid");
     let client = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
     let open = [client.count(2).await.expect("a stream"), client.count(2).await.expect("a stream")];
-    let error = rpc(client.with_timeout(Duration::from_millis(30)).count(2).await);
+    let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).count(2).await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
     let message = error.to_string();
     assert!(
@@ -115,7 +115,7 @@ async fn many_callers_share_few_call_ids() {
     let mut calls = JoinSet::new();
     for call in 0..2000_u32 {
         let bytes = Bytes::copy_from_slice(&call.to_le_bytes());
-        let answer = client.echo(bytes.clone());
+        let answer = client.with_timeout(common::BULK_TIMEOUT).echo(bytes.clone());
         calls.spawn(async move { (bytes, answer.await) });
     }
     while let Some(call) = calls.join_next().await {

@@ -85,7 +85,7 @@ async fn wait_for_ready_waits_for_the_server_or_the_deadline() {
     server.shutdown_now().await;
     disconnected(&client).await;
     let probe = ProbeClient::new(client);
-    let error = rpc(probe.with_timeout(Duration::from_millis(20)).echo("hasty".into()).await);
+    let error = rpc(probe.with_timeout(common::SHORT_TIMEOUT).echo("hasty".into()).await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
     assert!(error.to_string().contains(" s waiting for a connection)"), "{error}");
     let waiting = probe.echo("patient".into());
@@ -266,7 +266,7 @@ async fn first_call_after_an_outage_succeeds() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();
     let (min, max) = (Duration::from_millis(100), Duration::from_secs(3600));
-    let config = hasty().with_connect_timeout(Duration::from_millis(400)).with_reconnect_backoff(min, max);
+    let config = hasty().with_connect_timeout(Duration::from_secs(3)).with_reconnect_backoff(min, max);
     let client = Client::connect(addr, config.build().expect("valid")).await.expect("the server is there");
     server.shutdown_now().await;
     disconnected(&client).await;

@@ -79,11 +79,17 @@ async fn refused_connection_attempt_closes_its_socket_at_once() {
 
 #[tokio::test]
 async fn abandoned_connection_attempt_closes_its_socket() {
-    let (addr, silent) = (free_addr(), UdpSocket::bind("127.0.0.1:0").expect("a free port"));
+    let (addr, silent) = (free_addr(), tokio::net::UdpSocket::bind("127.0.0.1:0").await.expect("a free port"));
     let config = ClientConfig::development().with_bind_addr(addr).with_connect_timeout(Duration::from_secs(3600));
     let target = silent.local_addr().expect("bound");
     let attempt = Client::connect(target, config.build().expect("valid"));
-    tokio::time::timeout(Duration::from_millis(300), attempt).await.expect_err("no server");
-    assert!(UdpSocket::bind(addr).is_err(), "the attempt had started");
+    let started = async {
+        silent.peek_sender().await.expect("the first packet");
+        assert!(UdpSocket::bind(addr).is_err(), "the attempt has a socket");
+    };
+    tokio::select! {
+        ended = attempt => panic!("no server responds: {ended:?}"),
+        started = tokio::time::timeout(TEST_TIMEOUT, started) => started.expect("the attempt starts"),
+    }
     assert!(is_freed(addr).await);
 }

@@ -29,9 +29,10 @@ struct FragmentStreams {
 }
 
 impl PacketInterceptor for FragmentStreams {
-    fn intercept_tx_payload(&mut self, _: &Subject, _: &Packet, payload: &mut scatter::Buffer<'_>) {
+    fn intercept_tx_payload(&mut self, _: &Subject, packet: &Packet, payload: &mut scatter::Buffer<'_>) {
         let packets_left = self.packets_left.load(Ordering::Relaxed);
-        if packets_left == 0 {
+        // On a busy machine, a late Handshake packet may come first. It cannot carry stream data.
+        if packets_left == 0 || !packet.number.space().is_application_data() {
             return;
         }
         self.packets_left.store(packets_left - 1, Ordering::Relaxed);
@@ -58,6 +59,8 @@ async fn attacked(config: ServerConfigBuilder, packets: u32, step: u32, end: u32
     );
     let connect = Connect::new(server.local_addr()).with_server_name("localhost");
     let mut connection = client.connect(connect).await.expect("a handshake");
+    // The client completes its handshake first. Until the server has, too, it may discard packets with stream data.
+    until("the server has completed the handshake", || server.monitor().load().connections == 1).await;
     packets_left.store(packets, Ordering::Relaxed);
     connection.ping().expect("it is open");
     (server, connection)
