@@ -8,10 +8,8 @@
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 tree=$PWD
 
-# All checks use one build directory and the same settings, so that they share the compiled dependencies.
-mkdir -p "${CARGO_TARGET_DIR:-target}/compatibility"
-CARGO_TARGET_DIR=$(cd "${CARGO_TARGET_DIR:-target}/compatibility" && pwd)
-export CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 AWS_LC_SYS_NO_JITTER_ENTROPY=1
+mkdir -p "${CARGO_TARGET_DIR:-target}"
+tree_build=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -24,6 +22,40 @@ find_commit() {
     echo "error: this repository has no commit $1; if it is a shallow clone, run \`git fetch --unshallow\`" >&2
     return 1
   }
+}
+
+# The checks that compile released crates use one build directory and the same settings, to share the dependencies.
+use_shared_build() {
+  export CARGO_TARGET_DIR=$tree_build/compatibility
+  export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 AWS_LC_SYS_NO_JITTER_ENTROPY=1
+}
+
+# Copies the tree to `$copy`, and replaces the paths $2... with those of the commit $1. Only the files that differ from
+# the tree's get a new modification time.
+copy_tree_with() {
+  local file
+  copy=$scratch/copy
+  mkdir "$copy"
+  git ls-files -z --cached --others --exclude-standard |
+    tar --create --format=posix --ignore-failed-read --null --files-from=- | tar -x -C "$copy"
+  (cd "$copy" && rm -rf "${@:2}")
+  git archive "$@" | tar -x -m -C "$copy"
+  while IFS= read -r -d '' file; do
+    if cmp -s "$file" "$copy/$file"; then touch -r "$file" "$copy/$file"; fi
+  done < <(git ls-tree -r -z --name-only "$@")
+  # Build scripts also watch directories.
+  while IFS= read -r -d '' file; do
+    if [ -d "$file" ]; then touch -r "$file" "$copy/$file"; fi
+  done < <(cd "$copy" && find . -type d -print0)
+}
+
+# Gives `$copy` a copy of the tree's build, so that cargo compiles only the replaced files. In the tree's own build
+# directory, it would later take their programs for those of the tree.
+copy_build() {
+  export CARGO_TARGET_DIR=$copy/target
+  mkdir -p "$CARGO_TARGET_DIR/debug"
+  [ -d "$tree_build/debug/deps" ] || return 0
+  cp -a --reflink=auto "$tree_build"/debug/{.fingerprint,build,deps} "$CARGO_TARGET_DIR/debug"
 }
 
 # Creates the workspace $scratch/$1 with the one member `member`, whose files the caller writes. $1 is `tree` or the

@@ -10,7 +10,7 @@ use rpcnet::{ClientConfig, Server, ServerConfig};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::common::{TestResult, check, run};
+use crate::common::{TestResult, check, released, run};
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
@@ -80,6 +80,23 @@ async fn certificates_of_separate_runs_authenticate_each_other() -> TestResult {
             let key = folder.path(&format!("{name}-key.pem"));
             check(&["probe", &addr, "--timeout", "1m", "--ca", &ca, "--cert", &cert, "--key", &key], code, "")?;
         }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_files_work_with_a_new_certificate_of_their_authority() -> TestResult {
+    let folder = Folder::new()?;
+    fs::create_dir(folder.path(""))?;
+    for file in ["ca.pem", "ca-key.pem"] {
+        fs::copy(released(&format!("certs/{file}")), folder.path(file))?;
+    }
+    folder.cert(&["--client", "bob"])?;
+    let config = ServerConfig::from_file(released("certs/server.toml"))?.with_bind_addr("127.0.0.1:0").build()?;
+    let server = Server::builder(config).register("echo", |message| async { Ok(message) }).start().await?;
+    for settings in [released("certs/client.toml"), folder.path("client.toml")] {
+        let client = rpcnet::Client::connect(server.local_addr(), ClientConfig::from_file(settings)?.build()?).await?;
+        assert_eq!(client.call("echo", "hello").await?, "hello");
     }
     Ok(())
 }

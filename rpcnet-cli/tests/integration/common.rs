@@ -37,3 +37,8 @@ pub(crate) fn check(args: &[&str], code: i32, expected: &str) -> TestResult {
     assert!(text.contains(expected), "{args:?}: {text}");
     Ok(())
 }
+
+/// Returns the path of a file that the command of commit 2a1e2e93 has written.
+pub(crate) fn released(file: &str) -> String {
+    format!("{}/../testing/compatibility/stored/2a1e2e93/{file}", env!("CARGO_MANIFEST_DIR"))
+}

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::common::{TestResult, check};
+use crate::common::{TestResult, check, released};
 
 #[test]
 fn gen_writes_the_code_of_a_service() -> TestResult {
@@ -93,4 +93,10 @@ fn gen_proto_updates_only_its_own_file() -> TestResult {
     check(&write, 1, "was not written by `rpcnet gen`")?;
     assert_eq!(fs::read_to_string(&output)?, "syntax = 'proto3';");
     Ok(())
+}
+
+#[test]
+fn a_released_proto_file_needs_no_change() -> TestResult {
+    let [lock, proto] = ["arrays.lock", "arrays.proto"].map(released);
+    check(&["gen", "proto", "--input", &lock, "--output", &proto, "--check"], 0, "")
 }

@@ -12,7 +12,7 @@ use std::{
 use tempfile::TempDir;
 
 use crate::{
-    common::{TestResult, check},
+    common::{TestResult, check, released},
     new::{files_in, project},
 };
 
@@ -89,6 +89,19 @@ fn replaces_an_earlier_runtime_and_keeps_added_files() -> TestResult {
     assert!(!project.path("python/rpcnet/obsolete.py").exists());
     assert!(project.path("python/rpcnet/mine.py").exists());
     Ok(())
+}
+
+#[test]
+fn updates_a_released_project() -> TestResult {
+    let project = Project::new()?;
+    let current = project.read("web/rpcnet/src/proxy.ts")?;
+    let stored = PathBuf::from(released("sync"));
+    for file in files_in(&stored)? {
+        fs::copy(&file, project.folder.join(file.strip_prefix(&stored)?).with_extension(""))?;
+    }
+    project.sync(&[], 0, "updated")?;
+    assert_eq!(project.read("web/rpcnet/src/proxy.ts")?, current);
+    project.sync(&["--check"], 0, r#"{"outdated":[]}"#)
 }
 
 #[test]

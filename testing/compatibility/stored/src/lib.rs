@@ -5,6 +5,9 @@
 //!
 //! | file | origin |
 //! |---|---|
+//! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
+//! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
+//! | `2a1e2e93/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
 //! | `a9b6a053/schema.lock` | `rpcnet schema lock` for the server of `testing/languages` |
 //! | `642d6944/schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
 //! | `snapshot.json` | `ClusterSnapshot::to_json` of a running cluster, with a different number in each counter |
@@ -13,6 +16,8 @@
 //! | `ca.pem`, `server*.pem` | the folder `certs`, which has the same certificates in both commits |
 //! | `client*.pem` | a self-signed certificate, valid from 2020 to 2100 |
 //! | `*.toml` | every key that the commit accepts, and no earlier one |
+//!
+//! The tests of `rpcnet-cli` read the files that only the command uses.
 //!
 //! All keys are public, and are only for these tests.
 

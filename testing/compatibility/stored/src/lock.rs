@@ -18,10 +18,12 @@ fn the_lock_contains_the_whole_service() -> TestResult {
 }
 
 #[test]
-fn a_lock_of_a9b6a053_opens_whole() -> TestResult {
-    let text = read("a9b6a053/schema.lock")?;
-    let locked: Vec<ServiceDescription> = serde_json::from_str(&text)?;
-    assert_eq!(serde_json::to_value(locked)?, serde_json::from_str::<serde_json::Value>(&text)?);
+fn later_locks_open_whole() -> TestResult {
+    for file in ["a9b6a053/schema.lock", "2a1e2e93/arrays.lock", "2a1e2e93/values.lock"] {
+        let text = read(file)?;
+        let locked: Vec<ServiceDescription> = serde_json::from_str(&text)?;
+        assert_eq!(serde_json::to_value(locked)?, serde_json::from_str::<serde_json::Value>(&text)?, "{file}");
+    }
     Ok(())
 }
 

@@ -134,6 +134,22 @@ fn every_key_that_a9b6a053_has_added_to_clients_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_2a1e2e93_has_added_is_loaded() -> TestResult {
+    let file = path("2a1e2e93/rpcnet.toml");
+    let server = ServerConfig::development().with_silence_timeout(Duration::from_secs(45));
+    assert_same(&ServerConfig::from_file(&file)?, &server);
+    let client = ClientConfig::development()
+        .with_silence_timeout(Duration::from_secs(50))
+        .with_websocket_header("x-api-key", "k-123")
+        .with_websocket_proxy(Some("http://127.0.0.1:3128"))
+        .with_websocket_tls12(true)
+        .with_max_queued_calls(500)
+        .with_max_queued_bytes(8 * MIB);
+    assert_same(&ClientConfig::from_file(&file)?, &client);
+    Ok(())
+}
+
+#[test]
 fn every_key_of_a_node_is_loaded() -> TestResult {
     let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
     keyring.install(read("5fea051/cluster.key")?.parse()?)?;
