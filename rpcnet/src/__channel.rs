@@ -18,7 +18,7 @@ pub use crate::{
         AdvanceRequest, CallOptions, Channel, DynamicClient, EncodedStream, NextRequest, RequestSink, ResponseReceiver,
         StreamObserver, call_encoded_stream, sealed::Sealed,
     },
-    client::{Attempts, Change, Established, History, Owner, State, StateMachine, keep_connected},
+    client::{Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected},
     config::{PemRole, PemText, Places, in_range},
     input_file::{read_bytes, read_text, secret_file_name, text_of},
     limits::RateLimiter,

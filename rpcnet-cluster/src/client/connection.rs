@@ -5,8 +5,8 @@ use std::{future::pending, ops::Deref, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use rpcnet::{
     __channel::{
-        Attempts, Backoff, Change, Connection, Established, History, LoadListener, LogLimit, Owner, Pause, State,
-        StateMachine, keep_connected,
+        Attempts, Backoff, Change, Connection, Established, HedgePermits, History, LoadListener, LogLimit, Owner,
+        Pause, State, StateMachine, keep_connected,
     },
     ClientConfig, ErrorKind, Executed, RpcError, Target,
 };
@@ -95,6 +95,7 @@ pub(super) struct Connector {
     /// Notified when the server is reported to be back, so that the current backoff is skipped.
     pub(super) retry_now: Arc<Notify>,
     pub(super) first_attempts: FirstAttempts,
+    pub(super) hedge_permits: HedgePermits,
     /// The methods that the worker has rejected on the current connection.
     pub(super) missing: Arc<MissingMethods>,
 }
@@ -263,7 +264,8 @@ impl Owner for Connector {
             return pending().await;
         }
         let target = &self.endpoint.target;
-        let attempts = if self.is_unverified(history) { Attempts::One } else { Attempts::Few };
+        let attempts =
+            if self.is_unverified(history) { Attempts::One } else { Attempts::Few(self.hedge_permits.clone()) };
         let dialed = Connection::connect(target, &self.config, Arc::clone(&self.listener) as _, history, attempts);
         let established = match self.connect_timeout {
             Some(limit) => timeout(limit, dialed).await.map_err(|_| super::unreachable(target, limit))??,

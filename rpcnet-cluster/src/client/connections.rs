@@ -322,6 +322,7 @@ impl ManagedConnection {
             connection_id: self.id,
             config: shared.config.clone(),
             connect_timeout: shared.settings.connect_timeout,
+            hedge_permits: shared.hedge_permits.clone(),
             listener: Arc::new(WorkerListener { stats: Arc::clone(worker.stats()), clock: shared.clock }),
             events: events.clone(),
             retry_now: Arc::clone(&self.retry_now),

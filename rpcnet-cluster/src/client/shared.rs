@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{CallQueue, Latch},
+    __channel::{CallQueue, HedgePermits, Latch},
     ClientConfig,
 };
 use tokio::{
@@ -39,6 +39,8 @@ pub(super) struct Shared {
     pub(super) hedging: Option<HedgingByMethod>,
     pub(super) clock: Clock,
     pub(super) queue: CallQueue,
+    /// Limits the additional attempts to connect, for all workers together.
+    pub(super) hedge_permits: HedgePermits,
     /// All workers, as last reported by the source.
     pub(super) workers: ArcSwap<Vec<Worker>>,
     pub(super) source: Arc<SourceStatus>,
@@ -74,6 +76,7 @@ impl Shared {
         Self {
             hedging: settings.hedging.then(|| HedgingByMethod::new(settings.hedge_share)),
             queue: CallQueue::of(&config),
+            hedge_permits: HedgePermits::default(),
             config,
             settings,
             clock: Clock { started: Instant::now() },

@@ -27,7 +27,7 @@ use crate::{
     dispatch::Host,
     session::calling::{Connection, LateListener, LoadReports, tasks_dropped},
 };
-pub use connect::Attempts;
+pub use connect::{Attempts, HedgePermits};
 use connect::{Preferred, connect, is_permanent, timed_out};
 use duplex::Services;
 pub use reconnect::{
@@ -154,7 +154,7 @@ impl Client {
     pub(crate) async fn open(target: Target, config: ClientConfig, host: Option<Arc<Host>>) -> Result<Self, RpcError> {
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
-            let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic).await?;
+            let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic.into()).await?;
             return Ok(Self::start(target, config, host, Attempts::Many, Some(first)));
         }
         // The server may not have started yet.

@@ -12,7 +12,7 @@ use crate::{
     Client, ClientConfig, PeerIdentity, RpcError, Target,
     call::UserValue,
     carrier::{self, Connected},
-    client::Attempts,
+    client::{Attempts, HedgePermits},
     limits::{Accounts, Link, Share},
     proto::CloseCode,
     session::{
@@ -153,7 +153,7 @@ impl ServerMonitor {
     /// It makes few attempts, because all workers dial a director at once, and further handshakes would overload it.
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
-        Client::start(target, config, Some(Arc::clone(&self.shared.host)), Attempts::Few, None)
+        Client::start(target, config, Some(Arc::clone(&self.shared.host)), Attempts::Few(HedgePermits::default()), None)
     }
 
     /// Runs a task on an IO runtime until the server stops.

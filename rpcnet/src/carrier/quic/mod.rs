@@ -218,4 +218,4 @@ fn close(handle: &Handle, code: CloseCode) {
 pub(crate) const CLOSE_GRACE: Duration = Duration::from_millis(10);
 
 /// The time in which an endpoint that is no longer needed has told its peers and released its port.
-const CLOSING_TIME: Duration = Duration::from_secs(1);
+pub(crate) const CLOSING_TIME: Duration = Duration::from_secs(1);

@@ -5,34 +5,39 @@ use std::{future::Future, io, pin::pin, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Preferred, RaceFailures, is_permanent};
+use super::{Order, Overlap, Preferred, RaceFailures, is_permanent};
 use crate::{RpcError, carrier::quic::is_other_program};
 
-/// Returns a connection over the carrier `first`, or over the other one if `first` fails or is slow.
+/// Returns a connection over the preferred carrier, or over the other one if the first fails or is slow.
 ///
 /// Errors are stored in `failures` at once, because the race may be cancelled by a timeout.
 pub(super) async fn race<T, Q: Future<Output = Result<T, RpcError>>>(
-    first: Preferred,
+    order: Order,
     quic: impl Fn() -> Q,
     tcp: impl Future<Output = Result<T, RpcError>>,
     failures: &Mutex<RaceFailures>,
 ) -> Result<T, RpcError> {
-    match first {
-        Preferred::Quic => quic_first(quic, tcp, failures).await,
-        Preferred::Tcp => tcp_first(quic, tcp, failures).await,
+    let head_start = match order.overlap {
+        Overlap::AfterHeadStart => HEAD_START,
+        Overlap::AfterFailure => Duration::MAX,
+    };
+    match order.preferred {
+        Preferred::Quic => quic_first(head_start, quic, tcp, failures).await,
+        Preferred::Tcp => tcp_first(head_start, quic, tcp, failures).await,
     }
 }
 
-/// Starts TCP after [`HEAD_START`], or when QUIC has failed. If TCP wins, QUIC gets a last attempt, because the earlier
+/// Starts TCP after `head_start`, or when QUIC has failed. If TCP wins, QUIC gets a last attempt, because the earlier
 /// ones may have arrived while the server was restarting.
 async fn quic_first<T, Q: Future<Output = Result<T, RpcError>>>(
+    head_start: Duration,
     quic: impl Fn() -> Q,
     tcp: impl Future<Output = Result<T, RpcError>>,
     failures: &Mutex<RaceFailures>,
 ) -> Result<T, RpcError> {
     let mut attempt = Box::pin(quic());
     let mut tcp = Box::pin(tcp);
-    let mut failed = match timeout(HEAD_START, &mut attempt).await {
+    let mut failed = match timeout(head_start, &mut attempt).await {
         Ok(Err(error)) if !ends_race(&error) => Some(error),
         Ok(ended) => return ended,
         Err(_) => None,
@@ -73,14 +78,15 @@ async fn quic_first<T, Q: Future<Output = Result<T, RpcError>>>(
     after_tcp_failed(tcp_error, over_quic, failures).await
 }
 
-/// Starts QUIC after [`HEAD_START`], or when TCP has failed. If QUIC wins, TCP can still finish its longer handshake.
+/// Starts QUIC after `head_start`, or when TCP has failed. If QUIC wins, TCP can still finish its longer handshake.
 async fn tcp_first<T, Q: Future<Output = Result<T, RpcError>>>(
+    head_start: Duration,
     quic: impl Fn() -> Q,
     tcp: impl Future<Output = Result<T, RpcError>>,
     failures: &Mutex<RaceFailures>,
 ) -> Result<T, RpcError> {
     let mut tcp = Box::pin(tcp);
-    match timeout(HEAD_START, &mut tcp).await {
+    match timeout(head_start, &mut tcp).await {
         Ok(Ok(connection)) => return Ok(connection),
         Ok(Err(error)) => return after_tcp_failed(error, Box::pin(quic()), failures).await,
         Err(_) => {}
@@ -173,7 +179,7 @@ mod tests {
     async fn run_with(first: Preferred, quic: &[Attempt], tcp: Attempt) -> (u128, Result<&'static str, ErrorKind>) {
         let (start, next) = (Instant::now(), Cell::new(0));
         let quic = || attempt(quic[next.replace(next.get() + 1)]);
-        let result = race(first, quic, attempt(tcp), &Mutex::default()).await;
+        let result = race(first.into(), quic, attempt(tcp), &Mutex::default()).await;
         (start.elapsed().as_millis(), result.map_err(|error| error.kind()))
     }
 
@@ -205,6 +211,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn second_carrier_can_wait_for_a_failure_of_the_first() {
+        let run = async |preferred, quic, tcp| {
+            let failures = Mutex::default();
+            let order = Order { preferred, overlap: Overlap::AfterFailure };
+            race(order, || attempt(quic), attempt(tcp), &failures).await.expect("a connection")
+        };
+        let quic = Some((20, Ok("quic")));
+        assert_eq!(run(Preferred::Quic, Some((9000, Ok("quic"))), TCP).await, "quic");
+        assert_eq!(run(Preferred::Quic, REFUSED, TCP).await, "tcp");
+        assert_eq!(run(Preferred::Tcp, quic, Some((9000, Ok("tcp")))).await, "tcp");
+        assert_eq!(run(Preferred::Tcp, quic, REFUSED).await, "quic");
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn rejected_certificate_ends_the_race() {
         assert_eq!(run(&[Some((5, Err(ErrorKind::Tls)))], TCP).await, (5, Err(ErrorKind::Tls)));
     }
@@ -218,7 +238,7 @@ mod tests {
     async fn refusal_of_quic_is_kept_if_tcp_never_answers() {
         let failures = Mutex::default();
         for first in [Preferred::Quic, Preferred::Tcp] {
-            let racing = race(first, || attempt(REFUSED), attempt(None), &failures);
+            let racing = race(first.into(), || attempt(REFUSED), attempt(None), &failures);
             assert!(timeout(10 * HEAD_START, racing).await.is_err());
             assert!(failures.lock().quic.take().is_some());
         }

@@ -1,28 +1,43 @@
 //! Connects to a server by making overlapping attempts.
 
-use std::{pin::pin, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, stream::FuturesUnordered};
-use tokio::time::{Instant, sleep, timeout};
+use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
 
-use super::connect;
+use super::{Order, Overlap, connect};
 use crate::{
     ClientConfig, RpcError, Target,
     backoff::ATTEMPT_INTERVAL,
+    carrier::quic::CLOSING_TIME,
     client::{Established, History},
     session::calling::LoadReports,
 };
 
-/// How many attempts run beside one that gets no answer. Each needs a socket.
+/// How many attempts run beside one that gets no answer. Each needs a socket for QUIC, and one for TCP.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum Attempts {
     /// None, for an address that may belong to a stranger.
     One,
     /// One at a time, for a client of many servers, or one of a director's many workers.
-    Few,
+    Few(HedgePermits),
     /// Three at a time, for a client of one server.
     Many,
+}
+
+/// Limits the additional attempts of a client to all its servers together, because many can fall silent at once.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct HedgePermits(Arc<Semaphore>);
+
+impl Default for HedgePermits {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(HEDGES_MAX)))
+    }
 }
 
 /// Makes attempts until one of them succeeds or fails, or the connect timeout has passed.
@@ -35,38 +50,67 @@ pub(in crate::client) async fn connect_hedged(
     config: &ClientConfig,
     load_reports: &LoadReports,
     history: History,
-    attempts: Attempts,
+    attempts: &Attempts,
 ) -> Result<Established, RpcError> {
-    let attempt = || connect(target, config, load_reports, history.preferred());
+    let attempt = |overlap| connect(target, config, load_reports, Order { preferred: history.preferred(), overlap });
     let two_handshakes = 2 * history.handshake.unwrap_or_default();
-    let (interval, overlapping) = match attempts {
-        Attempts::One => return attempt().await,
-        Attempts::Few => (RARE_ATTEMPT_INTERVAL.max(two_handshakes), 1),
-        Attempts::Many => (ATTEMPT_INTERVAL.max(two_handshakes), 3),
+    let (interval, overlap) = match attempts {
+        Attempts::One => return attempt(Overlap::AfterHeadStart).await,
+        // The silent connection has one of the server's two sockets.
+        Attempts::Few(_) if history.has_silent_connection => (RARE_ATTEMPT_INTERVAL, Overlap::AfterFailure),
+        Attempts::Few(_) => (RARE_ATTEMPT_INTERVAL, Overlap::AfterHeadStart),
+        Attempts::Many => (ATTEMPT_INTERVAL, Overlap::AfterHeadStart),
+    };
+    let interval = interval.max(two_handshakes);
+    let later = async {
+        sleep(if history.has_connected() { SECOND_ATTEMPT_DELAY.max(two_handshakes) } else { interval }).await;
+        let attempt = || Box::pin(attempt(Overlap::AfterHeadStart));
+        match attempts {
+            Attempts::Few(permits) => one_at_a_time(attempt, interval, permits).await,
+            Attempts::One | Attempts::Many => overlapping(attempt, interval).await,
+        }
     };
     // The first attempt may take the whole connect timeout. The time limit of later attempts is too short for a slow
     // network, an overloaded server, or a host name whose first addresses do not respond.
-    let mut first = pin!(attempt());
-    let mut later = FuturesUnordered::new();
-    let mut next =
-        pin!(sleep(if history.has_connected() { SECOND_ATTEMPT_DELAY.max(two_handshakes) } else { interval }));
+    tokio::select! {
+        biased;
+        ended = attempt(overlap) => ended,
+        ended = later => ended,
+    }
+}
+
+/// Repeats an attempt until one ends within `limit`. Each waits for one of the `permits`.
+async fn one_at_a_time<F: Future>(attempt: impl Fn() -> F, limit: Duration, permits: &HedgePermits) -> F::Output {
     loop {
-        tokio::select! {
-            biased;
-            ended = &mut first => return ended,
-            Some(ended) = later.next() => {
-                // An attempt that has timed out is ignored.
-                if let Ok(ended) = ended {
-                    return ended;
-                }
-            }
-            () = &mut next => {
-                later.push(timeout(overlapping * interval, attempt()));
-                next.as_mut().reset(Instant::now() + interval);
-            }
+        // The semaphore is never closed.
+        let permit = Arc::new(Arc::clone(&permits.0).acquire_owned().await);
+        // An attempt that is cancelled early keeps its socket for this time, so it must keep its permit, too.
+        let kept = Arc::clone(&permit);
+        let keeper = tokio::spawn(sleep(CLOSING_TIME).map(|()| drop(kept)));
+        if let Ok(ended) = timeout(limit, attempt()).await {
+            keeper.abort();
+            return ended;
         }
     }
 }
+
+/// Starts an attempt in each `interval`, until one ends before it is replaced.
+async fn overlapping<F: Future>(attempt: impl Fn() -> F, interval: Duration) -> F::Output {
+    let mut running = FuturesUnordered::new();
+    loop {
+        running.push(timeout(OVERLAPPING_MAX * interval, attempt()));
+        let mut in_time = running.by_ref().filter_map(|ended| ready(ended.ok()));
+        if let Ok(Some(ended)) = timeout(interval, in_time.next()).await {
+            return ended;
+        }
+    }
+}
+
+/// The number of later attempts that [`Attempts::Many`] runs at once.
+const OVERLAPPING_MAX: u32 = 3;
+
+/// The number of [`HedgePermits`].
+const HEDGES_MAX: usize = 8;
 
 /// The interval of [`Attempts::Few`], which is long enough for a handshake that loses a packet.
 const RARE_ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);

@@ -22,8 +22,8 @@ use crate::{
     target::Route,
 };
 use happy_eyeballs::connect_to_first;
-pub use hedged::Attempts;
 pub(super) use hedged::connect_hedged;
+pub use hedged::{Attempts, HedgePermits};
 
 impl Connection {
     /// Connects to `target`. `listener` receives reports about the server's load.
@@ -38,7 +38,7 @@ impl Connection {
         history: History,
         attempts: Attempts,
     ) -> Result<Established, RpcError> {
-        connect_hedged(target, config, &LoadReports::new(listener), history, attempts).await
+        connect_hedged(target, config, &LoadReports::new(listener), history, &attempts).await
     }
 }
 
@@ -47,10 +47,10 @@ pub(super) async fn connect(
     target: &Target,
     config: &ClientConfig,
     load_reports: &LoadReports,
-    preferred: Preferred,
+    order: Order,
 ) -> Result<Established, RpcError> {
     let (limit, started) = (config.settings().connect_timeout, Instant::now());
-    let attempt = Attempt { target, config, load_reports, preferred, race: Mutex::default() };
+    let attempt = Attempt { target, config, load_reports, order, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
     let is_silent = connected.is_err() && failures.is_empty();
@@ -92,8 +92,31 @@ struct Attempt<'a> {
     config: &'a ClientConfig,
     load_reports: &'a LoadReports,
     #[cfg_attr(not(feature = "tcp"), expect(dead_code, reason = "QUIC is the only carrier"))]
-    preferred: Preferred,
+    order: Order,
     race: Mutex<RaceFailures>,
+}
+
+/// The order in which an attempt tries QUIC and TCP.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "tcp"), allow(dead_code, reason = "QUIC is the only carrier"))]
+pub(super) struct Order {
+    preferred: Preferred,
+    overlap: Overlap,
+}
+
+impl From<Preferred> for Order {
+    fn from(preferred: Preferred) -> Self {
+        Self { preferred, overlap: Overlap::AfterHeadStart }
+    }
+}
+
+/// When the second carrier joins the race.
+#[derive(Clone, Copy, Debug)]
+enum Overlap {
+    /// When the preferred one is slow or has failed.
+    AfterHeadStart,
+    /// Only when the preferred one has failed. An attempt without an answer then needs one socket.
+    AfterFailure,
 }
 
 /// The carrier that gets a head start in a race between QUIC and TCP.
@@ -136,7 +159,7 @@ impl Attempt<'_> {
             if *route != Route::Any {
                 return stream.await;
             } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
-                let connected = fallback::race(self.preferred, quic, stream, &self.race).await;
+                let connected = fallback::race(self.order, quic, stream, &self.race).await;
                 return connected.inspect(|first| self.log_fallback(first));
             }
         }

@@ -28,6 +28,8 @@ pub struct History {
     pub(in crate::client) handshake: Option<Duration>,
     /// The number of consecutive QUIC connections that have become silent, and were not heard again.
     silent_over_quic: u32,
+    /// Whether the last connection is silent and still open.
+    pub(in crate::client) has_silent_connection: bool,
 }
 
 impl History {
@@ -94,6 +96,7 @@ struct Driver<O> {
 impl<O: Owner> Driver<O> {
     /// Makes attempts until one succeeds.
     async fn connect(&mut self) -> Established {
+        self.history.has_silent_connection = self.machine.state() == State::Silent;
         let mut pause = self.machine.pause(Instant::now(), rand::random());
         loop {
             self.owner.pause(pause, self.history).await;

@@ -77,6 +77,10 @@ impl StateMachine {
         Self { state: State::Connecting, backoff, restart_time, connected_at: now, outage_start: now }
     }
 
+    pub(super) fn state(&self) -> State {
+        self.state
+    }
+
     /// Applies an event, and returns the new state.
     pub(super) fn on(&mut self, event: Event, now: Instant) -> State {
         self.state = match (self.state, event) {

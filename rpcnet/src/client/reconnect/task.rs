@@ -111,7 +111,7 @@ impl Owner for &mut ReconnectTask {
         self.attempted_at = Instant::now();
         self.managed.record_handshake(history.handshake.unwrap_or_default());
         let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
-        connect_hedged(&self.target, &config, &LoadReports::default(), history, self.attempts).await
+        connect_hedged(&self.target, &config, &LoadReports::default(), history, &self.attempts).await
     }
 
     async fn on_change(&mut self, change: Change) {
