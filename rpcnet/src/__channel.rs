@@ -29,6 +29,7 @@ pub use crate::{
     },
     sys::{
         Latch,
+        any_executor::{timeout, timeout_at},
         sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
     },
     target::split_host_and_port,

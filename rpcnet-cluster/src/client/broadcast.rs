@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use rpcnet::RpcError;
-use tokio::time::{Instant, timeout_at};
+use rpcnet::{__channel::timeout_at, RpcError};
+use tokio::time::Instant;
 
 use super::channel::ClusterChannel;
 use crate::{Filter, NodeId};

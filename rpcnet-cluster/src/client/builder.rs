@@ -147,7 +147,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     ///
     /// # Panics
     ///
-    /// Panics if called outside of a tokio runtime.
+    /// Panics if called outside of a tokio runtime. Calls work on [any executor](rpcnet::Client#runtimes).
     pub fn start(mut self) -> ClusterClient {
         if let Some(balancer) = self.balancer {
             self.settings.balancer = balancer;

@@ -5,10 +5,10 @@ use std::{pin::pin, time::Duration};
 
 use futures::future::{Either, select};
 use rpcnet::{
-    __channel::{Encode, Need, Response, ResponseFuture, Room, UnaryCall},
+    __channel::{Encode, Need, Response, ResponseFuture, Room, UnaryCall, timeout},
     ErrorKind, Executed, RpcError,
 };
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::{
     attempts::{Attempt, Attempts},

@@ -146,7 +146,7 @@ impl ClusterClient {
     ///
     /// # Panics
     ///
-    /// Panics if called outside of a tokio runtime.
+    /// Panics if called outside of a tokio runtime. Calls work on [any executor](rpcnet::Client#runtimes).
     pub fn new(source: impl WorkerSource, config: ClientConfig) -> Self {
         Self::builder(source, config).start()
     }

@@ -5,14 +5,10 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{CallQueue, HedgePermits, Latch},
+    __channel::{CallQueue, HedgePermits, Latch, timeout},
     ClientConfig,
 };
-use tokio::{
-    sync::Notify,
-    task::AbortHandle,
-    time::{Instant, timeout},
-};
+use tokio::{sync::Notify, task::AbortHandle, time::Instant};
 
 use super::{
     builder::Settings,

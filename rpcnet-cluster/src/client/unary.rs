@@ -4,10 +4,10 @@
 //! arguments, once for each attempt.
 
 use rpcnet::{
-    __channel::{CallPermit, Encode, Need, Phase, Response, Room, UnaryCall, Verdict},
+    __channel::{CallPermit, Encode, Need, Phase, Response, Room, UnaryCall, Verdict, timeout_at},
     ErrorKind, RpcError,
 };
-use tokio::{task::yield_now, time::timeout_at};
+use tokio::task::yield_now;
 
 use super::{
     attempts::Attempts,

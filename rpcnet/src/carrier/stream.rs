@@ -11,10 +11,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
+use tokio::sync::Semaphore;
 
 use super::quic;
-use crate::RpcError;
+use crate::{
+    RpcError,
+    sys::any_executor::{spawn, timeout},
+};
 
 /// The receiving half of a stream. Dropping it asks the peer to stop sending.
 pub(crate) enum ReceiveStream {
@@ -135,8 +138,8 @@ impl SendStream {
                 // This fails if the peer has stopped reading.
                 let _ = self.finish();
             }
-        } else if let (Ok(runtime), Ok(permit)) = (Handle::try_current(), Arc::clone(permits).try_acquire_owned()) {
-            runtime.spawn(async move {
+        } else if let Ok(permit) = Arc::clone(permits).try_acquire_owned() {
+            spawn(async move {
                 let _permit = permit;
                 let _ = timeout(DELIVERY_TIMEOUT, self.acknowledged()).await;
             });

@@ -12,7 +12,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::time::{sleep_until, timeout_at};
 
 use super::{Channel, LocalServer, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
@@ -20,6 +19,7 @@ use crate::{
     call::{Encode, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
+    sys::any_executor::{ensure_runtime, sleep_until, timeout_at},
 };
 
 /// A channel whose calls pass through an interceptor. Created by [`Channel::with_interceptor`].
@@ -40,9 +40,13 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         let sent = pin!(Some(async { self.channel.unary(changed.get().unwrap_or(call), request).await }));
         let next = Unary { sent, call, changed: &changed, progress: &progress, end: &mut end };
         let result = {
-            let mut intercepted = pin!(self.interceptor.intercept(&mut seen, next));
+            let mut intercepted = pin!({
+                let _runtime = ensure_runtime();
+                self.interceptor.intercept(&mut seen, next)
+            });
             let mut timer = None;
             poll_fn(|cx| {
+                let _runtime = ensure_runtime();
                 let result = intercepted.as_mut().poll(cx);
                 if result.is_pending() && !progress.is_in_flight.load(Ordering::Relaxed) {
                     progress.has_waited.store(true, Ordering::Relaxed);

@@ -183,7 +183,7 @@ impl<C: Channel> JsonClient<C> {
 
     /// Calls a method that takes a stream of requests and returns a stream.
     ///
-    /// A task on the current tokio runtime sends the requests, even while the responses are not being read.
+    /// A [tokio task](crate::Client#runtimes) sends the requests, even while the responses are not being read.
     ///
     /// # Errors
     ///

@@ -13,7 +13,7 @@ use futures::Stream;
 use parking_lot::Mutex;
 use tokio::{
     task::JoinHandle,
-    time::{Instant, Sleep, sleep_until},
+    time::{Instant, Sleep},
 };
 
 use super::{
@@ -29,6 +29,7 @@ use crate::{
     error::executed_by,
     interceptors::{Interception, Success},
     proto::Status,
+    sys::any_executor::sleep_until,
 };
 
 /// The result of a typed call whose handler streams items of type `R`.

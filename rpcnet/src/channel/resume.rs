@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::Instant;
 
 use super::{
     Channel, RawResponseStream,
@@ -25,6 +25,7 @@ use crate::{
     call::{StreamingCall, deadline_exceeded, retry::resumes},
     codec::Arguments,
     proto::Encoding,
+    sys::any_executor::{sleep, sleep_until},
 };
 
 /// An argument that counts the items of a stream.

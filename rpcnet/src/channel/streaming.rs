@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::Instant;
 
 use super::{
     Channel, ConnectionHealth, RawResponseStream, RequestError, RequestSink, ResponseReceiver, pump,
@@ -20,6 +20,7 @@ use crate::{
     Executed, Requests, RpcError,
     call::{Phase, StreamingCall, Verdict, deadline_exceeded},
     codec::SentLists,
+    sys::any_executor::{sleep, spawn, timeout_at},
 };
 
 /// Appends an encoded request to a buffer.
@@ -162,7 +163,7 @@ pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(
 
 /// Makes a call with a stream of requests and a stream of responses.
 ///
-/// A task on the current runtime sends the requests, so that they do not depend on the responses being read.
+/// A task sends the requests, so that they do not depend on the responses being read.
 pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
     channel: &C,
     method: Cow<'static, str>,
@@ -175,7 +176,7 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
         let (mut sink, receiver) = channel.streaming(&mut call, first.as_deref()).await?;
         let request_error = RequestError::default();
         let (shared_error, messages) = (Arc::clone(&request_error), call.messages.clone());
-        let task = tokio::spawn(async move {
+        let task = spawn(async move {
             let Err(error) = pump(&mut sink, requests, encode, &messages).await else {
                 return Some(sink);
             };

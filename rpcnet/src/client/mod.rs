@@ -77,9 +77,16 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 ///
 /// # Runtimes
 ///
-/// The connection's tasks run on the runtime on which the client has connected. Calls can be made from any tokio
-/// runtime, and end at their deadline even if the connection's runtime is busy. Outside of a tokio runtime there are no
-/// timers: calls may outlast their deadline, and panic if they have to wait for a connection.
+/// The connection's tasks run on the runtime on which the client has connected. Calls can be made from any thread or
+/// executor, and end at their deadline even if the connection's runtime is busy.
+///
+/// A call's timers and interceptors use the caller's tokio runtime, and so does the task that sends the requests of a
+/// bidirectional call. Callers without one share a runtime with one thread, which starts at the first such call.
+///
+/// # Panics
+///
+/// A call can panic if the caller's tokio runtime was built without timers, or if the caller has no runtime and the
+/// system refuses to start the shared one.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,

@@ -55,7 +55,7 @@ impl Client {
 
     /// Calls the method `name` with a stream of raw requests and returns a stream of raw responses.
     ///
-    /// A task on the current tokio runtime sends the requests, even while the responses are not being read.
+    /// A [tokio task](crate::Client#runtimes) sends the requests, even while the responses are not being read.
     ///
     /// # Errors
     ///

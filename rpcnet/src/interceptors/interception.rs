@@ -8,12 +8,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, Sleep};
 
 use super::{Call, Next, Success};
 use crate::{
     Executed, Metadata, RpcError,
     call::{debug_fields, expired_in_interceptor},
+    sys::any_executor::{ensure_runtime, sleep_until},
 };
 
 type CallResult = Result<Success, RpcError>;
@@ -86,7 +87,7 @@ impl Interception {
     /// Returns the interceptors' result if they refuse or answer the call.
     pub(crate) async fn start(&mut self) -> Result<Metadata, CallResult> {
         poll_fn(|cx| {
-            if let Poll::Ready(result) = self.interceptors.as_mut().poll(cx) {
+            if let Poll::Ready(result) = self.poll_interceptors(cx) {
                 return Poll::Ready(Err(result));
             }
             match self.exchange.lock().started.take() {
@@ -138,13 +139,18 @@ impl Interception {
     /// timeout.
     pub(crate) fn poll(&mut self, cx: &mut task::Context<'_>) -> Poll<CallResult> {
         let executed = self.executed;
-        let result = self.interceptors.as_mut().poll(cx).map_err(|error| error.at_least(executed));
+        let result = self.poll_interceptors(cx).map_err(|error| error.at_least(executed));
         if let Some(deadline) = self.deadline.filter(|_| self.has_ended && result.is_pending()) {
             let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(deadline)));
             ready!(timer.as_mut().poll(cx));
             return Poll::Ready(Err(expired_in_interceptor(executed)));
         }
         result
+    }
+
+    fn poll_interceptors(&mut self, cx: &mut task::Context<'_>) -> Poll<CallResult> {
+        let _runtime = ensure_runtime();
+        self.interceptors.as_mut().poll(cx)
     }
 }
 

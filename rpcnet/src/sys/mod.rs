@@ -2,6 +2,7 @@
 //!
 //! `build.rs` defines `cfg(linux)`. Outside of this module, it only switches off the hand-over.
 
+pub(crate) mod any_executor;
 pub(crate) mod error_queue;
 mod latch;
 pub(crate) mod port;

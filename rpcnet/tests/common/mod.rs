@@ -3,6 +3,7 @@
 
 pub mod application;
 pub mod carriers;
+pub mod executor;
 pub mod frozen;
 pub mod proxy;
 #[cfg(feature = "tcp")]

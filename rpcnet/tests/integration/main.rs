@@ -61,6 +61,7 @@ mod metadata;
 mod mistyped_settings;
 #[cfg(all(feature = "websocket", linux))]
 mod networks;
+mod other_executor;
 #[cfg(linux)]
 mod port_unreachable;
 mod raw;

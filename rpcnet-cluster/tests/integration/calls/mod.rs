@@ -4,6 +4,9 @@ mod close;
 mod concurrency_limits;
 mod connections;
 mod error_classes;
+#[allow(unreachable_pub, reason = "shared with rpcnet's own tests")]
+#[path = "../../../../rpcnet/tests/common/executor.rs"]
+mod executor;
 mod failover;
 mod hedging;
 mod hostile_member;
@@ -11,6 +14,7 @@ mod interceptors;
 mod late_refusals;
 mod limited_workers;
 mod load_reports;
+mod other_executor;
 mod overload;
 #[allow(dead_code, unreachable_pub, reason = "rpcnet's own tests use all of it")]
 #[path = "../../../../rpcnet/tests/common/proxy.rs"]

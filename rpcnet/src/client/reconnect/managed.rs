@@ -15,7 +15,7 @@ use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, watch},
-    time::{Instant, timeout_at},
+    time::Instant,
 };
 
 use super::machine::{Admission, State};
@@ -23,6 +23,7 @@ use crate::{
     Carrier, ErrorKind, Executed, RpcError,
     lifecycle::CountGuard,
     session::calling::{Connection, silent_error},
+    sys::any_executor::timeout_at,
 };
 
 /// A connection that is replaced when it is lost. Shared by a client and its reconnect task.

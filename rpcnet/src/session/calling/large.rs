@@ -1,7 +1,7 @@
 //! Makes unary calls whose request is too large for a lane, each on its own stream.
 
 use bytes::Bytes;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, stream_head};
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
     codec::compress,
     error::executed_by,
     proto::{Fields, FrameKind, ResponseHead, StreamKind},
+    sys::any_executor::timeout_at,
 };
 
 impl Connection {

@@ -23,10 +23,7 @@ use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::{BufMut, BytesMut};
 use parking_lot::Mutex;
-use tokio::{
-    runtime,
-    time::{Instant, sleep, timeout, timeout_at},
-};
+use tokio::{runtime, time::Instant};
 
 pub(crate) use duplex::Direction;
 pub use health::{Health, silent_error};
@@ -47,7 +44,10 @@ use crate::{
     limits::{Link, Share},
     proto::{CloseCode, Compression, Encoding, Fields, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
-    sys::Latch,
+    sys::{
+        Latch,
+        any_executor::{sleep, timeout, timeout_at},
+    },
 };
 use duplex::Duplex;
 use lane::LanePool;
@@ -245,13 +245,7 @@ impl Connection {
     async fn compared<'a>(&self, comparison: &'a Comparison, method_id: u64, deadline: Instant) -> Option<&'a str> {
         // Half of the remaining time is reserved for the call itself, so that a slow comparison does not make it fail.
         let limit = deadline.saturating_duration_since(Instant::now()) / 2;
-        let ended = {
-            // The timer runs on the caller's runtime, because the connection's runtime may be busy. If the caller has
-            // no runtime, the timer runs on the connection's.
-            let _entered = runtime::Handle::try_current().is_err().then(|| self.runtime.enter());
-            timeout(limit, comparison.wait(method_id))
-        };
-        ended.await.ok().flatten()
+        timeout(limit, comparison.wait(method_id)).await.ok().flatten()
     }
 
     /// Returns the optional fields for the head of a request.

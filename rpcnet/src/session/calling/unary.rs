@@ -20,6 +20,7 @@ use crate::{
     interceptors::{Attempt, AttemptInterceptors, Call},
     proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
+    sys::any_executor::fallback_runtime,
 };
 
 impl Connection {
@@ -170,12 +171,12 @@ impl Connection {
         Ok(ResponseFuture::on_lane(call))
     }
 
-    /// Returns whether the caller runs on a different runtime than the connection's tasks.
-    ///
-    /// Returns `false` outside of a runtime: the caller can't create a timer there, and has to rely on the lane's
-    /// timer.
+    /// Returns whether the caller's timers run on a different runtime than the connection's tasks.
     fn is_on_other_runtime(&self) -> bool {
-        runtime::Handle::try_current().is_ok_and(|handle| handle.id() != self.runtime.id())
+        match runtime::Handle::try_current() {
+            Ok(current) => current.id() != self.runtime.id(),
+            Err(_) => fallback_runtime().is_some(),
+        }
     }
 }
 

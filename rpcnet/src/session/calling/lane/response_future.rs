@@ -7,7 +7,7 @@ use std::{
     task::{self, Poll, ready},
 };
 
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::{Instant, Sleep};
 
 use super::{PendingCall, Timers};
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
     call::Response,
     interceptors::Attempt,
     session::calling::{Health, queue::Lease},
+    sys::any_executor::sleep_until,
 };
 
 /// The future of a response. Dropping it cancels the call.

@@ -8,17 +8,14 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    sync::oneshot,
-    task::JoinSet,
-    time::{Instant, timeout_at},
-};
+use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 
 use super::{Need, Room};
 use crate::{
     RpcError,
     session::calling::Connection,
     slots::{Claim, Rank},
+    sys::any_executor::timeout_at,
 };
 
 /// A connection that gives room to a line.
