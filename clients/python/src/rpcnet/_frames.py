@@ -194,6 +194,9 @@ class Reader:
                 raise RpcError(ErrorKind.TRUNCATED, Executed.MAYBE, "the stream ended early")
             elif error := stream.mux.error:
                 raise error.with_executed(error.executed if stream.sent or stream.received else Executed.NO)
+            elif not stream.mux.is_on_own_loop():
+                message = "the stream was started on another event loop: read it there, or make a new call"
+                raise RpcError(ErrorKind.CONFIGURATION, Executed.MAYBE, message)
             else:
                 stream.readable.clear()
                 await stream.readable.wait()

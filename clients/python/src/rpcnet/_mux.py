@@ -359,6 +359,13 @@ class Mux:
         self._is_paused = is_paused
         self.schedule(None)
 
+    def is_on_own_loop(self) -> bool:
+        """Returns whether the caller runs on the event loop of this connection."""
+        try:
+            return asyncio.get_running_loop() is self.loop
+        except RuntimeError:
+            return False
+
     def schedule(self, stream: Stream | None) -> None:
         """Requests a flush, which coalesces the writes of one iteration of the event loop."""
         if stream:

@@ -18,6 +18,7 @@ from ._messages import packed_entries, unpack
 from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
+from ._threads import call_soon
 
 T_co = TypeVar("T_co", covariant=True)
 # Some event loops round their timers to milliseconds.
@@ -198,6 +199,13 @@ class ResponseStream(AsyncIterator[T_co]):
         if not self._has_ended:
             self._has_ended = True
             self._failure = cause
+        mux = self._attempt.connection.mux if self._attempt else None
+        if mux and mux.loop.is_running() and not mux.is_on_own_loop():
+            call_soon(mux.loop, self._release)
+        else:
+            self._release()
+
+    def _release(self) -> None:
         if self._resuming:
             self._resuming.cancel()
         if self._attempt:
