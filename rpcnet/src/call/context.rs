@@ -76,9 +76,17 @@ struct Inner {
     has_response_metadata: AtomicBool,
     cancelled: AtomicBool,
     cancel_waker: AtomicWaker,
-    /// Whether the handler has been polled.
-    started: AtomicBool,
+    /// Empty while the handler waits for its first poll.
+    start: OnceLock<Start>,
     slot: OnceLock<WeakSlot>,
+}
+
+/// The end of a handler's wait for its first poll.
+#[derive(PartialEq, Eq)]
+enum Start {
+    Polled,
+    /// A local caller was told that the handler never runs.
+    Withdrawn,
 }
 
 /// The part of the context that all calls of a caller share. The default is that of an in-process call.
@@ -150,7 +158,7 @@ impl Inner {
             *self.response_metadata.get_mut() = Metadata::default();
         }
         *self.cancelled.get_mut() = false;
-        *self.started.get_mut() = false;
+        self.start.take();
         self.slot.take();
     }
 }
@@ -346,7 +354,7 @@ impl Context {
             has_response_metadata: AtomicBool::new(false),
             cancelled: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
-            started: AtomicBool::new(false),
+            start: OnceLock::new(),
             slot: OnceLock::new(),
         };
         Self { inner: Arc::new(inner), changed_metadata: None }
@@ -385,14 +393,19 @@ impl Context {
         self.inner.origin.response_bytes_max()
     }
 
-    /// Records that the handler has been polled.
-    pub(crate) fn start(&self) {
-        self.inner.started.store(true, Ordering::Release);
+    /// Records that the handler is polled. Returns `false` if it must not be, because the call was withdrawn.
+    pub(crate) fn start(&self) -> bool {
+        *self.inner.start.get_or_init(|| Start::Polled) == Start::Polled
+    }
+
+    /// Keeps the handler from starting. Returns `false` if it has started already.
+    pub(crate) fn withdraw(&self) -> bool {
+        *self.inner.start.get_or_init(|| Start::Withdrawn) == Start::Withdrawn
     }
 
     /// Returns whether the handler has been polled.
     pub(crate) fn has_started(&self) -> bool {
-        self.inner.started.load(Ordering::Acquire)
+        self.inner.start.get() == Some(&Start::Polled)
     }
 
     /// Returns whether the deadline has passed.

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 
 use super::LocalStream;
 use crate::{
-    RpcError,
+    ErrorKind, Executed, RpcError,
     call::{Response, StreamingCall, Timeline, debug_fields},
     carrier::{
         ReceiveStream,
@@ -159,6 +159,18 @@ impl ResponseReceiver {
             ResponseSource::InProcess(_) => None,
         };
         CalledServer { name, addr, timeline: call.timeline.clone() }
+    }
+
+    /// Explains the error with which the caller stops waiting for a response. If a local call has expired before its
+    /// handler has started, the handler never runs, and the error says so.
+    pub(super) fn give_up(&self, call: &StreamingCall, mut error: RpcError) -> RpcError {
+        if let ResponseSource::InProcess(stream) = &self.source
+            && error.kind() == ErrorKind::DeadlineExceeded
+            && stream.handler.context.withdraw()
+        {
+            error = error.with_executed(Executed::No);
+        }
+        self.server(call).explain(error)
     }
 
     /// Returns the health of the connection, or `None` for an in-process call.

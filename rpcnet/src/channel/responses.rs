@@ -111,7 +111,7 @@ impl RawResponseStream {
             poll_fn(|cx| receiver.poll_event(cx).map_err(|error| request_error.get().cloned().unwrap_or(error)));
         let event = within(call.start_deadline, event).await;
         let server = receiver.server(call);
-        let first = match event.map_err(|error| server.explain(error))? {
+        let first = match event.map_err(|error| receiver.give_up(call, error))? {
             ResponseEvent::Started(fields) => {
                 CapturedMetadata::store(&call.response_metadata, Some(&fields.metadata));
                 None

@@ -137,7 +137,7 @@ async fn start_server_streaming(
     sink.end();
     // The result of the flush is ignored: if the server stops reading, it has sent a response with the reason.
     let flushed = within(call.start_deadline, async { Ok(poll_fn(|cx| sink.poll_flush(cx)).await) }).await;
-    let _ = flushed.map_err(|error| receiver.server(call).explain(error))?;
+    let _ = flushed.map_err(|error| receiver.give_up(call, error))?;
     RawResponseStream::open(method, receiver, RequestState::Sent(sink), RequestError::default(), call).await
 }
 
@@ -156,7 +156,7 @@ pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(
         Some(deadline) => within(deadline, response).await,
         None => response.await,
     };
-    let response = response.map_err(|error| receiver.server(&call).explain(error))?;
+    let response = response.map_err(|error| receiver.give_up(&call, error))?;
     sink.finish();
     Ok(response)
 }

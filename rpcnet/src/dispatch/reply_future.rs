@@ -176,8 +176,10 @@ impl ReplyFuture {
             // have failed at the same deadline.
             return Poll::Pending;
         }
+        if !self.context.start() {
+            return Poll::Ready(self.refuse(Status::Expired));
+        }
         self.started_at.get_or_insert(start);
-        self.context.start();
         let polled = catch_unwind(AssertUnwindSafe(|| self.context.enter(|| handler.as_mut().poll(cx))));
         record(&self.route.offload, start.elapsed());
         polled.unwrap_or_else(|_| Poll::Ready(self.route.panicked(self.share.as_deref())))

@@ -74,7 +74,7 @@ impl Gate {
 pub(crate) struct HandlerTask<R> {
     /// Receives the reply, or an error if the handler was dropped.
     reply: oneshot::Receiver<R>,
-    context: Context,
+    pub(super) context: Context,
 }
 
 impl<R: From<Reply>> HandlerTask<R> {

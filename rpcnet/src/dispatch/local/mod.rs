@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use tokio::{
-    runtime::Handle,
-    time::{Instant, timeout_at},
+    runtime::{Handle, RuntimeFlavor},
+    time::Instant,
 };
 
 use super::{Arrival, Begun, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
@@ -22,6 +22,7 @@ use crate::{
     limits::{CallPermit, STREAM_BYTES, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
+    sys::any_executor::timeout_at,
     target::NO_ADDR,
 };
 use link::{LocalLink, evicted};
@@ -57,8 +58,9 @@ impl LocalSession {
         let share = Share::new(&host.accounts, Arc::clone(&link) as _, identity);
         let response_bytes_max = share.limits().message_bytes_max.into();
         let mut gate = Gate::new(host, &share, Origin { peer, response_bytes_max, ..Origin::default() });
-        if caller.is_none() {
-            // A task of the application may be in a `LocalSet`, or have another future that the handler waits for.
+        if caller.is_none() && host.application.runtime_flavor() == RuntimeFlavor::MultiThread {
+            // The handler may call `block_in_place`. The application's task may be in a `LocalSet`, which forbids that,
+            // or have another future that the handler waits for.
             gate.inline_handlers = InlineHandlers::Never;
         }
         let message_bytes = host.message_bytes.get_or(MessageBytes::default);
@@ -148,11 +150,8 @@ impl LocalSession {
             reply
         });
         // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
-        let reply = {
-            let _entered = Handle::try_current().is_err().then(|| self.gate.application.enter());
-            timeout_at(deadline, task.reply())
-        };
-        reply.await.map_err(|_| deadline_exceeded(Executed::Maybe))
+        let reply = timeout_at(deadline, task.reply()).await;
+        reply.map_err(|_| deadline_exceeded(if task.context.withdraw() { Executed::No } else { Executed::Maybe }))
     }
 
     /// Starts a streaming call through its interceptors of attempts.
