@@ -158,7 +158,7 @@ impl State {
 async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let start = Instant::now();
     loop {
-        match rpcnet::__channel::listen_tcp(address) {
+        match rpcnet::__internal::sockets::listen_tcp(address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse && start.elapsed() < BIND_TIMEOUT => {
                 sleep(HANDOVER_CHECK_INTERVAL).await;
             }

@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use hdrhistogram::{CreationError, Histogram};
 use parking_lot::Mutex;
-use rpcnet::{__channel, Channel, Client, Metadata, RpcError};
+use rpcnet::{__internal, Channel, Client, Metadata, RpcError};
 use rpcnet_schema::{Value, walk};
 use serde::Serialize;
 use tokio::{
@@ -100,7 +100,7 @@ impl Bench {
             .map_err(|error| format!("the arguments are not valid JSON: {error}"))?;
         arguments::prepare(&mut arguments, &method.arguments, &service)?;
         walk::arguments(&service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
-        let message = Bytes::from(__channel::encode_message(&arguments)?);
+        let message = Bytes::from(__internal::encoding::encode_message(&arguments)?);
 
         let metadata = connection.metadata;
         let mut clients = vec![connection.client];
@@ -139,10 +139,10 @@ async fn call(
     let mut started = Instant::now();
     loop {
         // Each call has its own deadline.
-        let request = __channel::UnaryCall::raw(&method, client.default_timeout(), false);
+        let request = __internal::channel::UnaryCall::raw(&method, client.default_timeout(), false);
         let request = request.with_metadata(metadata.clone());
-        let response = client.unary(&request, __channel::Raw(message.clone())).await;
-        let result = response.and_then(__channel::Response::into_result);
+        let response = client.unary(&request, __internal::channel::Raw(message.clone())).await;
+        let result = response.and_then(__internal::channel::Response::into_result);
         let ended = Instant::now();
         if ended > until || latencies.len() == LATENCIES_MAX {
             calls.lock().record(&mut latencies);

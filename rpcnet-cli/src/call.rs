@@ -3,7 +3,8 @@
 use std::{error::Error, path::Path, time::Duration};
 
 use rpcnet::{
-    __channel::read_text, CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests, prelude::StreamExt,
+    __internal::input::read_text, CallError, ErrorKind, Executed, JsonClient, JsonStream, fallible_requests,
+    prelude::StreamExt,
 };
 use rpcnet_schema::Value;
 

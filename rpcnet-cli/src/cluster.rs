@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::__channel::split_host_and_port;
+use rpcnet::__internal::input::split_host_and_port;
 use rpcnet_cluster::{ClusterConfig, ClusterEvent, ClusterMembership, Events, Filter, NodeSnapshot, View};
 use serde::Serialize;
 use tokio::{net::UdpSocket, time::timeout};

@@ -4,7 +4,11 @@
 use std::{convert::Infallible, error::Error, time::Duration};
 
 use rpcnet::{
-    __channel::{self, JsonPosition, NextRequest, Raw, UnaryCall},
+    __internal::{
+        self,
+        channel::{Raw, UnaryCall},
+        dynamic::{JsonPosition, NextRequest},
+    },
     CallError, Channel, Client, ErrorKind, RpcError,
     prelude::StreamExt,
     reflection::MethodDescription,
@@ -24,15 +28,16 @@ pub(crate) async fn call(
     mut print: impl FnMut(&str) -> Result<(), Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
     let mut print_response = |message: &[u8]| {
-        let mut response: Value = __channel::decode_message(message)?;
+        let mut response: Value = __internal::encoding::decode_message(message)?;
         walk::value(service, "response", &method.response, &mut response, &mut TensorForm::Json)?;
         print(&serde_json::to_string(&response)?)
     };
     walk::arguments(service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
-    let message = __channel::encode_message(&arguments)?;
+    let message = __internal::encoding::encode_message(&arguments)?;
     if method.streams_responses {
         let next_request = next_request(method, arguments);
-        let items = __channel::call_encoded_stream(client, name, message, method.idempotent, next_request).await;
+        let items =
+            __internal::dynamic::call_encoded_stream(client, name, message, method.idempotent, next_request).await;
         let mut items = items.map_err(explain_stream)?;
         while let Some(item) = items.next().await {
             print_response(&item.map_err(explain_stream)?)?;
@@ -54,7 +59,7 @@ fn next_request(method: &MethodDescription, arguments: Value) -> Option<NextRequ
         let next = serde_json::from_str(&position.after(&json(item).ok()?)?).ok()?;
         arguments.retain(|(key, _)| *key != name);
         arguments.push((name.clone(), next));
-        __channel::encode_message(&Value::Map(arguments.clone())).ok()
+        __internal::encoding::encode_message(&Value::Map(arguments.clone())).ok()
     }))
 }
 
@@ -74,7 +79,7 @@ fn explain(error: RpcError) -> Box<dyn Error> {
 }
 
 fn json(message: &[u8]) -> Result<String, Box<dyn Error>> {
-    Ok(serde_json::to_string(&__channel::decode_message::<Value>(message)?)?)
+    Ok(serde_json::to_string(&__internal::encoding::decode_message::<Value>(message)?)?)
 }
 
 #[cfg(test)]
@@ -150,7 +155,7 @@ mod tests {
         for (cursor, item, expected) in [(None, "1", 6), (Some("item_id".into()), r#"{"itemId":40}"#, 40)] {
             method.cursor = cursor;
             let mut next = next_request(&method, serde_json::from_str(r#"{"from":5,"to":9}"#)?).ok_or("no position")?;
-            let item = __channel::encode_message(&serde_json::from_str::<Value>(item)?)?;
+            let item = __internal::encoding::encode_message(&serde_json::from_str::<Value>(item)?)?;
             assert_eq!(json(&next(&item).ok_or("no request")?)?, format!(r#"{{"to":9,"from":{expected}}}"#));
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::{error::Error, path::PathBuf};
 
 use rpcnet::{
-    __channel::{read_text, secret_file_name},
+    __internal::input::{read_text, secret_file_name},
     Metadata,
 };
 

@@ -3,9 +3,9 @@
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use rpcnet::{
-    __channel::{
+    __internal::{
         gateway::{LocalServer, Source, TlsServer},
-        listen_tcp,
+        sockets::listen_tcp,
     },
     CallError, Channel, IpAndPort, Metadata, ServerConfig, Service,
     reflection::{ReflectionError, ServiceDescription, describe},

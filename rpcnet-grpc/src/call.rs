@@ -18,7 +18,11 @@ use connectrpc::{
 use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use hyper::HeaderMap;
 use rpcnet::{
-    __channel::{self, AdvanceRequest, CallOptions, DynamicClient, gateway::Phase},
+    __internal::{
+        self,
+        dynamic::{AdvanceRequest, CallOptions, DynamicClient},
+        gateway::Phase,
+    },
     CallError, CapturedMetadata, Channel, Executed, Requests, RpcError, fallible_requests,
 };
 use rpcnet_protobuf::{BoundMethod, Format};
@@ -244,7 +248,7 @@ impl<C: Channel> Call<C> {
     }
 }
 
-fn boxed(started: Result<__channel::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
+fn boxed(started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
     fn untyped(CallError::Rpc(error): CallError<Infallible>) -> RpcError {
         error
     }

@@ -9,7 +9,7 @@ use connectrpc::{
     router::MethodKind,
 };
 use futures::{StreamExt, stream};
-use rpcnet::{__channel::gateway::Phase, Channel, Executed};
+use rpcnet::{__internal::gateway::Phase, Channel, Executed};
 use rpcnet_protobuf::{BoundMethod, Format};
 
 use crate::{call::Call, errors, exchange::Exchange, items};

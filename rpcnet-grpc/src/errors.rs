@@ -3,7 +3,7 @@
 use base64::Engine;
 use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
 use hyper::header::HeaderValue;
-use rpcnet::{__channel::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::timing::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
 use rpcnet_protobuf::{BoundMethod, TranscodeError};
 
 use crate::{budget::Exhausted, metadata::BASE64};

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use connectrpc::dispatcher::RequestStream;
 use hyper::HeaderMap;
 use parking_lot::Mutex;
-use rpcnet::__channel::gateway::InFlight;
+use rpcnet::__internal::gateway::InFlight;
 
 use crate::{
     activity::{Active, Activity},

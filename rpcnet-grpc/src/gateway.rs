@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, time::Duration};
 
 use rpcnet::{
-    __channel::gateway::{Drain, Phase},
+    __internal::gateway::{Drain, Phase},
     Channel,
 };
 

@@ -8,7 +8,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use rpcnet::{
-    __channel::gateway::{InFlight, Phase, StalledStreams},
+    __internal::gateway::{InFlight, Phase, StalledStreams},
     ErrorKind, Executed, RpcError,
 };
 use tokio::{sync::mpsc, task::JoinSet};

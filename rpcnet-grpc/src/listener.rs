@@ -9,10 +9,10 @@ use hyper_util::{
     server::conn::auto,
 };
 use rpcnet::{
-    __channel::{
-        LogLimit,
+    __internal::{
         gateway::{InFlight, LAST_WRITES, Phase, TlsServer},
-        limit_unacknowledged,
+        sockets::limit_unacknowledged,
+        timing::LogLimit,
     },
     Channel, RemoteCaller,
 };

@@ -13,7 +13,7 @@ use hyper::{
     header::{HeaderName, HeaderValue},
 };
 use rpcnet::{
-    __channel::gateway::headers::{combined, to_metadata},
+    __internal::gateway::headers::{combined, to_metadata},
     Metadata,
 };
 

@@ -18,7 +18,7 @@ use connectrpc::{
 };
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
-use rpcnet::{__channel::gateway::Phase, Channel, Executed, RemoteCaller};
+use rpcnet::{__internal::gateway::Phase, Channel, Executed, RemoteCaller};
 use tokio::time::Instant;
 use tower_service::Service;
 

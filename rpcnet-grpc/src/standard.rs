@@ -7,8 +7,8 @@ use connectrpc_health::{Checker, HEALTH_SERVICE_NAME, HealthExt, HealthService, 
 use connectrpc_reflection::{Reflector, SERVER_REFLECTION_SERVICE_NAME, SERVER_REFLECTION_V1ALPHA_SERVICE_NAME};
 use futures::stream;
 use rpcnet::{
-    __channel::{
-        StreamingCall,
+    __internal::{
+        channel::StreamingCall,
         gateway::{Drain, Phase},
     },
     Channel,

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use connectrpc::CompressionRegistry;
 use rpcnet::{
-    __channel::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams},
+    __internal::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams},
     Channel,
 };
 use tokio::task::JoinSet;

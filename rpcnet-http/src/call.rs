@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use hyper::{Response, StatusCode, http::request::Parts};
-use rpcnet::__channel::gateway::Phase;
+use rpcnet::__internal::gateway::Phase;
 use rpcnet::{
     Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},

@@ -8,7 +8,7 @@ use std::{
 
 use hyper::body::Bytes;
 use parking_lot::Mutex;
-use rpcnet::__channel::gateway::Source;
+use rpcnet::__internal::gateway::Source;
 use rpcnet::{
     Channel, ErrorKind, RpcError,
     reflection::{MethodDescription, ServiceDescription},

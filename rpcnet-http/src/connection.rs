@@ -15,8 +15,8 @@ use futures::FutureExt;
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use rpcnet::__channel::gateway::{InFlight, Phase, UNREAD_MIN};
-use rpcnet::__channel::{limit_unacknowledged, limit_unsent};
+use rpcnet::__internal::gateway::{InFlight, Phase, UNREAD_MIN};
+use rpcnet::__internal::sockets::{limit_unacknowledged, limit_unsent};
 use rpcnet::{Channel, RemoteCaller};
 use tokio::{
     io::{AsyncRead, AsyncWrite},

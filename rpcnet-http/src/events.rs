@@ -9,7 +9,7 @@ use hyper::{
     body::{Bytes, Frame},
     header::{CONTENT_TYPE, HeaderName, HeaderValue},
 };
-use rpcnet::__channel::gateway::Phase;
+use rpcnet::__internal::gateway::Phase;
 use rpcnet::{Channel, ErrorKind, Executed, JsonStream};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use rpcnet::__channel::gateway::Source;
+use rpcnet::__internal::gateway::Source;
 use rpcnet::{Context, InProcess, Metadata, prelude::*, reflection::describe, stream};
 use serde_json::Value;
 use tokio::{

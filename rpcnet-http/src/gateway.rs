@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::__channel::gateway::{Drain, Source};
+use rpcnet::__internal::gateway::{Drain, Source};
 use rpcnet::{CallError, Channel, Metadata, RpcError, reflection::ReflectionError};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -217,7 +217,7 @@ impl<C: Channel> GatewayBuilder<C> {
         let bind_addr = self.bind_addr;
         let state = self.into_state(bind_addr.ip().is_loopback()).await?;
         let failed = |error| StartError::Bind(bind_addr, error);
-        let listener = rpcnet::__channel::listen_tcp(bind_addr).map_err(failed)?;
+        let listener = rpcnet::__internal::sockets::listen_tcp(bind_addr).map_err(failed)?;
         let local_addr = listener.local_addr().map_err(failed)?;
         let (drain, mut task) = (state.drain.clone(), JoinSet::new());
         let accepting = task.spawn(connection::accept(listener, state, drain.begin()));

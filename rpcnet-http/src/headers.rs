@@ -2,7 +2,7 @@
 
 use hyper::{HeaderMap, StatusCode, header::HeaderValue};
 use rpcnet::{
-    __channel::gateway::headers::{combined, is_telemetry, to_metadata},
+    __internal::gateway::headers::{combined, is_telemetry, to_metadata},
     ErrorKind, Metadata,
 };
 

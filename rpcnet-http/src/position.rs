@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use hyper::{HeaderMap, StatusCode};
-use rpcnet::{__channel::JsonPosition, ErrorKind, Executed, reflection::MethodDescription};
+use rpcnet::{__internal::dynamic::JsonPosition, ErrorKind, Executed, reflection::MethodDescription};
 use serde_json::value::RawValue;
 
 use crate::problem::Problem;

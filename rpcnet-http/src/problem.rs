@@ -7,7 +7,7 @@ use hyper::{
     body::Bytes,
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
-use rpcnet::{__channel::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, RpcError};
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
 

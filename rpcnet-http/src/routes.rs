@@ -10,7 +10,7 @@ use hyper::{
     http::request::Parts,
 };
 use percent_encoding::percent_decode_str;
-use rpcnet::__channel::gateway::{LocalServer, Phase};
+use rpcnet::__internal::gateway::{LocalServer, Phase};
 use rpcnet::{Channel, ErrorKind};
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rpcnet::__channel::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams};
+use rpcnet::__internal::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams};
 use rpcnet::Channel;
 use tokio::{sync::Semaphore, task::JoinSet};
 

@@ -35,7 +35,7 @@
 //! ```
 
 #[doc(hidden)]
-pub mod __channel;
+pub mod __internal;
 #[cfg(feature = "config")]
 #[doc(hidden)]
 pub use config::loader as __config;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use bincode::Options as _;
 use comfy_table::presets::ASCII_MARKDOWN;
-use rpcnet::__channel::{decode_message, encode_value};
+use rpcnet::__internal::encoding::{decode_message, encode_value};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -6,7 +6,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair,
     KeyUsagePurpose, PublicKeyData, SanType,
 };
-use rpcnet::__channel::{PemRole, read_pem};
+use rpcnet::__internal::input::{PemRole, read_pem};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime, pem::PemObject};
 use time::{Duration, OffsetDateTime};
 

@@ -2,7 +2,7 @@
 
 use std::{fs, io, path::PathBuf};
 
-use rpcnet::__channel::read_text;
+use rpcnet::__internal::input::read_text;
 use similar::TextDiff;
 
 /// The comment in the first line of each module.

@@ -148,5 +148,5 @@ pub(crate) fn select(
 
 /// Returns the id of a method on the wire.
 fn method_id(service: &ServiceDescription, method: &MethodDescription) -> u64 {
-    rpcnet::__channel::method_id(&format!("{}.{}", service.name, method.name))
+    rpcnet::__internal::encoding::method_id(&format!("{}.{}", service.name, method.name))
 }

@@ -118,7 +118,7 @@ fn independent_of_order(names: &[&str], wanted: impl Fn(&str) -> String) -> Vec<
     let counts = count(&wanted);
     let unique = |(name, wanted): (&&str, &String)| match counts.get(wanted.as_str()) {
         Some(1) => wanted.clone(),
-        _ => format!("{wanted}_{:04X}", rpcnet::__channel::method_id(name) & 0xffff),
+        _ => format!("{wanted}_{:04X}", rpcnet::__internal::encoding::method_id(name) & 0xffff),
     };
     names.iter().zip(&wanted).map(unique).collect()
 }

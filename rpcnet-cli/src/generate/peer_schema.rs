@@ -1,6 +1,6 @@
 //! The description of a service that a generated client sends to a server with another version.
 
-use rpcnet::__channel::{encode_message, method_id};
+use rpcnet::__internal::encoding::{encode_message, method_id};
 use rpcnet_schema::{ServiceDescription, Value};
 
 pub(super) struct PeerSchema {

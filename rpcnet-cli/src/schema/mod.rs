@@ -5,7 +5,7 @@ mod usage;
 
 use std::{error::Error, fmt, fs, path::PathBuf};
 
-use rpcnet::{__channel::schema_lock, reflection::ServiceDescription};
+use rpcnet::{__internal::encoding::schema_lock, reflection::ServiceDescription};
 use serde::Serialize;
 use similar::TextDiff;
 

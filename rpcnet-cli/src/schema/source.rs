@@ -3,7 +3,7 @@
 use std::{convert::Infallible, error::Error, io, path::Path, process, str::FromStr};
 
 use rpcnet::{
-    __channel::{read_text, text_of},
+    __internal::input::{read_text, text_of},
     reflection::ServiceDescription,
 };
 

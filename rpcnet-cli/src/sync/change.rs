@@ -6,7 +6,7 @@ use std::{
     path::{Component, Path, PathBuf},
 };
 
-use rpcnet::__channel::{method_id, read_text};
+use rpcnet::__internal::{encoding::method_id, input::read_text};
 
 use super::runtime::Files;
 

@@ -81,7 +81,7 @@ fn replaces_an_earlier_runtime_and_keeps_added_files() -> TestResult {
     for file in ["codec.py", "obsolete.py", "mine.py"] {
         fs::write(project.path("python/rpcnet").join(file), "earlier")?;
     }
-    let sum = rpcnet::__channel::method_id("earlier");
+    let sum = rpcnet::__internal::encoding::method_id("earlier");
     fs::write(project.path("python/rpcnet/generated.sum"), format!("{sum:x} codec.py\n{sum:x} obsolete.py\n"))?;
 
     project.sync(&[], 0, "python/rpcnet")?;

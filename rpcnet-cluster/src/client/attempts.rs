@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use rpcnet::{
-    __channel::{Response, Room, StreamingCall},
+    __internal::{
+        channel::{Response, StreamingCall},
+        queue::Room,
+    },
     ErrorClass, ErrorKind, RpcError,
 };
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use rpcnet::{__channel::timeout_at, RpcError};
+use rpcnet::{__internal::timing::timeout_at, RpcError};
 use tokio::time::Instant;
 
 use super::channel::ClusterChannel;

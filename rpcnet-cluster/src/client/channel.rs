@@ -4,8 +4,11 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::{
-    __channel::{
-        Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Room, Sealed, StreamingCall, UnaryCall, Verdict,
+    __internal::{
+        channel::{
+            Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
+        },
+        queue::Room,
     },
     ErrorKind, Executed, RpcError,
 };

@@ -4,9 +4,12 @@ use std::{future::pending, ops::Deref, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{
-        Attempts, Backoff, Change, Connection, Established, HedgePermits, History, LoadListener, LogLimit, Owner,
-        Pause, State, StateMachine, keep_connected,
+    __internal::{
+        connection::{
+            Attempts, Change, Connection, Established, HedgePermits, History, LoadListener, Owner, State, StateMachine,
+            keep_connected,
+        },
+        timing::{Backoff, LogLimit, Pause},
     },
     ClientConfig, ErrorKind, Executed, RpcError, Target,
 };

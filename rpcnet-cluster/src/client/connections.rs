@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use rpcnet::{__channel::Connection, Executed};
+use rpcnet::{__internal::connection::Connection, Executed};
 use tokio::{
     sync::{Notify, mpsc},
     task::AbortHandle,

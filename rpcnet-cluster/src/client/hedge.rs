@@ -5,7 +5,12 @@ use std::{pin::pin, time::Duration};
 
 use futures::future::{Either, select};
 use rpcnet::{
-    __channel::{Encode, Need, Response, ResponseFuture, Room, UnaryCall, timeout},
+    __internal::{
+        channel::{Encode, Response, UnaryCall},
+        connection::ResponseFuture,
+        queue::{Need, Room},
+        timing::timeout,
+    },
     ErrorKind, Executed, RpcError,
 };
 use tokio::time::Instant;

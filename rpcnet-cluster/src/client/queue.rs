@@ -8,7 +8,10 @@ use std::{
 use futures::FutureExt;
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{Connection, Line, Need, Supplier},
+    __internal::{
+        connection::Connection,
+        queue::{Line, Need, Supplier},
+    },
     Executed, RpcError,
 };
 use tokio::task::{unconstrained, yield_now};

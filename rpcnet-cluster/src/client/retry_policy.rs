@@ -1,7 +1,7 @@
 //! Applies the retry table to an attempt, and decides whether the worker has failed. This module performs no IO.
 
 use rpcnet::{
-    __channel::{Response, Verdict},
+    __internal::channel::{Response, Verdict},
     ErrorClass, ErrorKind, Executed, RpcError,
 };
 

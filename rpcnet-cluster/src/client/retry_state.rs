@@ -2,7 +2,7 @@
 //! no IO.
 
 use rpcnet::{
-    __channel::{FailedAttempts, Response},
+    __internal::channel::{FailedAttempts, Response},
     ErrorKind, Executed, RpcError,
 };
 

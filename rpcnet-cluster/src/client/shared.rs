@@ -5,7 +5,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{CallQueue, HedgePermits, Latch, timeout},
+    __internal::{
+        connection::HedgePermits,
+        queue::CallQueue,
+        timing::{Latch, timeout},
+    },
     ClientConfig,
 };
 use tokio::{sync::Notify, task::AbortHandle, time::Instant};

@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use rpcnet::{
-    __channel::{Need, Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict, silent_error},
+    __internal::{
+        channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
+        connection::silent_error,
+        queue::Need,
+    },
     ErrorClass, ErrorKind, Executed, RpcError,
 };
 use tokio::{task::yield_now, time::Instant};

@@ -4,7 +4,11 @@
 //! arguments, once for each attempt.
 
 use rpcnet::{
-    __channel::{CallPermit, Encode, Need, Phase, Response, Room, UnaryCall, Verdict, timeout_at},
+    __internal::{
+        channel::{Encode, Phase, Response, UnaryCall, Verdict},
+        queue::{CallPermit, Need, Room},
+        timing::timeout_at,
+    },
     ErrorKind, RpcError,
 };
 use tokio::task::yield_now;

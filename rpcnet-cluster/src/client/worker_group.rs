@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arc_swap::ArcSwap;
-use rpcnet::{__channel::Timeline, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::channel::Timeline, ErrorKind, Executed, RpcError};
 use tokio::sync::watch;
 
 use super::{

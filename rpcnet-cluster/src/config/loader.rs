@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use rpcnet::{
-    __channel::{read_bytes, read_text, secret_file_name},
     __config::{Input, Section, Value},
+    __internal::input::{read_bytes, read_text, secret_file_name},
 };
 
 use super::{ClusterConfig, ClusterConfigBuilder, ConfigError, Profile};

@@ -15,7 +15,7 @@ pub use profile::Profile;
 pub use seed::Seed;
 pub(crate) use seed::SeedKind;
 
-use rpcnet::__channel::{Places, in_range};
+use rpcnet::__internal::input::{Places, in_range};
 pub use rpcnet::ConfigError;
 use rpcnet::IpAndPort;
 

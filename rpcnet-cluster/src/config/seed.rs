@@ -2,7 +2,7 @@
 
 use std::{fmt, net::SocketAddr, str::FromStr};
 
-use rpcnet::__channel::split_host_and_port;
+use rpcnet::__internal::input::split_host_and_port;
 
 use super::ConfigError;
 

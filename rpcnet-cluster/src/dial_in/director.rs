@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{Health, LogLimit},
+    __internal::{connection::Health, timing::LogLimit},
     Context, PeerIdentity, Service,
 };
 use tokio::{

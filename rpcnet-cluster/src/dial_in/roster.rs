@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rpcnet::{__channel::Health, Context, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::connection::Health, Context, ErrorKind, Executed, RpcError};
 use tokio::time::Instant;
 
 use crate::{NodeId, Tags, WorkerInfo};

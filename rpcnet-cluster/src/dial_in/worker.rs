@@ -14,7 +14,7 @@ use std::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{Backoff, LogLimit},
+    __internal::timing::{Backoff, LogLimit},
     CallError, Client, ClientConfig, Metadata, Server, ServerMonitor, Target,
 };
 use tokio::{

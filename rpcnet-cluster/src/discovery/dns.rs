@@ -2,7 +2,7 @@
 
 use std::{future::Future, io, net::SocketAddr, sync::Arc, time::Duration};
 
-use rpcnet::{__channel::LogLimit, Target};
+use rpcnet::{__internal::timing::LogLimit, Target};
 use tokio::time::timeout;
 
 use super::{WorkerSink, WorkerSource};

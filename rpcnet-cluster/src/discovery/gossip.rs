@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rpcnet::__channel::RateLimiter;
+use rpcnet::__internal::timing::RateLimiter;
 use tokio::time::sleep_until;
 
 use super::{WorkerSink, WorkerSource};

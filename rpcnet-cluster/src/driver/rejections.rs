@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, net::SocketAddr};
 
-use rpcnet::__channel::LogLimit;
+use rpcnet::__internal::timing::LogLimit;
 
 use crate::DatagramCounters;
 

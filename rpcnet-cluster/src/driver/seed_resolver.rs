@@ -7,7 +7,7 @@ use futures::{
     future::{BoxFuture, join_all, ready},
     stream::FuturesUnordered,
 };
-use rpcnet::__channel::LogLimit;
+use rpcnet::__internal::timing::LogLimit;
 use tokio::time::timeout;
 
 use crate::{Seed, bulk::BulkClient, config::SeedKind, environment, node_state::NodeState};

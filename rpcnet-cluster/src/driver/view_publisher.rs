@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rpcnet::__channel::LogLimit;
+use rpcnet::__internal::timing::LogLimit;
 use tokio::{sync::broadcast, time::Instant};
 
 use crate::{

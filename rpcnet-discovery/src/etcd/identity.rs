@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rpcnet::{
-    __channel::{PemRole, read_pem},
+    __internal::input::{PemRole, read_pem},
     ConfigError, Pem,
 };
 use rustls::{

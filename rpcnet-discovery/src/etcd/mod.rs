@@ -11,7 +11,7 @@ use std::{fmt, sync::Arc};
 
 use hyper::Uri;
 use rpcnet::{
-    __channel::{PemRole, PemText, read_pem},
+    __internal::input::{PemRole, PemText, read_pem},
     ConfigError, Pem,
 };
 use rustls::{

@@ -172,7 +172,9 @@ async fn start_needs_matching_descriptions() -> TestResult {
     let mismatch = GrpcGateway::builder(channel.clone(), other).with_service(ShopServer::forward).start(ANY_PORT).await;
     assert!(mismatch.expect_err("a mismatch").to_string().contains("offset"));
     assert!(builder(channel.clone()).with_schema_lock("schema.lock").start(ANY_PORT).await.is_err());
-    let lock = rpcnet::__channel::schema_lock(&[rpcnet::reflection::describe::<ShopServer<MyShop>>().for_lock_file()])?;
+    let lock = rpcnet::__internal::encoding::schema_lock(&[
+        rpcnet::reflection::describe::<ShopServer<MyShop>>().for_lock_file()
+    ])?;
     let gateway = builder(channel).with_schema_lock(&lock).start(ANY_PORT).await?;
     assert_eq!(Http2::connect(gateway.local_addr()).await?.call("Echo", "a").await?.text().await?, "a");
     Ok(())

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, Utc};
 use rpcnet::{
-    __channel::{decode_message, encode_message},
+    __internal::encoding::{decode_message, encode_message},
     reflection::ServiceDescription,
 };
 use rust_decimal::Decimal;

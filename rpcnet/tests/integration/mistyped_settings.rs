@@ -5,7 +5,7 @@ use std::{
     fs,
 };
 
-use rpcnet::{__channel::gateway::BrowserPolicy, ClientConfig, Server, ServerConfig};
+use rpcnet::{__internal::gateway::BrowserPolicy, ClientConfig, Server, ServerConfig};
 
 #[track_caller]
 fn refused(result: Result<impl Debug, impl Display>, expected: &str) {

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use rpcnet::{
-    __channel::{decode_message, encode_message},
+    __internal::encoding::{decode_message, encode_message},
     Tensor,
     prelude::*,
 };

@@ -25,7 +25,7 @@ fn imports_follow_the_module_order_in_architecture_md() -> io::Result<()> {
     };
     let (mut checked, mut upward) = (0, Vec::new());
     for (file, path) in files(&source, Vec::new())? {
-        if path.first().is_none_or(|name| ["lib", "fuzzing", "__channel", "__private"].contains(&&**name)) {
+        if path.first().is_none_or(|name| ["lib", "fuzzing", "__internal", "__private"].contains(&&**name)) {
             continue;
         }
         assert!(layer(&path[0]).is_some(), "the table has no row for {}", file.display());

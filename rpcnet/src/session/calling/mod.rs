@@ -122,7 +122,7 @@ impl Connection {
 
     /// Returns the reason why the server's version of a method is incompatible with the client's. `None` if the
     /// versions are compatible, or if no call has compared them yet. `version_id` is
-    /// [`UnaryCall::version_id`](crate::__channel::UnaryCall::version_id).
+    /// [`UnaryCall::version_id`](crate::__internal::channel::UnaryCall::version_id).
     pub fn incompatibility(&self, version_id: u64) -> Option<&str> {
         self.schemas.refusal(version_id)
     }

@@ -1,0 +1,103 @@
+//! Interfaces for rpcnet's other crates, which always have the same version as rpcnet. Not part of the public API.
+
+/// The types that an implementation of `Channel` needs.
+pub mod channel {
+    pub use crate::{
+        call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
+        channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+    };
+}
+
+/// Calls of methods that are known only at run time.
+pub mod dynamic {
+    #[cfg(feature = "json")]
+    pub use crate::channel::JsonPosition;
+    pub use crate::channel::{
+        AdvanceRequest, CallOptions, DynamicClient, EncodedStream, NextRequest, call_encoded_stream,
+    };
+}
+
+/// One connection to a server, and its replacement when it is lost.
+pub mod connection {
+    pub use crate::{
+        client::{Attempts, Change, Established, HedgePermits, History, Owner, State, StateMachine, keep_connected},
+        session::calling::{Connection, Health, LoadListener, ResponseFuture, silent_error},
+    };
+}
+
+/// A caller's wait for permits and slots.
+pub mod queue {
+    pub use crate::session::calling::{CallPermit, CallQueue, Line, Need, Place, Room, StreamPermit, Supplier};
+}
+
+/// The encoded forms of messages, method names and schemas.
+pub mod encoding {
+    use serde::{Serialize, de::DeserializeOwned};
+
+    #[cfg(feature = "json")]
+    pub use crate::codec::json::NOT_REPRESENTABLE;
+    #[cfg(feature = "reflection")]
+    pub use crate::reflection::internal::schema_lock;
+    use crate::{RpcError, codec, proto::Encoding};
+
+    /// Returns the id of the method with this full name.
+    pub fn method_id(name: &str) -> u64 {
+        crate::call::method_id(name)
+    }
+
+    /// Encodes the message of a raw call.
+    pub fn encode_message(value: &impl Serialize) -> Result<Vec<u8>, RpcError> {
+        let mut message = Vec::new();
+        codec::encode(value, &mut message)?;
+        Ok(message)
+    }
+
+    /// Appends a value as it is sent in a typed call, with or without rows. For benchmarks.
+    pub fn encode_value(value: &impl Serialize, has_rows: bool, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        codec::encode_as(value, if has_rows { Encoding::Rows } else { Encoding::MessagePack }, out)
+    }
+
+    /// Decodes the response to a raw call.
+    pub fn decode_message<T: DeserializeOwned>(message: &[u8]) -> Result<T, RpcError> {
+        codec::decode(message)
+    }
+}
+
+/// Reads and checks the files and settings that people write.
+pub mod input {
+    use crate::{ConfigError, Pem};
+    pub use crate::{
+        config::{PemRole, PemText, Places, in_range},
+        input_file::{read_bytes, read_text, secret_file_name, text_of},
+        target::split_host_and_port,
+    };
+
+    /// Returns PEM text. Reads it from its file if `pem` is a path. Does not check that the content matches `role`.
+    pub fn read_pem(pem: &Pem, role: PemRole) -> Result<PemText, ConfigError> {
+        pem.clone().read(role)
+    }
+}
+
+/// Waits, pauses and rates.
+pub mod timing {
+    pub use crate::{
+        backoff::{Backoff, Pause},
+        limits::RateLimiter,
+        log_limit::LogLimit,
+        sys::{
+            Latch,
+            any_executor::{timeout, timeout_at},
+        },
+    };
+}
+
+/// TCP sockets for HTTP servers.
+pub mod sockets {
+    pub use crate::sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp};
+}
+
+/// The parts that the gateways for HTTP and gRPC share.
+#[cfg(feature = "reflection")]
+pub mod gateway {
+    pub use crate::gateway::*;
+}
