@@ -420,7 +420,8 @@ impl ServerConfigBuilder {
 
     /// Treats all methods as fast. For tests, because few are without optimizations.
     ///
-    /// Streams, large requests, methods with slots, and typed clients of `Server::channel` still get tasks.
+    /// Streams, large requests, methods with slots, and typed clients of a multi-threaded server's channel still get
+    /// tasks.
     #[doc(hidden)]
     pub fn __with_forced_inline_handlers(mut self) -> Self {
         self.inline_handlers = InlineHandlers::Always;

@@ -162,7 +162,7 @@ impl Cores {
         // A thread also sleeps if its poll has ended meanwhile.
         polls.blocked = polls.threads.iter().filter(|thread| blocked.contains(thread)).count();
         let growth = if polls.computing() < self.workers { GROWTH } else { 1 };
-        polls.limit = self.workers + growth * polls.blocked;
+        polls.limit = self.workers + (growth * polls.blocked).min(BLOCKED_MAX);
         self.apply_limit(&mut polls);
     }
 
@@ -219,6 +219,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// 200 of them start within seven checks.
 const GROWTH: usize = 2;
 
-/// The number of blocked first polls at which a method starts no more handlers. A runtime stops when its 512 threads
-/// for blocking are in use, and this leaves some even if two methods block.
-const BLOCKED_STARTS_MAX: usize = 224;
+/// The most permits for blocked threads. A runtime stops when all its 512 threads for blocking are in use.
+const BLOCKED_MAX: usize = 448;
+
+/// The number of blocked first polls at which a method starts no more handlers. The other permits remain for the
+/// handlers that they may be waiting for.
+const BLOCKED_STARTS_MAX: usize = BLOCKED_MAX / 2;

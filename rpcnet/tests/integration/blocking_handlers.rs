@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, try_join_all};
 use rpcnet::{ServerConfigBuilder, prelude::*};
 use tokio::{
     runtime::Handle,
-    sync::{Mutex, Notify, Semaphore},
+    sync::{Mutex, Notify, Semaphore, SetOnce},
     task::{self, LocalSet, block_in_place, yield_now},
 };
 
@@ -81,6 +81,39 @@ async fn handlers_block_at_once_after_they_have_waited() {
         block_in_place(|| all.wait());
     };
     serve(development(), Barrier::new(CALLS), meet).await.call_at_once(CALLS).await;
+}
+
+#[tokio::test]
+async fn server_answers_while_more_handlers_block_than_the_runtime_has_threads() {
+    const CALLS: u32 = 600;
+    const MOST_CALLS: u32 = 400;
+    /// In this time, the other handlers would take the remaining threads.
+    const GROWTH_TIME: Duration = Duration::from_millis(300);
+    struct Steps {
+        arrived: Semaphore,
+        may_block: SetOnce<()>,
+        may_end: std::sync::OnceLock<()>,
+    }
+    let block = async |steps: Arc<Arc<Steps>>| {
+        // This keeps the polls of the method long.
+        thread::sleep(Duration::from_millis(5));
+        steps.arrived.add_permits(1);
+        steps.may_block.wait().await;
+        steps.arrived.add_permits(1);
+        steps.may_end.wait();
+    };
+    let steps = Arc::new(Steps { arrived: Semaphore::new(0), may_block: SetOnce::new(), may_end: Default::default() });
+    let served = serve(development(), Arc::clone(&steps), block).await;
+    let bystander = common::raw_client(&served.server).await;
+    let calls = tokio::spawn(try_join_all((0..CALLS).map(|_| served.client.run())));
+    steps.arrived.acquire_many(CALLS).await.expect("never closed").forget();
+    steps.may_block.set(()).expect("set once");
+    steps.arrived.acquire_many(MOST_CALLS).await.expect("never closed").forget();
+    tokio::time::sleep(GROWTH_TIME).await;
+    let answer = bystander.call("unknown", "").await.expect_err("no such method");
+    assert_eq!(answer.kind(), ErrorKind::UnknownMethod);
+    steps.may_end.set(()).expect("set once");
+    calls.await.expect("no panic").expect("all calls complete");
 }
 
 #[tokio::test]
