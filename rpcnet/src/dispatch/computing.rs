@@ -27,7 +27,7 @@ use crate::{
     sys::{SCHEDULING_DELAY_MAX, SystemThread},
 };
 
-/// The cores for one kind of computation. None of the semaphores is ever closed.
+/// The cores for one kind of computation. The semaphores are never closed.
 pub(super) struct Cores {
     workers: usize,
     /// The places of each peer in the queue. They are few, so that other peers get their turn.

@@ -161,7 +161,7 @@ pub(crate) enum SlotUse {
 }
 
 impl SlotUse {
-    /// Gives a call its place among those that wait at the server.
+    /// Gives a call its place in the server's queue.
     pub(crate) fn new(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
         let permit = pool.permits.acquire(priority);
         let pool = Arc::clone(pool);
