@@ -85,9 +85,9 @@ impl ServerShared {
 ///
 /// | average time | the handler runs |
 /// |---|---|
-/// | up to 20 us | in the task of its connection |
+/// | up to 20 us | in the task of its connection until it first waits, and then as a task |
 /// | up to 1 ms | as a task, so that one connection can use all cores |
-/// | longer, or not known yet | beside the runtime's workers, at most as many calls of a method as there are workers |
+/// | longer, or not known yet | beside the runtime's workers; as many calls of a method compute as there are workers |
 ///
 /// With [IO threads](crate::ServerConfigBuilder::with_io_threads), or on a single-threaded runtime, connections have
 /// their own threads. Fast handlers start there. Handlers that are slower or wait run as tasks of the runtime.
@@ -98,8 +98,8 @@ impl ServerShared {
 /// If a handler panics, only its own call fails. The clients of one IP address may cause 1,000 panics at once in each
 /// method, and then 100 per second. Above this rate, their calls of the method are refused as overloaded.
 ///
-/// Handlers must not block their thread. Use `tokio::task::spawn_blocking` for blocking code. `block_in_place` panics
-/// on IO threads, and otherwise counts as computing.
+/// Handlers can use `spawn_blocking` and `block_in_place`, as in any task. If a method is usually fast and only rarely
+/// blocks, turn off [`with_inline_handlers`](crate::ServerConfigBuilder::with_inline_handlers).
 ///
 /// If a handler that was fast does block, the other calls of its connection or IO thread are delayed until it returns,
 /// and its method then counts as slow for a while. Connections stay open, because another thread shows signs of life
