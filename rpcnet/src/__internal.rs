@@ -4,7 +4,7 @@
 pub mod channel {
     pub use crate::{
         call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
-        channel::{Channel, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+        channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
     };
 }
 
