@@ -63,7 +63,7 @@ def conformance(carrier, directory, *arguments):
 @pytest.fixture(scope="module")
 def m(generate, directory):
     with conformance("tcp", directory, "server", "127.0.0.1:0") as (_, port, _):
-        return generate("conformance", f"127.0.0.1:{port}", "--service", "Conformance")
+        return generate("conformance", f"127.0.0.1:{port}", "--service", "Conformance", "--timeout", "60s")
 
 
 @pytest.fixture(scope="module", params=CARRIERS)

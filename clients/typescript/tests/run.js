@@ -46,7 +46,7 @@ const run = (program, ...args) => execFileSync(program, args, { stdio: ["ignore"
 const generate = (name, ...args) =>
   run(`${BINARIES}/rpcnet`, "gen", "typescript", "--output", `generated/${name}.ts`, ...args);
 generate("languages", "--input", languages.wss, "--ca", languages.ca);
-generate("conformance", "--input", `wss://${conformance}`, "--service", "Conformance");
+generate("conformance", "--input", `wss://${conformance}`, "--service", "Conformance", "--timeout", "60s");
 generate("dialer", "--input", `${CONFORMANCE}/dialer.lock`);
 generate("revised", "--input", `${CONFORMANCE}/revised.lock`);
 generate("unusual", "--input", "unusual.lock");
