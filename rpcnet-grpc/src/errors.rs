@@ -46,6 +46,11 @@ pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {
     if error.kind() == ErrorKind::Application {
         return with_executed(of_handler(method, error), error.executed());
     }
+    of_channel(error)
+}
+
+/// Converts an error that is not a handler's own.
+pub(crate) fn of_channel(error: &RpcError) -> ConnectError {
     tracing::debug!(%error, "a call for a gRPC client failed");
     let (code, message) = describe(error);
     with_executed(status(code, message), error.executed())

@@ -18,7 +18,13 @@ use connectrpc::{
 };
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
-use rpcnet::{__internal::gateway::Phase, Channel, Executed, RemoteCaller};
+use rpcnet::{
+    __internal::{
+        channel::HttpRequest,
+        gateway::{LocalServer, Phase},
+    },
+    Channel, Executed, RemoteCaller,
+};
 use tokio::time::Instant;
 use tower_service::Service;
 
@@ -28,7 +34,7 @@ use crate::{
     browsers,
     budget::{Account, Charge},
     dispatcher::Methods,
-    errors::{refused, stopped},
+    errors::{of_channel, refused, stopped},
     exchange::Exchange,
     requests::Reader,
     response,
@@ -193,12 +199,27 @@ impl<C: Channel> CallerService<C> {
         body: B,
         exchange: &Arc<Exchange>,
     ) -> Result<Response<ConnectRpcBody>, ConnectError> {
+        let channel = self.channel_for(&head).await?;
         let (body, _memory) = self.read(&head, body, exchange).await.map_err(refused)?.unzip();
-        head.extensions.insert(self.channel.clone());
+        head.extensions.insert(channel);
         head.extensions.insert(Arc::clone(exchange));
         let request = Request::from_parts(head, Full::new(body.unwrap_or_default()));
         let Ok(response) = self.protocols.clone().call(request).await;
         Ok(response)
+    }
+
+    /// Returns the channel for a request. Checks the login for reflection, whose calls do not reach the server.
+    async fn channel_for(&self, head: &Parts) -> Result<C, ConnectError> {
+        if !self.state.has_login {
+            return Ok(self.channel.clone());
+        }
+        let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let channel =
+            self.channel.clone().for_request(HttpRequest::new(lines, head.uri.query(), head.method.is_safe()));
+        if head.uri.path().contains("grpc.reflection.") {
+            Box::pin(LocalServer::permit_reflection(&channel)).await.map_err(|error| of_channel(&error))?;
+        }
+        Ok(channel)
     }
 
     /// Reads a single request, or stores a stream of requests in `exchange`. Reads nothing if connectrpc will refuse

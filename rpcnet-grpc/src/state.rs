@@ -62,6 +62,8 @@ pub(crate) struct State {
     pub(crate) compression: CompressionRegistry,
     /// `None` for a server in the same process, where streams share no connection.
     pub(crate) stalled: Option<Arc<StalledStreams>>,
+    /// Whether the channel leads to a server in the same process that requires a login.
+    pub(crate) has_login: bool,
     /// The task that shuts the gateway down with a server in the same process.
     _attached: Option<JoinSet<()>>,
 }
@@ -76,7 +78,8 @@ impl State {
             memory: Budget::new(settings.memory_bytes_max.unwrap_or(default_memory)),
             compression: CompressionRegistry::default(),
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
-            _attached: server.map(|server| server.attach(drain.clone())),
+            has_login: server.as_ref().is_some_and(LocalServer::requires_login),
+            _attached: server.map(|server| server.attach("the gRPC gateway", drain.clone())),
             drain,
             settings: Settings { default_timeout, ..settings },
         }

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use hyper::{Response, StatusCode, http::request::Parts};
-use rpcnet::__internal::gateway::Phase;
+use rpcnet::__internal::{
+    channel::HttpRequest,
+    gateway::{LocalServer, Phase},
+};
 use rpcnet::{
     Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},
@@ -144,6 +147,10 @@ async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<
 /// Returns a client for the caller of a request, which sends the forwarded headers as metadata.
 pub(crate) fn client<C: Channel>(state: &State<C>, head: &Parts) -> Result<JsonClient<C>, Problem> {
     let metadata = headers::metadata(&state.settings.headers, &head.headers)?;
-    let channel = state.channel.for_caller(head.extensions.get().unwrap_or(&RemoteCaller::default()));
+    let mut channel = state.channel.for_caller(head.extensions.get().unwrap_or(&RemoteCaller::default()));
+    if LocalServer::of(&channel).is_some_and(|server| server.requires_login()) {
+        let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+        channel = channel.for_request(HttpRequest::new(lines, head.uri.query(), head.method.is_safe()));
+    }
     Ok(JsonClient::new(channel).with_raw_errors().with_metadata(metadata))
 }

@@ -76,7 +76,7 @@ impl<C: Channel> State<C> {
         let body_bytes_max = BODY_BYTES_MAX.max(settings.request_bytes_max);
         let drain = Drain::default();
         Self {
-            _attached: LocalServer::of(&channel).map(|server| server.attach(drain.clone())),
+            _attached: LocalServer::of(&channel).map(|server| server.attach("the HTTP gateway", drain.clone())),
             channel,
             catalog,
             drain,

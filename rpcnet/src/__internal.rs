@@ -3,7 +3,9 @@
 /// The types that an implementation of `Channel` needs.
 pub mod channel {
     pub use crate::{
-        call::{Encode, FailedAttempts, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict},
+        call::{
+            Encode, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict,
+        },
         channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
     };
 }

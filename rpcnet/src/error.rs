@@ -439,6 +439,7 @@ impl RpcError {
                 "the server discarded the response because its buffer for this client is full: read responses faster, or make \
                  fewer concurrent calls",
             ),
+            Status::LoginEnded => (Kind::Unauthenticated, "the login has ended during the call: log in again"),
             Status::UnknownRefusal(_) => {
                 (Kind::Protocol, "the server refused the call with an unknown status: update the client")
             }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     PeerIdentity, RpcError, Service,
-    call::{Encode, Origin, Raw, Response, StreamingCall, UnaryCall, UserValue, debug_fields},
+    call::{Encode, Origin, Raw, Response, StreamingCall, UnaryCall, User, debug_fields},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
     dispatch::{LocalSession, Router},
@@ -48,7 +48,7 @@ pub struct InProcess {
     router: Arc<Router>,
     timeout: Duration,
     identity: Option<PeerIdentity>,
-    user: Option<UserValue>,
+    user: Option<User>,
 }
 
 impl InProcess {
@@ -106,15 +106,21 @@ impl InProcess {
     }
 
     /// Sets the value that handlers get from [`Context::user`](crate::Context::user) (default: none).
+    ///
+    /// A [`User`] also sets the [id](crate::Context::user_id).
     #[must_use]
     pub fn with_user(mut self, value: impl std::any::Any + Send + Sync) -> Self {
-        self.user = Some(Arc::new(value));
+        self.user = Some((&value as &dyn std::any::Any).downcast_ref().cloned().unwrap_or_else(|| User::new(value)));
         self
     }
 
     /// Creates the session of one call, because each call may be made on another runtime.
     fn session(&self) -> Arc<LocalSession> {
-        let origin = Origin { identity: self.identity.clone(), user: self.user.clone(), ..Origin::default() };
+        let origin = Origin {
+            identity: self.identity.clone(),
+            user: self.user.clone().map(Into::into).unwrap_or_default(),
+            ..Origin::default()
+        };
         LocalSession::unlimited(&self.router, origin)
     }
 
@@ -144,7 +150,7 @@ impl Sealed for InProcess {}
 
 impl Channel for InProcess {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        self.session().unary(call, request).await
+        self.session().unary(call, None, request).await
     }
 
     async fn streaming(
@@ -152,7 +158,7 @@ impl Channel for InProcess {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        self.session().streaming(call, first).await
+        self.session().streaming(call, None, first).await
     }
 
     fn is_available(&self, _: &StreamingCall) -> bool {

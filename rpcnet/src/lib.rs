@@ -70,6 +70,7 @@ mod lifecycle;
 mod lifecycle_cases;
 mod limits;
 mod log_limit;
+mod login;
 #[cfg(feature = "metrics")]
 pub mod metrics;
 mod peer_text;
@@ -95,8 +96,8 @@ pub use batcher::{BatchError, Batcher};
 pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
 pub use call::{
-    CallError, CallResult, CapturedMetadata, Context, FallibleRequests, Metadata, Method, MethodKind, MethodResult,
-    PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, fallible_requests,
+    CallError, CallResult, CapturedMetadata, Context, Credentials, FallibleRequests, Metadata, Method, MethodKind,
+    MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User, fallible_requests,
 };
 pub use channel::{
     Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
@@ -244,7 +245,6 @@ pub use proto::ErrorClass;
 pub use rpcnet_macros::service;
 pub use server::{
     ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerChannel, ServerLoad, ServerMonitor, ShutdownOutcome,
-    User,
 };
 #[cfg(feature = "websocket")]
 pub use server::{UpgradeHook, UpgradeRequest, WebSocketService};

@@ -70,6 +70,25 @@ fn mistyped_origins_and_socket_paths_are_logged_with_a_correction() {
     assert!(warnings.contain("write `a.sock`"));
 }
 
+#[cfg(feature = "websocket")]
+#[tokio::test]
+async fn each_entrance_that_bypasses_on_upgrade_is_logged_once() {
+    let warnings = Warnings::of_all_tests();
+    let builder = || rpcnet::Server::builder(development().with_tcp_fallback(true).build().expect("valid"));
+    let open_entrances = || -> Vec<String> {
+        let all = warnings.0.lock().expect("no panic");
+        all.iter().filter_map(|line| Some(line.split_once(" run without a login")?.0.to_owned())).collect()
+    };
+    let mount = |server: &rpcnet::Server| drop(server.websocket_service().on_upgrade(|_| std::future::pending()));
+
+    mount(&builder().authenticate(|_| std::future::pending()).start().await.expect("a free port"));
+    let server = builder().start().await.expect("a free port");
+    assert!(open_entrances().is_empty());
+    mount(&server);
+    mount(&server);
+    assert_eq!(open_entrances(), ["calls over QUIC", "calls over tcp://", "calls over the server's own wss://"]);
+}
+
 #[tokio::test]
 async fn connected_client_warns_before_its_certificate_expires() {
     let warnings = Warnings::of_all_tests();

@@ -22,7 +22,7 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{ClientMemory, Metadata, PeerIdentity, debug_fields};
+use super::{ClientMemory, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
 use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
@@ -79,6 +79,8 @@ struct Inner {
     /// Empty while the handler waits for its first poll.
     start: OnceLock<Start>,
     slot: OnceLock<WeakSlot>,
+    /// Replaces the user of the connection, if the call has a login of its own.
+    own_user: OnceLock<Box<User>>,
 }
 
 /// The end of a handler's wait for its first poll.
@@ -95,7 +97,9 @@ pub(crate) struct Origin {
     pub(crate) peer: Option<SocketAddr>,
     /// The names in the caller's certificate.
     pub(crate) identity: Option<PeerIdentity>,
-    pub(crate) user: Option<UserValue>,
+    pub(crate) user: OnceLock<User>,
+    /// The request that has opened a WebSocket, if the server requires a login.
+    pub(crate) request: Option<Arc<HttpRequest>>,
     /// The lifecycle of the server that received the call.
     pub(crate) server: Option<Arc<Lifecycle>>,
     /// The maximum size of a response in bytes. Empty for in-process calls, which have no limit.
@@ -114,9 +118,6 @@ impl Origin {
         self.response_bytes_max.get().copied().unwrap_or(usize::MAX)
     }
 }
-
-/// The value that the application has attached to a connection.
-pub(crate) type UserValue = Arc<dyn Any + Send + Sync>;
 
 /// Lets the layer that defines clients name their type, which a context only stores.
 pub(crate) trait CallsBack {
@@ -160,6 +161,7 @@ impl Inner {
         *self.cancelled.get_mut() = false;
         self.start.take();
         self.slot.take();
+        self.own_user.take();
     }
 }
 
@@ -276,12 +278,27 @@ impl Context {
         self.inner.origin.identity.as_ref()
     }
 
-    /// Returns the value of the connection's [`User`](crate::User), or `None` if it has none of the type `T`.
+    /// Returns the value of the caller's [`User`], or `None` if it has none of the type `T`.
     ///
-    /// The server sets it when the connection opens, so nothing in a call can change it. It is not sent with the calls
-    /// that the handler makes. In tests, use [`InProcess::with_user`](crate::InProcess::with_user).
+    /// Only the server's [login](crate::ServerBuilder::authenticate) sets it. Behind a director, it is the id as a
+    /// `String`. In tests, use [`InProcess::with_user`](crate::InProcess::with_user).
     pub fn user<T: Any>(&self) -> Option<&T> {
-        self.inner.origin.user.as_deref()?.downcast_ref()
+        self.login()?.value.downcast_ref()
+    }
+
+    /// Returns the [id](User::named) of the caller's user. On a server that requires a login, it is `None` only in
+    /// public methods.
+    pub fn user_id(&self) -> Option<&str> {
+        self.login()?.id.as_deref()
+    }
+
+    pub(crate) fn login(&self) -> Option<&User> {
+        self.inner.own_user.get().map(Box::as_ref).or(self.inner.origin.user.get())
+    }
+
+    /// Sets the user of a call that has a login of its own, before its handler starts.
+    pub(crate) fn set_user(&self, user: User) {
+        self.inner.own_user.get_or_init(|| Box::new(user));
     }
 
     /// Returns the metadata of the request, including changes made by [interceptors](crate::interceptors).
@@ -356,6 +373,7 @@ impl Context {
             cancel_waker: AtomicWaker::new(),
             start: OnceLock::new(),
             slot: OnceLock::new(),
+            own_user: OnceLock::new(),
         };
         Self { inner: Arc::new(inner), changed_metadata: None }
     }

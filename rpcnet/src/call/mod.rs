@@ -5,6 +5,7 @@
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
 mod context;
+pub(crate) mod credentials;
 mod debug;
 mod decoded;
 pub(crate) mod error_traits;
@@ -14,6 +15,7 @@ mod metadata;
 mod method;
 mod outcome;
 mod outgoing;
+pub(crate) mod owner;
 mod peer_identity;
 mod queue;
 mod reply;
@@ -24,9 +26,11 @@ mod streaming;
 mod streams;
 pub(crate) mod time_spent;
 mod timeline;
+mod user;
 
-pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext, UserValue};
+pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};
+pub use credentials::{Credentials, HttpRequest};
 pub(crate) use debug::debug_fields;
 pub(crate) use decoded::{ClientMemory, ReservedMemory, decode_counted};
 pub use failed_attempts::FailedAttempts;
@@ -46,3 +50,4 @@ pub use retry::Verdict;
 pub use streaming::{FallibleRequests, Requests, Streaming, fallible_requests};
 pub(crate) use streams::{CallStreams, StreamingHandler, call_cancelled};
 pub use timeline::{Phase, Timeline};
+pub use user::User;

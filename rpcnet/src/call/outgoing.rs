@@ -7,7 +7,9 @@ use tokio::time::Instant;
 
 use super::{
     CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, Verdict, method_id,
-    signature::Signature, timeline::Timeline,
+    owner::{StreamOwner, needs_login},
+    signature::Signature,
+    timeline::Timeline,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -33,6 +35,8 @@ pub struct UnaryCall {
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
     pub(crate) idempotent: bool,
+    /// The id of the user for whom a director makes the call.
+    pub(crate) forwarded_user: Option<Arc<str>>,
 }
 
 /// A call with a stream of requests, of responses, or both.
@@ -59,6 +63,8 @@ pub struct StreamingCall {
     /// If the handler sends a single response, the maximum time between the last request and this response.
     response_timeout: Duration,
     pub(crate) idempotent: bool,
+    /// The id of the user for whom a director makes the call.
+    pub(crate) forwarded_user: Option<Arc<str>>,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
     /// know whether the handler has started.
     pub(crate) has_single_response: bool,
@@ -67,6 +73,7 @@ pub struct StreamingCall {
     pub(crate) keeps_request: bool,
     /// Whether the call continues a resumable stream.
     pub(crate) is_resumption: bool,
+    pub(crate) owner: Arc<StreamOwner>,
     pub(crate) attempts: FailedAttempts,
     attempt_count: u32,
     /// The number of attempts that still run on silent servers.
@@ -162,6 +169,7 @@ impl UnaryCall {
             encoding,
             interceptors: None,
             idempotent: method.is_some_and(Method::is_idempotent),
+            forwarded_user: None,
         }
     }
 
@@ -247,9 +255,11 @@ impl StreamingCall {
             start_deadline: deadline_after(now, response_timeout),
             response_timeout,
             idempotent: method.is_some_and(Method::is_idempotent),
+            forwarded_user: None,
             has_single_response: false,
             keeps_request: false,
             is_resumption: false,
+            owner: Arc::default(),
             attempts: FailedAttempts::default(),
             attempt_count: 0,
             silent_attempts: 0,
@@ -347,6 +357,17 @@ impl StreamingCall {
         self.attempts.record(error.executed());
         self.timeline.end_attempt();
         self.last_error = Some(error.clone());
+    }
+
+    /// Replaces the connection of the last attempt if a new one may have the login that it lacked. Returns whether it
+    /// does.
+    pub(crate) fn renew_login(&self, error: &RpcError) -> bool {
+        let Some(renew) = self.owner.renewal.lock().take().filter(|_| needs_login(error)) else { return false };
+        renew();
+        if !self.is_resumption {
+            *self.owner.of_connection.lock() = None;
+        }
+        true
     }
 
     /// Returns a copy for an attempt beside the current one, whose server is silent. Returns `None` if the call has no

@@ -31,6 +31,8 @@ enum Cause {
     Busy,
     /// No server can take the call now.
     NotNow,
+    /// The login has ended during the call. A new call may have a renewed one.
+    LoginEnded,
     /// The call itself is the cause, or an interceptor of the client.
     Permanent,
 }
@@ -49,6 +51,7 @@ impl Cause {
             ErrorKind::Overloaded => Self::Busy,
             ErrorKind::Application if error.class() == Some(ErrorClass::Unavailable) => Self::Busy,
             ErrorKind::ResourceExhausted | ErrorKind::NoWorker => Self::NotNow,
+            ErrorKind::Unauthenticated if error.executed() == Executed::Yes => Self::LoginEnded,
             _ => Self::Permanent,
         }
     }
@@ -69,7 +72,7 @@ impl Verdict {
 
 /// Returns whether a resumable stream makes a new call after `error`.
 pub(crate) fn resumes(error: &RpcError) -> bool {
-    matches!(Cause::of(error), Cause::Lost | Cause::Busy | Cause::NotNow)
+    matches!(Cause::of(error), Cause::Lost | Cause::Busy | Cause::NotNow | Cause::LoginEnded)
 }
 
 #[cfg(test)]

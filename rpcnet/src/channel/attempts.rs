@@ -5,7 +5,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use super::{Channel, LocalServer, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     RpcError,
-    call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
+    call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Next, Success},
 };
 
@@ -63,6 +63,10 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
 
     fn for_caller(&self, caller: &RemoteCaller) -> Self {
         Self { channel: self.channel.for_caller(caller), interceptors: Arc::clone(&self.interceptors) }
+    }
+
+    fn for_request(self, request: Arc<HttpRequest>) -> Self {
+        Self { channel: self.channel.for_request(request), ..self }
     }
 
     fn local_server(&self) -> Option<LocalServer> {

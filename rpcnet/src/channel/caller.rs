@@ -1,6 +1,6 @@
 //! The typed calls of generated clients.
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 use super::{
     Channel, RawResponseStream, StreamingCallResult,
@@ -27,6 +27,7 @@ pub struct Caller<C> {
     metadata: Option<Metadata>,
     response_metadata: Option<CapturedMetadata>,
     errors: ApplicationErrors,
+    forwarded_user: Option<Arc<str>>,
 }
 
 /// The form in which typed calls return the errors of handlers.
@@ -51,12 +52,30 @@ impl ApplicationErrors {
 impl<C: Channel> Caller<C> {
     /// Creates a caller with the default settings.
     pub fn new(channel: C) -> Self {
-        Self { channel, timeout: None, metadata: None, response_metadata: None, errors: ApplicationErrors::Decoded }
+        Self {
+            channel,
+            timeout: None,
+            metadata: None,
+            response_metadata: None,
+            errors: ApplicationErrors::Decoded,
+            forwarded_user: None,
+        }
     }
 
     /// Creates the caller for a forwarded call, which leaves the errors of handlers encoded.
-    pub(crate) fn forwarding(channel: C, timeout: Option<Duration>, metadata: CapturedMetadata) -> Self {
-        Self { timeout, response_metadata: Some(metadata), errors: ApplicationErrors::Encoded, ..Self::new(channel) }
+    pub(crate) fn forwarding(
+        channel: C,
+        timeout: Option<Duration>,
+        metadata: CapturedMetadata,
+        forwarded_user: Option<Arc<str>>,
+    ) -> Self {
+        Self {
+            timeout,
+            forwarded_user,
+            response_metadata: Some(metadata),
+            errors: ApplicationErrors::Encoded,
+            ..Self::new(channel)
+        }
     }
 
     /// Sets the timeout of each call.
@@ -86,11 +105,12 @@ impl<C: Channel> Caller<C> {
         S: Signature<METHOD>,
     {
         let method = S::DESCRIPTOR;
-        let Self { channel, timeout, metadata, response_metadata, errors } = self.clone();
+        let Self { channel, timeout, metadata, response_metadata, errors, forwarded_user } = self.clone();
         async move {
             CapturedMetadata::store(&response_metadata, None);
             let timeout = timeout.or(method.default_timeout()).unwrap_or_else(|| channel.default_timeout());
-            let call = UnaryCall::new(Callee::typed::<S, METHOD>(), timeout, metadata);
+            let mut call = UnaryCall::new(Callee::typed::<S, METHOD>(), timeout, metadata);
+            call.forwarded_user = forwarded_user;
             let request = Request { names: method.arguments(), arguments };
             let mut waiting = WaitingCall::new(&call);
             let response = channel.unary(&call, request).await;
@@ -216,6 +236,7 @@ impl<C: Channel> Caller<C> {
         CapturedMetadata::store(&self.response_metadata, None);
         let mut call = StreamingCall::new(callee, self.timeout, self.channel.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
+        call.forwarded_user.clone_from(&self.forwarded_user);
         call
     }
 

@@ -16,7 +16,9 @@ use bytes::Bytes;
 use super::{Channel, LocalServer, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
 use crate::{
     Executed, RpcError,
-    call::{Encode, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
+    call::{
+        Encode, HttpRequest, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor,
+    },
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
     sys::any_executor::{ensure_runtime, sleep_until, timeout_at},
@@ -97,6 +99,10 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
 
     fn for_caller(&self, caller: &RemoteCaller) -> Self {
         Self { channel: self.channel.for_caller(caller), interceptor: Arc::clone(&self.interceptor) }
+    }
+
+    fn for_request(self, request: Arc<HttpRequest>) -> Self {
+        Self { channel: self.channel.for_request(request), ..self }
     }
 
     fn local_server(&self) -> Option<LocalServer> {

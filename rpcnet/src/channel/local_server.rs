@@ -19,6 +19,11 @@ pub(crate) trait ServerState: Send + Sync {
 
     fn is_ready(&self) -> bool;
 
+    fn requires_login(&self) -> bool;
+
+    /// Records a way to the handlers that does not pass the hook `on_upgrade`.
+    fn add_entrance(&self, name: &'static str);
+
     /// Returns the number of gateways that a shutdown waits for.
     fn gateways(&self) -> &AtomicUsize;
 }

@@ -43,7 +43,7 @@ pub use sink::RequestSink;
 
 use crate::{
     RpcError,
-    call::{Encode, Response, StreamingCall, UnaryCall, Verdict},
+    call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
 };
 
@@ -109,6 +109,14 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     fn for_caller(&self, caller: &RemoteCaller) -> Self {
         let _ = caller;
         self.clone()
+    }
+
+    /// Returns the channel for one request of that client, which a server's login sees.
+    #[doc(hidden)]
+    #[must_use]
+    fn for_request(self, request: Arc<HttpRequest>) -> Self {
+        let _ = request;
+        self
     }
 
     /// Returns the server of the `ServerChannel` that this channel is or wraps.

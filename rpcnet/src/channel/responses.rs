@@ -114,6 +114,7 @@ impl RawResponseStream {
         let first = match event.map_err(|error| receiver.give_up(call, error))? {
             ResponseEvent::Started(fields) => {
                 CapturedMetadata::store(&call.response_metadata, Some(&fields.metadata));
+                call.owner.on_started(&fields.metadata);
                 None
             }
             ResponseEvent::End(response) if response.status != Status::Ok => {

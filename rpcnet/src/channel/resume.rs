@@ -197,7 +197,11 @@ impl<C: Channel, P> Resumer<C, P> {
             if !pause.is_zero() {
                 sleep_until(call_at).await;
             }
-            let start = |call| server_streaming(&channel, method, call, request);
+            let start = |mut call: StreamingCall| async {
+                // Interceptors may have replaced the metadata.
+                call.owner.add_to(&mut call.metadata)?;
+                server_streaming(&channel, method, call, request).await
+            };
             intercept_responses(&channel, first_call.again(), start).await
         };
         self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));

@@ -72,6 +72,9 @@ async fn start_with_retries<C: Channel>(
             Err(error) => error,
         };
         call.record_error(&error);
+        if call.renew_login(&error) {
+            continue;
+        }
         let verdict = Verdict::of(&error, call.is_repeatable());
         if verdict == Verdict::Fail || !channel.may_repeat(&mut call, &error, verdict) {
             return Err(call.attempts.final_error(error));
@@ -156,6 +159,9 @@ pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(
         Some(deadline) => within(deadline, response).await,
         None => response.await,
     };
+    if let Err(error) = &response {
+        call.renew_login(error);
+    }
     let response = response.map_err(|error| receiver.give_up(&call, error))?;
     sink.finish();
     Ok(response)
@@ -187,7 +193,11 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
         let requests = RequestState::Sending(PumpTask(task));
         RawResponseStream::open(method.clone(), receiver, requests, request_error, &call).await
     };
-    started.await.map_err(|error| error.in_call(method.clone()))
+    let started = started.await;
+    if let Err(error) = &started {
+        call.renew_login(error);
+    }
+    started.map_err(|error| error.in_call(method))
 }
 
 async fn exchange<T, R: Requests<T>>(

@@ -9,7 +9,10 @@ use tokio::time::Instant;
 use super::{Client, Status};
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{Encode, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict},
+    call::{
+        Encode, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict,
+        owner::{CallOwner, needs_login},
+    },
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
     proto::{self, Encoding},
     session::calling::{Connection, Need, ResponseFuture},
@@ -23,7 +26,7 @@ impl Channel for Client {
         call: &UnaryCall,
         request: impl Encode + Send,
     ) -> impl Future<Output = Result<Response, RpcError>> + Send {
-        self.send_unary(call, request, FailedAttempts::default())
+        self.send_unary(call, request, FailedAttempts::default(), None)
     }
 
     async fn streaming(
@@ -31,16 +34,9 @@ impl Channel for Client {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let managed = &self.shared.managed;
-        let mut current = managed.current();
         loop {
-            let connection = match current.take() {
-                Some(connection) => connection,
-                None => {
-                    call.timeline.enter(Phase::Connection);
-                    managed.get(call.start_deadline).await.map_err(|error| call.timeline.explain(error, None))?
-                }
-            };
+            let connection =
+                self.connection_of_stream(call).await.map_err(|error| call.timeline.explain(error, None))?;
             let started = async {
                 if connection.has_slots_for(call.method_id) {
                     call.timeline.enter(Phase::Permit);
@@ -98,14 +94,32 @@ impl Channel for Client {
 }
 
 impl Client {
+    /// Waits for a connection of the stream's owner.
+    async fn connection_of_stream(&self, call: &StreamingCall) -> Result<Arc<Connection>, RpcError> {
+        let managed = &self.shared.managed;
+        if !managed.current().is_some_and(|connection| connection.is_open()) {
+            call.timeline.enter(Phase::Connection);
+        }
+        let started_at = call.timeline.started_at();
+        let mut owner = call.owner.of_connection.lock().clone();
+        let connection = managed.get_for(&mut owner, started_at, call.start_deadline).await?;
+        *call.owner.of_connection.lock() = owner;
+        let refused = Arc::downgrade(&connection);
+        let renew = move || refused.upgrade().iter().for_each(|connection| connection.drain());
+        *call.owner.renewal.lock() = connection.was_login_refused_before(started_at).then(|| Box::new(renew) as _);
+        Ok(connection)
+    }
+
+    /// Makes the attempts of a unary call. `owner` is `None` for a new one.
     async fn send_unary(
         &self,
         call: &UnaryCall,
         mut request: impl Encode + Send,
         mut attempts: FailedAttempts,
+        mut owner: Option<CallOwner>,
     ) -> Result<Response, RpcError> {
         let managed = &self.shared.managed;
-        let mut current = managed.current();
+        let mut current = managed.current().filter(|_| owner.is_none());
         // If the call does not have to wait, its start time is used as the current time, which saves reading the clock.
         let mut now = (current.is_some() && attempts.is_empty()).then(|| call.started_at());
         loop {
@@ -113,7 +127,7 @@ impl Client {
                 Some(connection) => connection,
                 None => {
                     call.timeline.enter(Phase::Connection);
-                    let next = managed.get(call.deadline).await;
+                    let next = Box::pin(managed.get_for(&mut owner, call.started_at(), call.deadline)).await;
                     next.map_err(|error| call.timeline.explain(attempts.final_error(error), None))?
                 }
             };
@@ -134,6 +148,12 @@ impl Client {
                 Err(error) => Some(error.clone()),
             };
             let Some(error) = error else { return result };
+            if needs_login(&error) && connection.was_login_refused_before(call.started_at()) {
+                connection.drain();
+                owner = None;
+                call.timeline.end_attempt();
+                continue;
+            }
             if ends_connection(&error) {
                 // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
                 connection.drain();
@@ -142,6 +162,10 @@ impl Client {
                 let result = with_refusals_as_errors(result).map_err(|error| attempts.final_error(error));
                 let result = result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
                 return attempts.final_response(result?);
+            }
+            // A connection without a user decides nothing about a call that it has not run.
+            if error.executed() != Executed::No || !connection.is_login_refused() {
+                owner.get_or_insert_with(|| managed.owner_on(&connection));
             }
             attempts.record(error.executed());
             call.timeline.end_attempt();
@@ -170,7 +194,8 @@ impl Client {
             attempts.record(Executed::Maybe);
             call.timeline.end_attempt();
             let first = async { attempts.final_response(with_refusals_as_errors(first.await)?) };
-            let result = first_response(first, self.send_unary(call, Borrowed(request), attempts)).await;
+            let owner = self.shared.managed.owner_on(connection);
+            let result = first_response(first, self.send_unary(call, Borrowed(request), attempts, Some(owner))).await;
             Race::Ended(result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr()))))
         })
     }

@@ -18,7 +18,10 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use tokio::{task::AbortHandle, time::timeout};
+use tokio::{
+    task::AbortHandle,
+    time::{Instant, timeout},
+};
 
 use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError, Target,
@@ -279,6 +282,30 @@ impl Client {
         self.shared.close(reason.clone());
         let limit = self.default_timeout();
         join_all(connections.into_iter().map(|connection| connection.close_gracefully(limit, &reason))).await;
+    }
+
+    /// Replaces the connection, so that the server's [login](crate::ServerBuilder::authenticate) decides again. Calls
+    /// in flight complete on the old one.
+    ///
+    /// # Errors
+    ///
+    /// Fails like a call that finds no connection. A refused login is no error: see [`Client::connection_state`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the connection is replaced nevertheless.
+    pub async fn reconnect(&self) -> Result<(), RpcError> {
+        let managed = &self.shared.managed;
+        if let Some(connection) = managed.connection() {
+            connection.drain();
+        }
+        managed.logins.lock().on_reconnect();
+        managed.get(Instant::now() + self.default_timeout()).await.map(drop)
+    }
+
+    /// Returns the [id](crate::User::named) of the current connection's user, if the server has told one.
+    pub fn user_id(&self) -> Option<String> {
+        self.shared.managed.connection()?.login()?.user_id().map(ToString::to_string)
     }
 
     /// Returns the server's address. If the client is not connected, this is the address of the last connection.

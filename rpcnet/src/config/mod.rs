@@ -46,7 +46,6 @@ pub(crate) use certificates::{CurrentCertificates, Trust};
 pub(crate) use client::{ClientSettings, QueueLimits};
 pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
-#[cfg(feature = "tcp")]
 pub(crate) use listeners::ListenAddr;
 #[cfg(feature = "websocket")]
 pub(crate) use proxy::Proxy;

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Gate, Route, router::is_optional_method};
+use super::{Evidence, Gate, Route, call_login::CallLogin, router::is_optional_method};
 use crate::{
     Metadata, MethodKind, PeerIdentity,
     limits::Share,
@@ -26,6 +26,7 @@ pub(crate) struct Request<'a> {
     pub(crate) metadata: Metadata,
     /// The priority of a local call. That of a remote one is in its metadata.
     pub(crate) priority: Option<i16>,
+    pub(crate) evidence: Option<&'a Evidence>,
 }
 
 /// The way in which a call has arrived.
@@ -63,13 +64,15 @@ pub(crate) struct Admitted<'a> {
     pub(super) encoding: Encoding,
     /// The fingerprint of the caller's schema, or 0.
     pub(super) schema: u64,
+    /// `None` unless the call has a login of its own.
+    pub(super) login: Option<Box<CallLogin>>,
 }
 
 impl Gate {
     /// Admits a request that has arrived at `now`, or returns the reply that refuses it.
     #[inline(always)]
     pub(crate) fn admit(&self, request: Request<'_>, now: Instant) -> Result<Admitted<'_>, Reply> {
-        let Request { method_id, arrival, mut time_left, fields, mut metadata, priority } = request;
+        let Request { method_id, arrival, mut time_left, fields, mut metadata, priority, evidence } = request;
         if self.share().is_some_and(|share| share.refuses_calls()) {
             return Err(self.refuse(None, Status::Draining));
         }
@@ -100,8 +103,12 @@ impl Gate {
                 time_left = Some(time_left.map_or(longest, |left| left.min(longest)));
             }
         }
+        let login = match &self.login {
+            Some(caller) => self.find_login(caller, route, fields.user.as_deref(), evidence, &metadata)?,
+            None => None,
+        };
         let deadline = time_left.map(|left| now + left);
-        Ok(Admitted { route, deadline, metadata, priority, encoding: fields.encoding, schema: fields.schema })
+        Ok(Admitted { route, deadline, metadata, priority, encoding: fields.encoding, schema: fields.schema, login })
     }
 
     /// Returns whether the caller may call a method that has slots.

@@ -18,6 +18,7 @@ use crate::{
     ServerConfig,
     config::InlineHandlers,
     limits::{Accounts, Share},
+    login::{HookRunner, LoginPolicy},
     proto::Compression,
     reflection::internal::Registry,
     sys::PerThread,
@@ -44,6 +45,9 @@ pub(crate) struct Host {
     pub(crate) node: Arc<AtomicU64>,
     pub(crate) compression: Compression,
     pub(crate) hello_timeout: Duration,
+    pub(crate) hook_runner: HookRunner,
+    /// `None` if the server requires no login.
+    pub(crate) login_policy: Option<Arc<LoginPolicy>>,
 }
 
 impl Host {
@@ -64,6 +68,12 @@ impl Host {
             router: Arc::new(router),
             registry,
             accounts: Arc::new(Accounts::new(settings.limits.clone(), application.metrics().num_workers())),
+            hook_runner: HookRunner {
+                logins: Arc::default(),
+                runtime: application.clone(),
+                timeout: settings.handshake_timeout,
+            },
+            login_policy: None,
             application,
             message_bytes: PerThread::default(),
             streams: AtomicUsize::new(0),

@@ -3,16 +3,18 @@
 //! Each caller has a [`Gate`], whatever its entrance. The entrance describes a call as a [`Request`], and delivers the
 //! reply. The steps between these are the same for all:
 //!
-//! 1. [`admission`] checks the caller and the limits, and sets the deadline.
+//! 1. [`admission`] checks the caller, its [`login`] and the limits, and sets the deadline.
 //! 2. [`start`] creates the context, and polls a fast handler once.
 //! 3. [`tasks`] gives every other handler a task of its own.
 //! 4. In that task, a [`ReplyFuture`] waits for a slot and for a core, and runs the handler until the call ends.
 
 mod admission;
+mod call_login;
 mod computing;
 mod dispatcher;
 mod host;
 mod local;
+mod login;
 mod message_bytes;
 mod offload;
 mod reply_future;
@@ -31,6 +33,7 @@ use tokio::{runtime::Handle, sync::Semaphore};
 pub(crate) use admission::{Admitted, Arrival, Request, count_late_refusal};
 pub(crate) use host::Host;
 pub(crate) use local::LocalSession;
+pub(crate) use login::{Evidence, Exemption};
 pub(crate) use message_bytes::MessageBytes;
 pub(crate) use reply_future::ReplyFuture;
 pub(crate) use router::{Route, Router};
@@ -57,6 +60,8 @@ pub(crate) struct Gate {
     pub(crate) response_sizes: ResponseSizes,
     /// `None` if the handlers belong to no server.
     limits: Option<CallerLimits>,
+    /// `None` if the server requires no login.
+    login: Option<Box<login::CallerLogin>>,
 }
 
 /// The limits and statistics that a server has for one caller.
@@ -88,6 +93,7 @@ impl Gate {
             application: host.application.clone(),
             inline_handlers: host.inline_handlers,
             limits: Some(limits),
+            login: login::CallerLogin::new(host, share),
             ..Self::unlimited(&host.router, origin)
         }
     }
@@ -103,6 +109,7 @@ impl Gate {
             holder: NEXT_HOLDER.fetch_add(1, Ordering::Relaxed),
             response_sizes: ResponseSizes::default(),
             limits: None,
+            login: None,
         }
     }
 

@@ -17,6 +17,7 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
     Route,
+    call_login::{CallLogin, Denial},
     computing::{Core, Stage},
     count_late_refusal,
     dispatcher::HandlerFuture,
@@ -52,6 +53,7 @@ pub(crate) struct ReplyFuture {
     core: Option<MaybeDone<BoxFuture<'static, Core>>>,
     /// The call's slot in the pool of its method, if that has one.
     pool_slot: Option<SlotUse>,
+    login: Option<Box<CallLogin>>,
 }
 
 impl ReplyFuture {
@@ -64,7 +66,18 @@ impl ReplyFuture {
         queued_at: Instant,
     ) -> Self {
         let handler = Some(handler);
-        Self { handler, context, route, share, queued_at, started_at: None, timer: None, core: None, pool_slot: None }
+        Self {
+            handler,
+            context,
+            route,
+            share,
+            queued_at,
+            started_at: None,
+            timer: None,
+            core: None,
+            pool_slot: None,
+            login: None,
+        }
     }
 
     /// Records that the handler was polled as soon as its call arrived.
@@ -72,6 +85,30 @@ impl ReplyFuture {
         self.started_at = Some(self.queued_at);
         self.context.start();
         self
+    }
+
+    /// Makes the handler wait for the call's own login, and stop at its end.
+    pub(super) fn with_login(mut self, login: Option<Box<CallLogin>>) -> Self {
+        self.login = login;
+        self
+    }
+
+    fn poll_login(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Denial>> {
+        self.login.as_mut().map_or(Poll::Ready(Ok(())), |login| login.poll(&self.context, cx))
+    }
+
+    /// Returns the reply once the call ends for any other reason than its login.
+    fn poll_call(&mut self, has_login: bool, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        if let Poll::Ready(status) = self.poll_refusal(cx) {
+            return Poll::Ready(self.refuse(status));
+        }
+        if has_login && let Poll::Ready(reply) = self.poll_in_place(cx) {
+            return Poll::Ready(reply);
+        }
+        if self.can_stop() && self.poll_deadline(cx).is_ready() {
+            return Poll::Ready(self.stop_at_deadline());
+        }
+        Poll::Pending
     }
 
     /// Makes the handler wait for a slot.
@@ -82,7 +119,9 @@ impl ReplyFuture {
 
     /// Returns whether a cancellation or the deadline ends the call now.
     fn can_stop(&self) -> bool {
-        self.route.cancellable || matches!(self.pool_slot, Some(SlotUse::Waiting(_)))
+        // A logout cancels the calls of a connection, and none of their handlers may start afterwards.
+        let depends_on_login = || !self.has_started() && (self.login.is_some() || self.context.user_id().is_some());
+        self.route.cancellable || matches!(self.pool_slot, Some(SlotUse::Waiting(_))) || depends_on_login()
     }
 
     /// Passes the handler's reply through `work`, whose time counts as that of the handler.
@@ -123,7 +162,13 @@ impl ReplyFuture {
     /// Waits until the handler can start, and `memory` has room for the response that it will probably return.
     pub(crate) async fn reserve_response(&mut self, memory: &mut MemoryReservation, sizes: &ResponseSizes) {
         // The estimate includes the responses of the calls that computed before this one.
-        poll_fn(|cx| self.poll_ready(cx)).await;
+        let can_start = poll_fn(|cx| match ready!(self.poll_login(cx)) {
+            Ok(()) => self.poll_ready(cx).map(|()| true),
+            Err(_) => Poll::Ready(false),
+        });
+        if !can_start.await {
+            return;
+        }
         let mut reserved = pin!(memory.reserve(sizes.expected(self.route.id)));
         if poll!(&mut reserved).is_pending() {
             // The calls of other clients need not wait for this one.
@@ -220,15 +265,18 @@ impl Future for ReplyFuture {
     type Output = Reply;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
-        let reply = if let Poll::Ready(status) = self.poll_refusal(cx) {
-            self.refuse(status)
-        } else if let Poll::Ready(reply) = self.poll_in_place(cx) {
-            reply
-        } else if self.can_stop() && self.poll_deadline(cx).is_ready() {
-            self.stop_at_deadline()
-        } else {
-            return Poll::Pending;
+        let login = self.poll_login(cx);
+        let must_complete = self.has_started() && !self.route.cancellable && self.route.kind == MethodKind::Unary;
+        let reply = match login {
+            Poll::Ready(Err(denial)) if !must_complete => denial.reply(),
+            _ => ready!(self.poll_call(login.is_ready(), cx)),
         };
+        // A handler that computes, or cannot be cancelled, may have outlasted its login.
+        let reply = match self.poll_login(cx) {
+            Poll::Ready(Err(denial)) => denial.reply(),
+            _ => reply,
+        };
+        self.login = None;
         self.core = None;
         self.drop_handler();
         self.pool_slot = None;

@@ -10,6 +10,7 @@ use futures::{Stream, future::join_all};
 use tokio::runtime::Handle;
 
 use super::{
+    Exemption,
     computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     offload::OffloadPolicy,
@@ -18,6 +19,7 @@ use crate::{
     ErrorKind, Executed, Method, MethodKind, RpcError, Service, ServiceDescriptor, Streaming,
     call::MethodMap,
     interceptors::Interceptor,
+    login::PERMIT_REFLECTION,
     proto::{POOLED_METHODS_MAX, POOLS_MAX},
     reflection::internal::Schema,
     slots::Pool,
@@ -45,6 +47,8 @@ pub(crate) struct Route {
     pub(crate) kind: MethodKind,
     /// The callers that may call the method. Empty if everyone may.
     pub(crate) allowed_peers: &'static [&'static str],
+    /// Empty if the method needs a user, on a server that requires a login.
+    pub(super) exemption: OnceLock<Exemption>,
     /// Whether the method has a raw handler, which receives and returns bytes.
     pub(crate) raw: bool,
     /// Decides where the handler runs.
@@ -85,7 +89,13 @@ impl Route {
             offload: OffloadPolicy::default(),
             cores: OnceLock::new(),
             pool: OnceLock::new(),
+            exemption: OnceLock::new(),
         }
+    }
+
+    /// Returns whether `name` is that of the method or of its service.
+    fn is_named(&self, name: &str) -> bool {
+        self.name == name || self.name.rsplit_once('.').is_some_and(|(service, _)| service == name)
     }
 }
 
@@ -175,13 +185,10 @@ impl Router {
         if names.is_empty() {
             return invalid("name at least one service or method".to_owned());
         }
-        let is_named = |route: &Route, name: &str| {
-            route.name == name || route.name.rsplit_once('.').is_some_and(|(service, _)| service == name)
-        };
-        if let Some(name) = names.iter().find(|name| !self.routes.values().any(|route| is_named(route, name))) {
+        if let Some(name) = names.iter().find(|name| !self.routes.values().any(|route| route.is_named(name))) {
             return invalid(format!("the server has no `{name}`; write `Service` or `Service.method`"));
         }
-        let routes = self.routes.values().filter(|route| names.iter().any(|name| is_named(route, name)));
+        let routes = self.routes.values().filter(|route| names.iter().any(|name| route.is_named(name)));
         let pool = Arc::new(Pool::new(size as u32, routes.clone().map(|route| route.id).collect()));
         for route in routes {
             if route.pool.set(Arc::clone(&pool)).is_err() {
@@ -192,6 +199,19 @@ impl Router {
         let methods = self.routes.values().filter(|route| route.pool.get().is_some()).count();
         if self.pools.len() > POOLS_MAX || methods > POOLED_METHODS_MAX {
             return invalid(format!("there can be {POOLS_MAX} pools with {POOLED_METHODS_MAX} methods in total"));
+        }
+        Ok(())
+    }
+
+    /// Lets callers without a user call the method or the service with this name.
+    pub(crate) fn exempt(&self, name: &str, exemption: Exemption) -> Result<(), RpcError> {
+        let mut routes = self.routes().filter(|route| route.is_named(name)).peekable();
+        if routes.peek().is_none() {
+            let problem = format!("the server has no `{name}`; write `Service` or `Service.method`");
+            return Err(misconfigured(format!("invalid public method: {problem}")));
+        }
+        for route in routes {
+            route.exemption.get_or_init(|| exemption);
         }
         Ok(())
     }
@@ -280,8 +300,8 @@ pub(super) fn is_optional_method(id: u64) -> bool {
     OWN_RAW_METHODS.iter().any(|name| crate::call::method_id(name) == id)
 }
 
-/// The comparison of schemas, and the bulk messages of `rpcnet-cluster`.
-const OWN_RAW_METHODS: [&str; 2] = ["rpcnet.Schema.compare", "rpcnet.cluster.bulk"];
+/// The comparison of schemas, the bulk messages of `rpcnet-cluster`, and a gateway's check of a login.
+const OWN_RAW_METHODS: [&str; 3] = ["rpcnet.Schema.compare", "rpcnet.cluster.bulk", PERMIT_REFLECTION];
 
 /// The maximum size of a pool.
 const SLOTS_MAX: usize = 65_536;

@@ -47,7 +47,7 @@ impl<'a> Starter<'a> {
     pub(crate) fn begin(&mut self, admitted: Admitted<'_>, message: Bytes) -> Begun {
         let gate = self.gate;
         let route = admitted.route;
-        if !gate.starts_inline(route) {
+        if admitted.login.is_some() || !gate.starts_inline(route) {
             // The call may wait for a long time, so it must not keep a whole packet buffer alive.
             return Begun::Running(self.queue_unary(admitted, copy_if_small(message).into()));
         }
@@ -84,14 +84,20 @@ impl<'a> Starter<'a> {
     }
 
     /// Returns the future of a call of any kind, without polling its handler.
-    pub(super) fn queue(&mut self, admitted: Admitted<'_>, call: EncodedCall) -> ReplyFuture {
+    pub(super) fn queue(&mut self, mut admitted: Admitted<'_>, call: EncodedCall) -> ReplyFuture {
         let gate = self.gate;
         let route = Arc::clone(admitted.route);
+        let login = admitted.login.take();
+        // A caller without a user must not take a place in the queue for slots.
+        let use_slot =
+            if login.as_ref().is_some_and(|login| login.is_checking()) { SlotUse::later } else { SlotUse::new };
         let priority = || admitted.priority.or_else(|| admitted.metadata.priority().map(i16::from)).unwrap_or(0);
-        let slot = route.pool.get().map(|pool| SlotUse::new(pool, gate.holder, priority()));
+        let slot = route.pool.get().map(|pool| use_slot(pool, gate.holder, priority()));
         self.open_context(admitted);
         let handler = gate.router.dispatcher(route.service).into_future(call);
-        ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock).with_slot(slot)
+        ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock)
+            .with_login(login)
+            .with_slot(slot)
     }
 
     /// Counts a call whose request has arrived, and creates its context.

@@ -37,6 +37,7 @@ fn gate(server: &Host) -> Gate {
 
 fn admit(gate: &Gate, arrival: Arrival) -> Result<Admitted<'_>, Reply> {
     let request = Request {
+        evidence: None,
         method_id: crate::call::method_id("count"),
         arrival,
         time_left: None,

@@ -13,6 +13,7 @@ use crate::{
     MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
     call::{
         CallStreams,
+        owner::OWNER,
         signature::{ArgumentsOf, EncodeItem, OutputOf, RequestTypes, Signature, WireOutcome},
     },
     channel::Caller,
@@ -124,13 +125,14 @@ impl Relay {
         Self { encoding: call.encoding, response_metadata: CapturedMetadata::new(), request_error: None }
     }
 
-    /// Returns a caller with the priority and the deadline of the current call, even if the channel's or the method's
-    /// timeout is shorter.
+    /// Returns a caller with the user, the priority and the deadline of the current call, even if the channel's or the
+    /// method's timeout is shorter.
     fn caller<C: Channel>(&self, channel: C) -> Caller<C> {
         let context = Context::current();
         let time_left = context.as_ref().and_then(Context::time_left);
         let timeout = time_left.map(|left| left - DEADLINE_MARGIN_MAX.min(left / DEADLINE_MARGIN_DIVISOR));
-        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone());
+        let user = context.as_ref().and_then(|context| context.login()?.id.clone());
+        let caller = Caller::forwarding(channel, timeout, self.response_metadata.clone(), user);
         // The call may also wait behind the channel: in a further director, or at the worker.
         match context.and_then(|context| context.metadata().priority_entry()) {
             Some(priority) => caller.with_metadata(priority),
@@ -209,7 +211,8 @@ impl Relay {
 /// Adds a worker's metadata to the response of the current call.
 fn add_to_response(metadata: &Metadata) {
     let Some(context) = Context::current() else { return };
-    for (name, value) in metadata.iter() {
+    // An owner that the worker names is the director's own user.
+    for (name, value) in metadata.iter().filter(|(name, _)| *name != OWNER) {
         // An entry is left out if it does not fit beside the entries of the director's interceptors.
         let _ = context.insert_response_metadata(name, value.clone());
     }

@@ -9,9 +9,11 @@ use tokio::task::JoinSet;
 
 use super::Drain;
 use crate::{
-    Channel,
+    Channel, RpcError,
+    call::{Raw, UnaryCall},
     channel::{LocalServer, ServerState},
     lifecycle,
+    login::PERMIT_REFLECTION,
     reflection::ServiceDescription,
 };
 
@@ -31,6 +33,17 @@ impl LocalServer {
         !self.0.config().settings().admits_without_tls(None)
     }
 
+    /// Returns whether the server needs [the head of each request](Channel::for_request).
+    pub fn requires_login(&self) -> bool {
+        self.0.requires_login()
+    }
+
+    /// Asks a server that requires a login whether the caller on `channel` may read its descriptions.
+    pub async fn permit_reflection(channel: &impl Channel) -> Result<(), RpcError> {
+        let call = UnaryCall::raw(PERMIT_REFLECTION, channel.default_timeout(), false);
+        channel.unary(&call, Raw(Default::default())).await?.into_result().map(drop)
+    }
+
     /// Returns whether the server must not be reachable from other machines.
     pub fn is_for_development(&self) -> bool {
         self.0.config().settings().is_for_development
@@ -46,7 +59,8 @@ impl LocalServer {
     }
 
     /// Makes a gateway shut down with the server, which waits for it. Dropping the returned task undoes this.
-    pub fn attach(self, drain: Drain) -> JoinSet<()> {
+    pub fn attach(self, name: &'static str, drain: Drain) -> JoinSet<()> {
+        self.0.add_entrance(name);
         let attached = Attached::new(self.0);
         let mut task = JoinSet::new();
         task.spawn(async move {

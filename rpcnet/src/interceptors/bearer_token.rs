@@ -5,7 +5,13 @@ use std::fmt;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{Metadata, RpcError, call::debug_fields};
+use crate::{
+    Metadata, RpcError,
+    call::{
+        credentials::{AUTHORIZATION, bearer_token},
+        debug_fields,
+    },
+};
 
 /// Sends a bearer token with each call of a client, as the metadata `authorization`.
 ///
@@ -104,15 +110,13 @@ where
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         // The value is cloned, because `verify` may change the metadata.
         let authorization = call.metadata().get(AUTHORIZATION).cloned().unwrap_or_default();
-        let parts = std::str::from_utf8(&authorization).ok().and_then(|value| value.split_once(' '));
-        let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).map(|(_, token)| token);
-        let token = token.ok_or_else(|| RpcError::unauthenticated("the call has no bearer token"))?;
-        (self.verify)(call, token.trim_start_matches(' '))?;
+        let token =
+            bearer_token(&authorization).ok_or_else(|| RpcError::unauthenticated("the call has no bearer token"))?;
+        (self.verify)(call, token)?;
         next.run(call).await
     }
 }
 
 debug_fields!(RequireBearerToken<F> {});
 
-const AUTHORIZATION: &str = "authorization";
 const SCHEME: &str = "Bearer";

@@ -4,11 +4,11 @@
 //! critical: a peer that does not know one must refuse the call. Other unknown tags are skipped. `docs/WIRE.md` lists
 //! the reserved tags.
 
-use std::mem;
+use std::{mem, sync::Arc};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{ErrorClass, ProtocolError};
+use super::{ErrorClass, ProtocolError, read_user_id};
 
 /// The optional fields of a request or response head that this version supports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +26,8 @@ pub(crate) struct Fields {
     pub(crate) error_class: Option<ErrorClass>,
     /// The status with which the server would have refused the call, had its handler not started.
     pub(crate) late_refusal: Option<u8>,
+    /// The id of the user for whom a director calls. Empty if it is invalid.
+    pub(crate) user: Option<Arc<str>>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,
 }
@@ -76,6 +78,7 @@ impl Fields {
             left -= length;
             match tag {
                 METADATA => fields.metadata = value,
+                USER => fields.user = Some(read_user_id(&value).unwrap_or_default().into()),
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 LATE_REFUSAL => fields.late_refusal = value.first().copied(),
                 #[cfg(feature = "json")]
@@ -111,6 +114,7 @@ impl Fields {
             && self.compression == Compression::None
             && self.error_class.is_none()
             && self.late_refusal.is_none()
+            && self.user.is_none()
     }
 
     /// Returns the size of the encoded fields.
@@ -123,7 +127,7 @@ impl Fields {
         if self.is_empty() {
             return;
         }
-        // The lengths fit into 16 bits: metadata is limited to 8 KiB.
+        // The lengths fit into 16 bits: metadata is limited to 8 KiB, and an id to 1 KiB.
         out.put_u16_le(self.block_bytes() as u16);
         if !self.metadata.is_empty() {
             out.put_u8(METADATA);
@@ -141,6 +145,11 @@ impl Fields {
         if let Some(status) = self.late_refusal {
             out.put_slice(&[LATE_REFUSAL, 1, 0, status]);
         }
+        if let Some(id) = &self.user {
+            out.put_u8(USER);
+            out.put_u16_le(id.len() as u16);
+            out.put_slice(id.as_bytes());
+        }
         out.put_slice(self.compression.field());
         out.put_slice(self.encoding.field());
     }
@@ -151,7 +160,8 @@ impl Fields {
         let metadata = if self.schema == 0 { metadata } else { metadata + FIELD_HEADER_BYTES + SCHEMA_BYTES };
         let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         let late_refusal = self.late_refusal.map_or(0, |_| FIELD_HEADER_BYTES + 1);
-        metadata + error_class + late_refusal + self.compression.field().len() + self.encoding.field().len()
+        let user = self.user.as_ref().map_or(0, |id| FIELD_HEADER_BYTES + id.len());
+        metadata + user + error_class + late_refusal + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -180,6 +190,7 @@ impl Compression {
 const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
 const LATE_REFUSAL: u8 = 0x08;
+const USER: u8 = 0x09;
 const SCHEMA: u8 = 0x03;
 const SCHEMA_BYTES: usize = 8;
 #[cfg(feature = "compression")]

@@ -37,6 +37,8 @@ byte_enum! {
         Offer = 0x06,
         /// Control stream: the client returns slots, and describes its waiting calls.
         Demand = 0x07,
+        /// Control stream: the server tells the user of the connection.
+        Login = 0x08,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.

@@ -94,6 +94,16 @@ impl Hello {
         self.features & SLOTS != 0
     }
 
+    /// Announces that the server sends a login frame.
+    pub(crate) const fn with_login(self, has_login: bool) -> Self {
+        Self { features: self.features | if has_login { LOGIN } else { 0 }, ..self }
+    }
+
+    /// Returns whether the server sends a login frame.
+    pub(crate) const fn has_login(&self) -> bool {
+        self.features & LOGIN != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -195,6 +205,7 @@ const LZ4: u32 = 0x04;
 const ROWS: u32 = 0x08;
 const DUPLEX: u32 = 0x10;
 const SLOTS: u32 = 0x20;
+const LOGIN: u32 = 0x40;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -11,6 +11,7 @@ mod frame_buffer;
 mod go_away;
 mod head;
 mod hello;
+mod login;
 mod message;
 mod reader;
 mod slots;
@@ -26,6 +27,7 @@ pub(crate) use head::{
     response_stream_head, started,
 };
 pub(crate) use hello::{Hello, SchemaVersion, VERSION, read_schemas};
+pub(crate) use login::{LoginResult, USER_ID_BYTES_MAX, read_user_id};
 pub(crate) use message::{begin_message, end_message, put_end, put_message};
 pub(crate) use reader::{Frame, FrameReader, Piece};
 pub(crate) use slots::{AnnouncedPool, POOLED_METHODS_MAX, POOLS_MAX, Transfer};
@@ -149,6 +151,8 @@ pub(crate) enum ProtocolError {
     UnknownFlags { flags: u8 },
     #[error("invalid length of optional fields")]
     BadFields,
+    #[error("invalid id of a user")]
+    BadUserId,
     #[error("hello frame does not start with \"rpcn\"")]
     BadMagic,
 }

@@ -84,6 +84,8 @@ statuses! {
     Stopped = 0x24,
     /// The server discarded the response, because too many bytes were already waiting for the client.
     ResponseDiscarded = 0x25,
+    /// The call's own login ended while the handler was running.
+    LoginEnded = 0x26,
 }
 
 impl Status {

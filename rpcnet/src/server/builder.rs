@@ -13,10 +13,11 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{Server, ServerShared, certificates, channel::LocalSessions, hooks::Hooks, io, peers::Peers};
 use crate::{
-    ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming,
-    dispatch::{Host, Router},
+    Credentials, ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming, User,
+    dispatch::{Exemption, Host, Router},
     health::{HealthServer, HealthState},
     interceptors::{Interceptor, is_none},
+    login::{LoginPolicy, PERMIT_REFLECTION},
     reflection::internal::Registry,
     service::InterceptedService,
 };
@@ -37,6 +38,7 @@ pub struct ServerBuilder<I = ()> {
     started: Arc<OnceLock<Weak<ServerShared>>>,
     /// The first error of a registration. [`ServerBuilder::start`] returns it.
     error: Option<RpcError>,
+    login: LoginPolicy,
     #[cfg(feature = "websocket")]
     upgrade_hook: Option<super::UpgradeHook>,
 }
@@ -52,6 +54,7 @@ impl ServerBuilder {
             node: Arc::default(),
             started,
             error: None,
+            login: LoginPolicy::default(),
             #[cfg(feature = "websocket")]
             upgrade_hook: None,
         }
@@ -77,19 +80,29 @@ impl ServerBuilder {
             let registry = Arc::clone(&registry);
             let compare = move |description| Arc::clone(&registry).compare(description);
             self.router.add_raw(crate::reflection::internal::COMPARE.into(), compare, Arc::new(()))?;
+            self.router.exempt(crate::reflection::internal::COMPARE, Exemption::BuiltIn)?;
+        }
+        self.login.check()?;
+        if self.login.is_required() {
+            self.router.add_raw(PERMIT_REFLECTION.into(), |_| async { Ok(Bytes::new()) }, Arc::new(()))?;
+        }
+        for name in &self.login.public {
+            self.router.exempt(name, Exemption::Public)?;
         }
         let Self { config, router, node, started, .. } = self;
-        let (local_addr, host) = (config.settings().bind_addr, Arc::new(Host::new(&config, router, registry, node)));
+        let local_addr = config.settings().bind_addr;
+        let mut host = Host::new(&config, router, registry, node);
+        host.login_policy = self.login.is_required().then(|| Arc::new(self.login));
         let (hooks, handed_over) = (Hooks::default(), watch::Sender::new(false));
         let shared = Arc::new(ServerShared {
             config,
             peers: Peers::new(&host.accounts),
-            logins: Arc::default(),
+            open_entrances: Default::default(),
             local_sessions: LocalSessions::new(),
             gateways: Default::default(),
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
-            host,
+            host: Arc::new(host),
             hooks,
             started_at: Instant::now(),
             handed_over,
@@ -97,6 +110,8 @@ impl ServerBuilder {
             #[cfg(feature = "tcp")]
             rescuers: Default::default(),
         });
+        #[cfg(feature = "websocket")]
+        shared.add_open_listeners(shared.upgrade_hook.is_some());
         // This cannot fail, because a builder starts only one server.
         let _ = started.set(Arc::downgrade(&shared));
         // The server is created before its first task, so that dropping it stops the tasks that have started.
@@ -137,13 +152,65 @@ impl<I: Interceptor> ServerBuilder<I> {
             node,
             started,
             error,
+            login: self.login,
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
         }
     }
 
-    /// Sets the hook that determines the [`User`](crate::User) of each WebSocket connection on the server's own
+    /// Requires a login at every entrance, and sets the hook that determines the [`User`] of a caller.
+    ///
+    /// A call without a user is refused before its interceptors, unless its method is [public](Self::public) or a
+    /// health check. The hook runs as a task: once for each connection, and once for each call that has a token or
+    /// comes through [`Server::channel`], as those of gateways do.
+    ///
+    /// It refuses a caller with [`RpcError::unauthenticated`] or [`RpcError::permission_denied`]. Any other error, a
+    /// panic and the [handshake timeout](crate::ServerConfigBuilder::with_handshake_timeout) count as an outage. The
+    /// messages of its errors are only logged.
+    ///
+    /// ```
+    /// use rpcnet::{RpcError, Server, ServerConfig, User};
+    ///
+    /// # async fn find_account(_: &str) -> Result<String, RpcError> { Ok("Ada".into()) }
+    /// # fn main() -> Result<(), rpcnet::ConfigError> {
+    /// let builder = Server::builder(ServerConfig::development().build()?).authenticate(|caller| async move {
+    ///     let token = caller.bearer_token().or(caller.cookie("session"));
+    ///     let token = token.ok_or_else(|| RpcError::unauthenticated("not logged in"))?;
+    ///     Ok(User::named(find_account(token).await?))
+    /// });
+    /// # drop(builder); Ok(()) }
+    /// ```
+    #[doc(alias = "cookie", alias = "login")]
+    pub fn authenticate<F>(mut self, hook: impl Fn(Credentials) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<User, RpcError>> + Send + 'static,
+    {
+        self.login.hook = Some(Box::new(move |credentials| Box::pin(hook(credentials))));
+        self
+    }
+
+    /// Lets callers without a user call some methods. Each name is that of a service, such as `Shop`, or of a method,
+    /// such as `Shop.prices`.
+    ///
+    /// [`ServerBuilder::start`] returns an error if a name is unknown, or if the server requires no login.
+    pub fn public(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.login.public.extend(names.into_iter().map(Into::into));
+        self
+    }
+
+    /// Requires a login, and accepts the users of the calls that these directors forward. Each name is a
+    /// [pattern](crate::PeerIdentity::has_name) for the verified identity of a director.
+    ///
+    /// [`ServerBuilder::start`] returns an error if a pattern is invalid.
+    pub fn trusted_directors(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.login.directors.get_or_insert_default().extend(names.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets the hook that determines the [`User`] of each WebSocket connection on the server's own
     /// listeners. Requires the feature `websocket`.
+    ///
+    /// Prefer [`authenticate`](Self::authenticate), which protects every entrance. Beside it, this hook can only refuse.
     ///
     /// The hook runs after the check of `Origin`, as a task of the server's runtime. An error refuses the client with
     /// an HTTP status: 401 for [`RpcError::unauthenticated`], 403 for [`RpcError::permission_denied`], and otherwise
@@ -166,10 +233,9 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// # drop(builder); Ok(()) }
     /// ```
     #[cfg(feature = "websocket")]
-    #[doc(alias = "cookie", alias = "login")]
     pub fn on_upgrade<F>(mut self, hook: impl Fn(super::UpgradeRequest) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Result<super::User, RpcError>> + Send + 'static,
+        F: Future<Output = Result<User, RpcError>> + Send + 'static,
     {
         self.upgrade_hook = Some(super::UpgradeHook::new(hook));
         self
@@ -227,7 +293,7 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// ```
     pub fn health(self, program_version: impl Into<String>) -> Self {
         let state = HealthState { version: program_version.into(), server: Arc::clone(&self.started) };
-        self.service(HealthServer::new(state))
+        self.service(HealthServer::new(state)).built_in("rpcnet.Health")
     }
 
     /// Adds the service `rpcnet.Reflection`, which describes all services of the server.
@@ -318,7 +384,14 @@ impl<I: Interceptor> ServerBuilder<I> {
         F: Future<Output = Result<B, RpcError>> + Send + 'static,
         B: Into<Bytes>,
     {
-        self.register_with(name.into(), handler, Arc::new(()))
+        let name = name.into();
+        self.register_with(name.clone(), handler, Arc::new(())).built_in(&name)
+    }
+
+    /// Exempts one of rpcnet's own services or methods from the login.
+    fn built_in(mut self, name: &str) -> Self {
+        self.note(self.router.exempt(name, Exemption::BuiltIn));
+        self
     }
 
     fn register_with<H, F, B>(mut self, name: String, handler: H, interceptor: Arc<impl Interceptor>) -> Self
@@ -412,6 +485,7 @@ impl<I: Interceptor> ServerBuilder<I> {
             node,
             started,
             error,
+            login: self.login,
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
         };

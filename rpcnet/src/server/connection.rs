@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use futures::future::OptionFuture;
 
-use super::{ServerShared, certificates, peers::Reverse, users::Login};
+use super::{ServerShared, certificates, peers::Reverse};
 use crate::{
     PeerIdentity,
+    call::HttpRequest,
     carrier::{Connected, tls::ClientCertificate},
     limits::Link,
+    login::Login,
     proto::CloseCode,
-    session::serving::Session,
+    session::serving::{Session, Upgraded},
 };
 
 /// Serves a connection until either end closes it. `identity` is that of a client without a certificate.
@@ -18,6 +20,7 @@ pub(super) async fn serve(
     (connection, mut acceptor): Connected,
     identity: Option<PeerIdentity>,
     login: Option<Login>,
+    request: Option<Arc<HttpRequest>>,
     shared: Arc<ServerShared>,
 ) {
     let (accounts, counted) = (&shared.host.accounts, shared.life().open_connection());
@@ -28,12 +31,12 @@ pub(super) async fn serve(
     }
     let certificate = ClientCertificate::new(&shared.config, connection.take_certificates());
     let identity = certificate.as_ref().map(|client| client.identity.clone()).or(identity);
-    let user = login.as_ref().and_then(Login::value);
+    let upgraded = request.map(Upgraded::Request).or_else(|| login.as_ref()?.user().map(Upgraded::User));
     let calls_clients = shared.config.settings().connection.is_duplex;
-    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone(), user.clone()));
-    let session = Session::new(&shared.host, &connection, identity, user, reverse.as_ref().map(Reverse::duplex));
+    let reverse = calls_clients.then(|| Reverse::new(&shared, &connection, identity.clone()));
+    let session = Session::new(&shared.host, &connection, identity, upgraded, reverse.as_ref().map(Reverse::duplex));
     if let Some(login) = &login {
-        login.attach(&session);
+        login.on_end(session.cutter());
     }
     let addr = connection.peer_addr();
     let aged = async {

@@ -138,7 +138,7 @@ async fn accept(
             Some(_) = connections.join_next() => {}
             Some(task) = tasks.recv() => drop(connections.spawn(task)),
             accepted = next(&mut listener) => match accepted {
-                Some(connected) => drop(connections.spawn(serve(connected, None, None, Arc::clone(shared)))),
+                Some(connected) => drop(connections.spawn(serve(connected, None, None, None, Arc::clone(shared)))),
                 None => break,
             },
         }

@@ -10,6 +10,7 @@ mod io_thread;
 mod load;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod open_entrances;
 mod peers;
 mod shutdown;
 #[cfg(feature = "tcp")]
@@ -36,7 +37,6 @@ pub use peers::Peer;
 pub use shutdown::ShutdownOutcome;
 #[cfg(feature = "websocket")]
 pub use upgrade::{UpgradeHook, UpgradeRequest};
-pub use users::User;
 #[cfg(feature = "websocket")]
 pub use websocket::WebSocketService;
 
@@ -57,7 +57,7 @@ pub(crate) struct ServerShared {
     /// The number of gateways that shut down with the server and have not finished.
     pub(crate) gateways: AtomicUsize,
     peers: peers::Peers,
-    logins: Arc<users::Logins>,
+    open_entrances: parking_lot::Mutex<open_entrances::OpenEntrances>,
     /// The hook of the server's own listeners.
     #[cfg(feature = "websocket")]
     upgrade_hook: Option<UpgradeHook>,

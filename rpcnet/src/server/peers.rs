@@ -9,8 +9,7 @@ use tokio::{
 
 use super::{Server, ServerMonitor, ServerShared};
 use crate::{
-    Client, ClientConfig, PeerIdentity, RpcError, Target,
-    call::UserValue,
+    Client, ClientConfig, PeerIdentity, RpcError, Target, User,
     carrier::{self, Connected},
     client::{Attempts, HedgePermits},
     limits::{Accounts, Link, Share},
@@ -20,6 +19,8 @@ use crate::{
         serving::{Duplex, Session},
     },
 };
+
+const DIALED: &str = "the connections that this server opens";
 
 /// A connected client that serves calls.
 #[derive(Clone, Debug)]
@@ -34,13 +35,18 @@ pub struct Peer {
     pub client: Client,
     /// The verified names of the peer, as in [`Context::peer_identity`](crate::Context::peer_identity).
     pub identity: Option<PeerIdentity>,
-    user: Option<UserValue>,
+    user: Option<User>,
 }
 
 impl Peer {
     /// Returns the user of the peer's connection, as in [`Context::user`](crate::Context::user).
     pub fn user<T: Any>(&self) -> Option<&T> {
-        self.user.as_deref()?.downcast_ref()
+        self.user.as_ref()?.value.downcast_ref()
+    }
+
+    /// Returns the id of that user, as in [`Context::user_id`](crate::Context::user_id).
+    pub fn user_id(&self) -> Option<&str> {
+        self.user.as_ref()?.id.as_deref()
     }
 }
 
@@ -138,6 +144,7 @@ impl ServerMonitor {
     /// See [`Server::connect`].
     #[doc(hidden)]
     pub async fn connect(&self, target: Target, config: ClientConfig) -> Result<Client, RpcError> {
+        self.shared.add_open_entrance(DIALED);
         let ((mut sender, receiver), host) = (oneshot::channel(), Arc::clone(&self.shared.host));
         self.spawn_on_io_thread(async move {
             tokio::select! {
@@ -153,6 +160,7 @@ impl ServerMonitor {
     /// It makes few attempts, because all workers dial a director at once, and further handshakes would overload it.
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
+        self.shared.add_open_entrance(DIALED);
         Client::start(target, config, Some(Arc::clone(&self.shared.host)), Attempts::Few(HedgePermits::default()), None)
     }
 
@@ -180,15 +188,10 @@ pub(super) struct Reverse<'a> {
 }
 
 impl<'a> Reverse<'a> {
-    pub(super) fn new(
-        server: &'a ServerShared,
-        carrier: &carrier::Connection,
-        identity: Option<PeerIdentity>,
-        user: Option<UserValue>,
-    ) -> Self {
+    pub(super) fn new(server: &'a ServerShared, carrier: &carrier::Connection, identity: Option<PeerIdentity>) -> Self {
         let load = Arc::<LateListener>::default();
         let client = Client::reverse(carrier, server.host.accounts.limits.message_bytes_max, Arc::clone(&load));
-        Self { server, peer: Peer { client, identity, user }, load, key: None }
+        Self { server, peer: Peer { client, identity, user: None }, load, key: None }
     }
 
     pub(super) fn duplex(&self) -> Box<Duplex> {
@@ -220,10 +223,11 @@ impl<'a> Reverse<'a> {
         let release = connection.release();
         let health = Arc::clone(connection.health());
         self.peer.client.use_reverse(connection);
-        server.peers.connected.send_modify(|peers| {
-            let key = peers.last_key_value().map_or(0, |(last, _)| last + 1);
-            peers.insert(*self.key.insert(key), self.peer.clone());
-        });
+        self.peer.user = session.gate().origin.user.get().cloned();
+        // A broadcast must not reach a client whose login was refused.
+        if !session.gate().is_login_refused() {
+            self.list();
+        }
         let listed = async {
             let client = self.peer.client.clone();
             let replaced = async {
@@ -244,6 +248,13 @@ impl<'a> Reverse<'a> {
             never = session.go_away_after(listed) => match never {},
             code = session.end_both(release) => code,
         }
+    }
+
+    fn list(&mut self) {
+        self.server.peers.connected.send_modify(|peers| {
+            let key = peers.last_key_value().map_or(0, |(last, _)| last + 1);
+            peers.insert(*self.key.insert(key), self.peer.clone());
+        });
     }
 
     fn unlist(&mut self) {

@@ -9,14 +9,16 @@ use tokio::{
     time::{Instant, error::Elapsed, sleep, timeout_at},
 };
 
-use super::{Server, ServerShared, connection, users::Login};
+use super::{Server, ServerShared, connection};
 use crate::{
     Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
+    call::HttpRequest,
     carrier::{
         qmux::{self, Peer, Rescuer, Role},
         tcp::{self, Accepted, Listener, Socket, buffered},
     },
     limits::{CountedConnection, Refusal, streams_of_next},
+    login::Login,
     session::serving::stop_grace,
     sys::{RECHECK_INTERVAL, unix},
     target::NO_ADDR,
@@ -58,6 +60,7 @@ impl Server {
         addr: Option<SocketAddr>,
         identity: Option<PeerIdentity>,
     ) -> Result<(), RpcError> {
+        self.shared.add_open_entrance("`serve_stream`");
         let client =
             Admitted::without_tls(&self.shared, Peer::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
         self.shared.io_runtimes.spawn(client.serve(buffered(stream)));
@@ -71,6 +74,8 @@ pub(super) struct Admitted {
     peer: Peer,
     identity: Option<PeerIdentity>,
     pub(super) login: Option<Login>,
+    /// The request of a WebSocket, if the server requires a login.
+    pub(super) request: Option<Arc<HttpRequest>>,
     streams_max: u64,
     counted: CountedConnection,
 }
@@ -90,7 +95,7 @@ impl Admitted {
         let streams_max =
             streams_of_next(accounts.connections_of(peer.key), shared.config.settings().connection.quic_streams_max());
         let counted = accounts.count_connection(peer.key);
-        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, streams_max, counted })
+        Ok(Self { shared: Arc::clone(shared), peer, identity: None, login: None, request: None, streams_max, counted })
     }
 
     pub(super) fn without_tls(
@@ -112,7 +117,7 @@ impl Admitted {
 
     /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
-        let Self { shared, peer, identity, login, streams_max, counted } = self;
+        let Self { shared, peer, identity, login, request, streams_max, counted } = self;
         let (addr, accounts) = (peer.addr, Arc::clone(&shared.host.accounts));
         let (connected, io) =
             qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
@@ -126,7 +131,7 @@ impl Admitted {
         });
         // The session is polled for each call. In this task, the futures of the handshakes would surround it.
         let mut session_task = JoinSet::new();
-        session_task.spawn(connection::serve(connected, identity, login, Arc::clone(&shared)));
+        session_task.spawn(connection::serve(connected, identity, login, request, Arc::clone(&shared)));
         let time_is_up = async {
             shared.life().stopped().await;
             sleep(stop_grace(shared.life())).await;

@@ -2,16 +2,19 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use futures::future::BoxFuture;
 use hyper::{
     HeaderMap, StatusCode, Uri,
     header::COOKIE,
     http::{Extensions, request::Parts},
 };
-use tokio::{task::JoinSet, time::timeout};
 
-use super::{ServerShared, User, users::Login};
-use crate::{ErrorKind, RpcError, call::debug_fields, limits::Refusal, peer_text::printable};
+use super::ServerShared;
+use crate::{
+    ErrorKind, RpcError, User,
+    call::{credentials::find_cookie, debug_fields},
+    limits::Refusal,
+    login::{Decision, HookError, Login},
+};
 
 /// The HTTP request with which a client opens a WebSocket: see
 /// [`ServerBuilder::on_upgrade`](crate::ServerBuilder::on_upgrade). Requires the feature `websocket`.
@@ -25,10 +28,7 @@ debug_fields!(UpgradeRequest { peer_addr });
 impl UpgradeRequest {
     /// Returns the value of the first cookie with this name, without decoding it. Returns `None` if it is not UTF-8.
     pub fn cookie(&self, name: &str) -> Option<&str> {
-        let lists = self.head.headers.get_all(COOKIE).into_iter();
-        let mut cookies = lists.flat_map(|list| list.as_bytes().split(|byte| *byte == b';'));
-        let value = cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(name.as_bytes())?.strip_prefix(b"="))?;
-        std::str::from_utf8(value).ok()
+        find_cookie(self.head.headers.get_all(COOKIE).iter().map(|line| line.as_bytes()), name)
     }
 
     /// Returns the value of the first header with this name, if it is ASCII text.
@@ -61,8 +61,6 @@ impl UpgradeRequest {
 #[derive(Clone)]
 pub struct UpgradeHook(Arc<dyn Fn(UpgradeRequest) -> Decision + Send + Sync>);
 
-type Decision = BoxFuture<'static, Result<User, RpcError>>;
-
 debug_fields!(UpgradeHook {});
 
 impl UpgradeHook {
@@ -76,39 +74,31 @@ impl UpgradeHook {
     /// Runs the hook. If it does not accept the client, logs the reason and returns the status of the response.
     pub(super) async fn run(self, server: &ServerShared, request: UpgradeRequest) -> Result<Login, StatusCode> {
         let addr = request.peer_addr;
-        let login = server.logins.begin();
-        let decide = async move {
-            let user = (self.0)(request).await?;
-            login.accept(user).ok_or_else(|| RpcError::unauthenticated("its login has ended"))
-        };
-        // A task contains a panic, and a set ends its task when it is dropped.
-        let mut task = JoinSet::new();
-        task.spawn_on(decide, &server.host.application);
-        let ended = tokio::select! {
-            ended = timeout(server.config.settings().handshake_timeout, task.join_next()) => ended,
+        let hook = Box::pin(async move { (self.0)(request).await });
+        let error = tokio::select! {
+            ended = server.host.hook_runner.run(hook) => match ended {
+                Ok(login) => return Ok(login),
+                Err(error) => error,
+            },
             () = server.life().stopped() => return Err(StatusCode::SERVICE_UNAVAILABLE),
         };
-        let (status, reason) = match ended {
-            Ok(Some(Ok(Ok(login)))) => return Ok(login),
-            Ok(Some(Ok(Err(error)))) => (status_of(&error), error.to_string()),
-            Ok(_) => (StatusCode::INTERNAL_SERVER_ERROR, "the hook has panicked".to_owned()),
-            Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the hook has exceeded the handshake timeout".to_owned()),
-        };
+        let status = status_of(&error);
         let accounts = &server.host.accounts;
         if status.is_client_error() {
             accounts.refusals.count(Refusal::PermissionDenied);
-            accounts.log(addr, "client refused by `on_upgrade`: ", printable(&reason));
+            accounts.log(addr, "client refused by `on_upgrade`: ", error);
         } else {
-            accounts.log(addr, "client refused, because `on_upgrade` has failed: ", printable(&reason));
+            accounts.log(addr, "client refused, because `on_upgrade` has failed: ", error);
         }
         Err(status)
     }
 }
 
-fn status_of(error: &RpcError) -> StatusCode {
+fn status_of(error: &HookError) -> StatusCode {
     match error.kind() {
-        ErrorKind::Unauthenticated => StatusCode::UNAUTHORIZED,
-        ErrorKind::PermissionDenied => StatusCode::FORBIDDEN,
+        Some(ErrorKind::Unauthenticated) => StatusCode::UNAUTHORIZED,
+        Some(ErrorKind::PermissionDenied) => StatusCode::FORBIDDEN,
+        None if matches!(error, HookError::Panicked) => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
 }

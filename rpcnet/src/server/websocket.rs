@@ -22,9 +22,10 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 
-use super::{Server, ServerShared, UpgradeHook, UpgradeRequest, User, streams::Admitted};
+use super::{Server, ServerShared, UpgradeHook, UpgradeRequest, streams::Admitted};
 use crate::{
-    Carrier, ErrorKind, RpcError,
+    Carrier, ErrorKind, RpcError, User,
+    call::HttpRequest,
     carrier::{
         qmux::{PROTOCOL, Peer},
         tcp::{
@@ -89,6 +90,7 @@ impl WebSocketService {
     where
         F: Future<Output = Result<User, RpcError>> + Send + 'static,
     {
+        self.shared.add_upgrade_hook();
         WebSocketService { hook: UpgradeHook::new(hook), shared: self.shared, peer_addr: self.peer_addr }
     }
 }
@@ -131,6 +133,10 @@ impl<B> tower_service::Service<Request<B>> for WebSocketService {
                 let reason = "the server has a hook, but its mounted service has none; call `on_upgrade` on both";
                 self.shared.host.accounts.log(request.peer_addr, UPGRADE_FAILED, reason);
                 refusal(StatusCode::INTERNAL_SERVER_ERROR)
+            }
+            answer @ Answer::Upgrade(..) => {
+                self.shared.add_open_entrance("a mounted `websocket_service` without a hook");
+                self.finish(answer)
             }
             answer => self.finish(answer),
         };
@@ -267,7 +273,11 @@ fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &Peer, us
     }
     let peer = Peer { certificates: peer.certificates.clone(), ..Peer::new(Carrier::WebSocket, addr) };
     match if uses_tls { Admitted::new(shared, peer) } else { Admitted::without_tls(shared, peer, None) } {
-        Ok(client) => {
+        Ok(mut client) => {
+            if shared.host.login_policy.is_some() {
+                let lines = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+                client.request = Some(HttpRequest::new(lines, request.uri().query(), false));
+            }
             let request = UpgradeRequest { head: request.into_parts().0, peer_addr: addr };
             Answer::Upgrade(Box::new(Opening { client, upgrade, response }), Box::new(request))
         }

@@ -168,6 +168,15 @@ impl SlotUse {
         Self::Waiting(Box::pin(async move { pool.occupy(holder, permit.await) }))
     }
 
+    /// Gives a call its place when it is first polled.
+    pub(crate) fn later(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
+        let pool = Arc::clone(pool);
+        Self::Waiting(Box::pin(async move {
+            let permit = pool.permits.acquire(priority).await;
+            pool.occupy(holder, permit)
+        }))
+    }
+
     /// Waits until the call of `context` has a slot.
     pub(crate) fn poll(&mut self, context: &Context, cx: &mut task::Context<'_>) -> Poll<()> {
         if let Self::Waiting(acquire) = self {

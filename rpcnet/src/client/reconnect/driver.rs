@@ -121,7 +121,8 @@ impl<O: Owner> Driver<O> {
         // The reference is weak, because a draining connection closes when its last reference is dropped.
         let current = Arc::downgrade(&connection);
         self.history.handshake = Some(handshake);
-        self.machine.on(Event::Connected, Instant::now());
+        let event = if connection.is_login_refused() { Event::Unauthenticated } else { Event::Connected };
+        self.machine.on(event, Instant::now());
         self.owner.on_change(Change::Connected(connection)).await;
         let reason = loop {
             tokio::select! {

@@ -14,6 +14,8 @@ pub enum State {
     Connecting,
     /// There is a connection whose peer answers.
     Ready,
+    /// There is a connection whose peer answers, and has refused its login.
+    Unauthenticated,
     /// There is a connection whose peer does not answer.
     Silent,
     /// There is no connection, and attempts have failed.
@@ -26,6 +28,8 @@ pub enum State {
 pub(super) enum Event {
     /// An attempt has succeeded, and its connection is used from now on.
     Connected,
+    /// An attempt has succeeded, except for its login.
+    Unauthenticated,
     Silent,
     Heard,
     /// The connection has ended, or drains.
@@ -49,7 +53,7 @@ pub(super) enum Admission {
 impl State {
     pub(super) fn admission(self, waits_for_ready: bool) -> Admission {
         match self {
-            Self::Ready => Admission::Send,
+            Self::Ready | Self::Unauthenticated => Admission::Send,
             Self::Connecting | Self::Silent => Admission::Wait,
             Self::Down if waits_for_ready => Admission::Wait,
             Self::Down => Admission::Try,
@@ -63,6 +67,8 @@ impl State {
 #[derive(Debug)]
 pub struct StateMachine {
     state: State,
+    /// The state while the latest connection answers.
+    answering: State,
     backoff: Backoff,
     /// How long a server may refuse connections before it counts as down.
     restart_time: Duration,
@@ -74,7 +80,14 @@ pub struct StateMachine {
 impl StateMachine {
     /// Creates the state of a client that starts to connect at `now`.
     pub fn new(backoff: Backoff, restart_time: Duration, now: Instant) -> Self {
-        Self { state: State::Connecting, backoff, restart_time, connected_at: now, outage_start: now }
+        Self {
+            state: State::Connecting,
+            answering: State::Ready,
+            backoff,
+            restart_time,
+            connected_at: now,
+            outage_start: now,
+        }
     }
 
     pub(super) fn state(&self) -> State {
@@ -84,16 +97,17 @@ impl StateMachine {
     /// Applies an event, and returns the new state.
     pub(super) fn on(&mut self, event: Event, now: Instant) -> State {
         self.state = match (self.state, event) {
-            (_, Event::Connected) => {
+            (_, Event::Connected | Event::Unauthenticated) => {
                 self.connected_at = now;
-                State::Ready
+                self.answering = if event == Event::Connected { State::Ready } else { State::Unauthenticated };
+                self.answering
             }
-            (State::Ready, Event::Silent) => {
+            (State::Ready | State::Unauthenticated, Event::Silent) => {
                 self.begin_outage(now);
                 State::Silent
             }
-            (State::Silent, Event::Heard) => State::Ready,
-            (State::Ready | State::Silent, Event::Lost) => {
+            (State::Silent, Event::Heard) => self.answering,
+            (State::Ready | State::Unauthenticated | State::Silent, Event::Lost) => {
                 self.begin_outage(now);
                 State::Connecting
             }
@@ -123,7 +137,8 @@ mod tests {
     use crate::lifecycle_cases::{cases, milliseconds, section};
 
     fn state_of(name: &Value) -> State {
-        let states = [State::Connecting, State::Ready, State::Silent, State::Down, State::Closed];
+        let states =
+            [State::Connecting, State::Ready, State::Unauthenticated, State::Silent, State::Down, State::Closed];
         states.into_iter().find(|state| *name == format!("{state:?}").to_lowercase()).expect("a state")
     }
 
@@ -139,6 +154,7 @@ mod tests {
                 let now = start + milliseconds(&step["at_ms"]);
                 let event = match step["event"].as_str().expect("a name") {
                     "connected" => Event::Connected,
+                    "unauthenticated" => Event::Unauthenticated,
                     "silent" => Event::Silent,
                     "heard" => Event::Heard,
                     "lost" | "draining" => Event::Lost,

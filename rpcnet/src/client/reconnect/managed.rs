@@ -21,6 +21,7 @@ use tokio::{
 use super::machine::{Admission, State};
 use crate::{
     Carrier, ErrorKind, Executed, RpcError,
+    call::owner::{CallOwner, LoginHistory},
     lifecycle::CountGuard,
     session::calling::{Connection, silent_error},
     sys::any_executor::timeout_at,
@@ -44,6 +45,7 @@ pub(in crate::client) struct ManagedConnection {
     handshake: Mutex<Duration>,
     /// The current connection, and earlier ones that still have calls in flight.
     open: Mutex<Vec<Weak<Connection>>>,
+    pub(in crate::client) logins: Mutex<LoginHistory>,
 }
 
 /// A [`State`] with its connection, and the reason why that takes no new calls.
@@ -72,6 +74,7 @@ impl Status {
     fn state(&self) -> State {
         match self {
             Self::Connecting(_) => State::Connecting,
+            Self::Ready(connection) if connection.is_login_refused() => State::Unauthenticated,
             Self::Ready(_) => State::Ready,
             Self::Silent(..) => State::Silent,
             Self::Down(_) => State::Down,
@@ -98,6 +101,7 @@ impl ManagedConnection {
             remote: Mutex::new(remote),
             handshake: Mutex::default(),
             open: Mutex::default(),
+            logins: Mutex::default(),
             current: ArcSwapOption::empty(),
             status: watch::Sender::new(Status::Connecting(reason)),
             failure: watch::Sender::new(None),
@@ -148,6 +152,32 @@ impl ManagedConnection {
             // The sender lives as long as `self`, so the timeout is the only possible cause.
             Ok(Err(_)) | Err(_) => Err(self.deadline_exceeded()),
         }
+    }
+
+    /// Waits for a connection like [`get`](Self::get), and fails unless it is one of the call's owner.
+    pub(in crate::client) async fn get_for(
+        &self,
+        owner: &mut Option<CallOwner>,
+        started_at: Instant,
+        deadline: Instant,
+    ) -> Result<Arc<Connection>, RpcError> {
+        let owner = owner.get_or_insert_with(|| self.logins.lock().owner_of_new_call());
+        loop {
+            let connection = match self.current().filter(|connection| connection.is_open()) {
+                Some(connection) => connection,
+                None => self.get(deadline).await?,
+            };
+            let checked = self.logins.lock().check(owner, connection.login());
+            match checked {
+                Err(_) if connection.was_login_refused_before(started_at) => connection.drain(),
+                checked => return checked.map(|()| connection),
+            }
+        }
+    }
+
+    /// Returns the owner of a call that is sent on `connection`.
+    pub(in crate::client) fn owner_on(&self, connection: &Connection) -> CallOwner {
+        self.logins.lock().owner_on(connection.login())
     }
 
     /// Waits for an attempt to connect that starts after this call, because the server may be back.
@@ -240,6 +270,7 @@ impl ManagedConnection {
     }
 
     pub(super) fn record_failure(&self, failure: Failure) {
+        self.logins.lock().on_failed_attempt();
         self.failure.send_replace(Some(failure));
     }
 
@@ -248,6 +279,9 @@ impl ManagedConnection {
         if let Status::Ready(connection) = &next {
             *self.remote.lock() = (connection.remote_addr(), connection.carrier());
             self.failure.send_replace(None);
+            if connection.is_open() {
+                self.logins.lock().on_connected(connection.login());
+            }
             let connection = Arc::downgrade(connection);
             let mut open = self.open.lock();
             open.retain(|earlier| earlier.strong_count() > 0 && !earlier.ptr_eq(&connection));

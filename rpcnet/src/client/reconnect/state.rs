@@ -25,18 +25,22 @@ pub enum ConnectionState {
     /// The client was [closed](crate::Client::close) or dropped, or its runtime was shut down. This is the last state,
     /// and all calls fail with this reason.
     Closed(RpcError),
+    /// The client is connected over WebSocket, but the server has refused its login. Public methods work, and any other
+    /// call makes one attempt to connect again.
+    Unauthenticated,
 }
 
 impl ConnectionState {
     /// Returns whether the client is connected.
     pub fn is_connected(&self) -> bool {
-        matches!(self, Self::Connected)
+        matches!(self, Self::Connected | Self::Unauthenticated)
     }
 }
 
 impl From<&Status> for ConnectionState {
     fn from(state: &Status) -> Self {
         match state {
+            Status::Ready(connection) if connection.is_login_refused() => Self::Unauthenticated,
             Status::Ready(_) => Self::Connected,
             Status::Connecting(error) | Status::Silent(_, error) => Self::Reconnecting(error.clone()),
             Status::Down(error) => Self::Disconnected(error.clone()),

@@ -94,7 +94,7 @@ impl ReconnectTask {
         match state {
             State::Connecting => self.managed.set(Status::Connecting(error)),
             State::Down => self.managed.set(Status::Down(error)),
-            State::Ready | State::Silent | State::Closed => {}
+            State::Ready | State::Unauthenticated | State::Silent | State::Closed => {}
         }
     }
 }

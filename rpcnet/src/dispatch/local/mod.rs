@@ -11,7 +11,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Arrival, Begun, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
+use super::{Arrival, Begun, Evidence, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
 use crate::{
     Executed, Metadata, RemoteCaller, RpcError,
     call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
@@ -63,6 +63,10 @@ impl LocalSession {
             // or have another future that the handler waits for.
             gate.inline_handlers = InlineHandlers::Never;
         }
+        if let Some(login) = &mut gate.login {
+            // Only `forward` in this program can name a user here.
+            login.is_director = caller.is_none();
+        }
         let message_bytes = host.message_bytes.get_or(MessageBytes::default);
         Arc::new(Self { gate, server: Some(Served { host: Arc::clone(host), link, share, message_bytes }) })
     }
@@ -79,7 +83,12 @@ impl LocalSession {
     }
 
     /// Makes a unary call through its interceptors of attempts.
-    pub(crate) async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
+    pub(crate) async fn unary(
+        &self,
+        call: &UnaryCall,
+        evidence: Option<&Evidence>,
+        request: impl Encode + Send,
+    ) -> Result<Response, RpcError> {
         let message = match request.large() {
             Some(message) => message,
             None => {
@@ -97,13 +106,19 @@ impl LocalSession {
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
         let response = async {
-            let reply = self.reply_to(call, metadata, message).await?;
+            let reply = self.reply_to(call, evidence, metadata, message).await?;
             Response::from_frame(reply.head(0), reply.message.into_bytes())
         };
         Attempt::run(attempt, response).await
     }
 
-    async fn reply_to(&self, call: &UnaryCall, metadata: Metadata, message: Bytes) -> Result<Reply, RpcError> {
+    async fn reply_to(
+        &self,
+        call: &UnaryCall,
+        evidence: Option<&Evidence>,
+        metadata: Metadata,
+        message: Bytes,
+    ) -> Result<Reply, RpcError> {
         let now = Instant::now();
         if call.deadline <= now {
             return Err(expired_unsent());
@@ -113,7 +128,8 @@ impl LocalSession {
             method_id: call.method_id,
             arrival: Arrival::Whole(message.len()),
             time_left: Some(call.deadline - now),
-            fields: &Fields { encoding: call.encoding, ..Fields::default() },
+            fields: &Fields { encoding: call.encoding, user: call.forwarded_user.clone(), ..Fields::default() },
+            evidence,
             priority: Some(priority_of(&metadata)),
             metadata,
         };
@@ -158,6 +174,7 @@ impl LocalSession {
     pub(crate) async fn streaming(
         self: &Arc<Self>,
         call: &StreamingCall,
+        evidence: Option<&Evidence>,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         call.time_left_ms().ok_or_else(expired_unsent)?;
@@ -168,7 +185,7 @@ impl LocalSession {
             Some(all) => Some(all.start(Call::streaming(call), None, call.start_deadline).await.map_err(error_of)?),
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
-        let stream = match self.start_stream(call, metadata, first) {
+        let stream = match self.start_stream(call, evidence, metadata, first) {
             Ok(stream) => stream,
             Err(refusal) => return Err(error_of(Attempt::run(attempt, async { Err(refusal) }).await)),
         };
@@ -180,6 +197,7 @@ impl LocalSession {
     fn start_stream(
         self: &Arc<Self>,
         call: &StreamingCall,
+        evidence: Option<&Evidence>,
         metadata: Metadata,
         first: Option<&[u8]>,
     ) -> Result<Arc<LocalStream>, RpcError> {
@@ -188,7 +206,8 @@ impl LocalSession {
             method_id: call.method_id,
             arrival: Arrival::Streaming(first.map_or(0, <[u8]>::len)),
             time_left: call.deadline.map(|deadline| deadline - now),
-            fields: &Fields { encoding: call.encoding, ..Fields::default() },
+            fields: &Fields { encoding: call.encoding, user: call.forwarded_user.clone(), ..Fields::default() },
+            evidence,
             priority: Some(priority_of_stream(call, &metadata)),
             metadata,
         };

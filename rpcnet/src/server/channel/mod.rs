@@ -13,11 +13,11 @@ pub(super) use sessions::LocalSessions;
 
 use super::{Server, ServerShared};
 use crate::{
-    RemoteCaller, RpcError, ServerConfig,
-    call::{Encode, Response, StreamingCall, UnaryCall, debug_fields},
+    RemoteCaller, RpcError, ServerConfig, User,
+    call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, debug_fields},
     channel::{Channel, LocalServer, RequestSink, ResponseReceiver, ServerState, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
-    dispatch::LocalSession,
+    dispatch::{Evidence, LocalSession},
     lifecycle::Lifecycle,
     limits::Refusal,
     reflection::internal::Registry,
@@ -34,6 +34,7 @@ pub struct ServerChannel {
     shared: Arc<ServerShared>,
     /// `None` for the calls of this program.
     caller: Option<RemoteCaller>,
+    evidence: Option<Evidence>,
     /// Opened by the first call, and again after an eviction.
     session: Arc<ArcSwapOption<LocalSession>>,
 }
@@ -42,11 +43,19 @@ impl Server {
     /// Returns a channel to the services of this server, for a gateway or a typed client. It does not keep the server
     /// running. The default timeout of its calls is 30 s.
     pub fn channel(&self) -> ServerChannel {
-        ServerChannel { shared: Arc::clone(&self.shared), caller: None, session: Arc::default() }
+        ServerChannel { shared: Arc::clone(&self.shared), caller: None, evidence: None, session: Arc::default() }
     }
 }
 
 impl ServerChannel {
+    /// Makes the calls of this channel as `user`, without asking the [hook](crate::ServerBuilder::authenticate).
+    ///
+    /// This has no effect on a server that requires no login, or on the clients of a gateway.
+    #[must_use]
+    pub fn with_user(self, user: User) -> Self {
+        Self { evidence: Some(Evidence::User(user)), ..self }
+    }
+
     fn session(&self) -> Result<Arc<LocalSession>, RpcError> {
         if let Some(session) = self.session.load_full().filter(|session| !session.is_evicted()) {
             return Ok(session);
@@ -78,7 +87,7 @@ impl Sealed for ServerChannel {}
 
 impl Channel for ServerChannel {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        self.session()?.unary(call, request).await
+        self.session()?.unary(call, self.evidence.as_ref(), request).await
     }
 
     async fn streaming(
@@ -86,7 +95,7 @@ impl Channel for ServerChannel {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        self.session()?.streaming(call, first).await
+        self.session()?.streaming(call, self.evidence.as_ref(), first).await
     }
 
     /// A draining server counts as closed, so that its streams do not resume on it.
@@ -107,7 +116,11 @@ impl Channel for ServerChannel {
     }
 
     fn for_caller(&self, caller: &RemoteCaller) -> Self {
-        Self { shared: Arc::clone(&self.shared), caller: Some(caller.clone()), session: Arc::default() }
+        Self { shared: Arc::clone(&self.shared), caller: Some(caller.clone()), evidence: None, session: Arc::default() }
+    }
+
+    fn for_request(self, request: Arc<HttpRequest>) -> Self {
+        Self { evidence: Some(Evidence::Request(request)), ..self }
     }
 
     fn local_server(&self) -> Option<LocalServer> {
@@ -132,6 +145,14 @@ impl ServerState for ServerShared {
 
     fn is_ready(&self) -> bool {
         self.readiness().is_ok()
+    }
+
+    fn requires_login(&self) -> bool {
+        self.host.login_policy.is_some()
+    }
+
+    fn add_entrance(&self, name: &'static str) {
+        self.add_open_entrance(name);
     }
 
     fn gateways(&self) -> &AtomicUsize {

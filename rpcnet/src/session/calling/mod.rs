@@ -42,7 +42,7 @@ use crate::{
     call::{Raw, UnaryCall, expired_unsent},
     carrier::{self, Path, Stream, quic::CLOSE_GRACE},
     limits::{Link, Share},
-    proto::{CloseCode, Compression, Encoding, Fields, RequestHead, StreamKind},
+    proto::{CloseCode, Compression, Encoding, Fields, LoginResult, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
     sys::{
         Latch,
@@ -65,6 +65,9 @@ pub struct Connection {
     pools: Option<Arc<Pools>>,
     /// A hash of the id of the cluster node that the server belongs to.
     node: Option<u64>,
+    /// `None` if the server has no login.
+    login: Option<LoginResult>,
+    opened_at: Instant,
     schemas: ServerSchemas,
     /// The runtime of the lanes' tasks.
     runtime: runtime::Handle,
@@ -102,6 +105,19 @@ impl Connection {
     /// Returns the kind of the connection.
     pub fn carrier(&self) -> Carrier {
         self.shared.carrier.carrier()
+    }
+
+    pub(crate) fn login(&self) -> Option<&LoginResult> {
+        self.login.as_ref()
+    }
+
+    pub(crate) fn is_login_refused(&self) -> bool {
+        self.login == Some(LoginResult::Refused)
+    }
+
+    /// Returns whether the login was refused before `time`, so that a new connection may have a user.
+    pub(crate) fn was_login_refused_before(&self, time: Instant) -> bool {
+        self.is_login_refused() && self.opened_at < time
     }
 
     /// Returns the reason why the connection was closed, or `None` while it is open.
@@ -250,9 +266,21 @@ impl Connection {
 
     /// Returns the optional fields for the head of a request.
     #[inline]
-    fn request_fields(&self, called: CalledSchema, metadata: &Metadata, encoding: Encoding) -> Fields {
+    fn request_fields(
+        &self,
+        called: CalledSchema,
+        metadata: &Metadata,
+        encoding: Encoding,
+        user: Option<Arc<str>>,
+    ) -> Fields {
         let encoding = if encoding == Encoding::Rows && !self.accepts_rows { Encoding::MessagePack } else { encoding };
-        Fields { metadata: metadata.encode(), encoding, schema: self.schemas.announce(called), ..Fields::default() }
+        Fields {
+            metadata: metadata.encode(),
+            encoding,
+            user,
+            schema: self.schemas.announce(called),
+            ..Fields::default()
+        }
     }
 
     /// Opens the stream of a call.

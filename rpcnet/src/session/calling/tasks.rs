@@ -5,7 +5,7 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bytes::{BufMut, BytesMut};
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, time::Instant};
 
 use super::{
     CallPermits, Connection, Health, LoadReports, Shared,
@@ -22,7 +22,8 @@ use crate::{
     config::{ClientSettings, QueueLimits, ServerConfig},
     limits::Link,
     proto::{
-        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, ProtocolError, StreamKind, VERSION, read_schemas,
+        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, ProtocolError, StreamKind, VERSION,
+        read_schemas,
     },
     reflection::internal::ServerSchemas,
     sys::Latch,
@@ -84,10 +85,15 @@ impl Connection {
     where
         W: Future<Output = RpcError> + Send + 'static,
     {
+        let opened_at = Instant::now();
         let (mut control, mut send, hello, schemas) = greet(&carrier, &settings, load_reports).await?;
         let is_duplex = hello.is_duplex() && !matches!(settings.direction, Direction::Forward);
         let pools = match hello.has_slots() {
             true => Some(Arc::new(Pools::read(&control.payload_of(FrameKind::Pools).await?, settings.queue)?)),
+            false => None,
+        };
+        let login = match hello.has_login() {
+            true => Some(LoginResult::read(&control.payload_of(FrameKind::Login).await?)?),
             false => None,
         };
         if !is_duplex && pools.is_none() {
@@ -156,6 +162,8 @@ impl Connection {
             shared,
             stream_permits,
             node: hello.node(),
+            login,
+            opened_at,
             schemas,
             runtime,
             pools,

@@ -19,12 +19,14 @@ use crate::{
 pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
     let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
     let (host, limits) = (&session.host, session.share.limits());
-    let lends_slots = hello.has_slots() && session.gate.may_use_slots();
+    let login = session.gate.login_result().await;
+    let lends_slots = hello.has_slots() && session.gate.may_use_slots() && !session.gate.is_login_refused();
     let mut out = BytesMut::new();
     Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
         .with_duplex(hello.is_duplex() && session.duplex.is_some())
         .with_slots(lends_slots)
+        .with_login(login.is_some())
         .with_compression(host.compression)
         .with_node(host.node.load(Ordering::Relaxed))
         .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
@@ -40,6 +42,9 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     // arrives.
     session.on_hello(hello);
     let mut lender = lends_slots.then(|| Lender::start(host.router.pools(), session.gate.holder, &mut out));
+    if let Some(login) = login {
+        login.put(&mut out);
+    }
     let (mut told, mut ended) = (false, false);
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {

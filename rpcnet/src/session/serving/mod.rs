@@ -26,6 +26,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::OptionFuture;
 use tokio::time::Instant;
 
 #[cfg(feature = "tcp")]
@@ -34,8 +35,8 @@ pub(crate) use drain::{STOP_GRACE, STOP_GRACE_MIN};
 pub(crate) use duplex::Duplex;
 
 use crate::{
-    Metadata, PeerIdentity,
-    call::{Origin, Reply, UserValue, time_spent::RESPONSE_MS_MAX},
+    Metadata, PeerIdentity, User,
+    call::{HttpRequest, Origin, Reply, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
     dispatch::{Arrival, Gate, Host, MessageBytes, Request},
     limits::{MemoryReservation, Refusal, Share},
@@ -62,22 +63,34 @@ pub(crate) struct Session {
     is_turn_over: AtomicBool,
 }
 
+/// The result of a WebSocket's HTTP handshake.
+pub(crate) enum Upgraded {
+    /// The request is for the server's login.
+    Request(Arc<HttpRequest>),
+    /// The hook `on_upgrade` has determined the user.
+    User(User),
+}
+
 impl Session {
     /// Creates a session that runs on the current runtime. `identity` has the verified names of the peer.
     pub(crate) fn new(
         host: &Arc<Host>,
         carrier: &Arc<Connection>,
         identity: Option<PeerIdentity>,
-        user: Option<UserValue>,
+        upgraded: Option<Upgraded>,
         duplex: Option<Box<Duplex>>,
     ) -> Arc<Self> {
         let share = Share::new(&host.accounts, Arc::clone(carrier) as _, identity);
-        let origin = Origin {
+        let mut origin = Origin {
             peer: Some(share.link.peer_addr()),
-            user,
             connection: Some(Arc::downgrade(carrier) as _),
             ..Origin::default()
         };
+        match upgraded {
+            Some(Upgraded::Request(request)) => origin.request = Some(request),
+            Some(Upgraded::User(user)) => origin.user = user.into(),
+            None => {}
+        }
         Arc::new(Self {
             gate: Gate::new(host, &share, origin),
             share,
@@ -96,6 +109,7 @@ impl Session {
     /// Serves calls until the connection ends, the server has shut down, or `end` completes. Then closes the
     /// connection.
     pub(crate) async fn serve(self: &Arc<Self>, acceptor: Acceptor, end: impl Future<Output = CloseCode> + Send) {
+        let login = self.gate.requires_login().then(|| Box::pin(self.follow_login()));
         let end = async {
             tokio::select! {
                 reason = watch::misbehaviour(self) => {
@@ -104,6 +118,7 @@ impl Session {
                 }
                 code = self.drained() => code,
                 code = end => code,
+                Some(()) = OptionFuture::from(login) => CloseCode::Done,
             }
         };
         let mut streams = Streams::new(self, acceptor, Box::pin(end));
@@ -112,10 +127,27 @@ impl Session {
         closing.set_code(streams.serve().await);
     }
 
-    /// Closes the connection from any thread. Requests that the session has read already are not admitted.
-    pub(crate) fn cut(&self) {
-        self.share.link.close(CloseCode::Done);
-        self.share.is_closing.store(true, Ordering::SeqCst);
+    /// Determines the user of the connection. Returns when the login has expired, or if the hook fails.
+    async fn follow_login(&self) {
+        match self.gate.log_in(self.cutter()).await {
+            Ok(Some(login)) => login.expire().await,
+            Ok(None) => std::future::pending().await,
+            Err(error) => self.share.log("client disconnected, because `authenticate` has failed: ", error),
+        }
+    }
+
+    /// Returns a function that closes the connection from any thread. Requests that the session has read already are
+    /// then not admitted.
+    pub(crate) fn cutter(&self) -> impl FnOnce() + Send + use<> {
+        let share = Arc::clone(&self.share);
+        move || {
+            share.link.close(CloseCode::Done);
+            share.is_closing.store(true, Ordering::SeqCst);
+        }
+    }
+
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.gate
     }
 
     /// Stores the caller's hello. There is only one, since there is only one control stream.
@@ -157,6 +189,7 @@ fn request(head: &RequestHead, arrival: Arrival) -> Request<'_> {
         fields: &head.fields,
         metadata: Metadata::default(),
         priority: None,
+        evidence: None,
     }
 }
 

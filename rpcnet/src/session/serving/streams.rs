@@ -97,6 +97,10 @@ impl<'a> Streams<'a> {
             }
             Event::StreamEnded(Err(_)) => self.count_abandoned(),
             Event::HelloDue if session.hello.get().is_some() => {}
+            Event::HelloDue if session.gate.is_logging_in() => {
+                session.share.log("client disconnected: `authenticate` has exceeded the handshake timeout", "");
+                return Some(CloseCode::Done);
+            }
             Event::HelloDue => {
                 session.share.log("client disconnected: no hello frame within the handshake timeout", "");
                 return Some(CloseCode::HelloTimeout);

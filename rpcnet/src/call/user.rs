@@ -1,0 +1,67 @@
+//! The user for whom a call is made.
+
+use std::{any::Any, sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+use super::debug_fields;
+
+/// The result of a [login](crate::ServerBuilder::authenticate): an id, a value of the application, and how long they
+/// are valid.
+///
+/// Handlers and interceptors read them with [`Context::user_id`](crate::Context::user_id) and
+/// [`Context::user`](crate::Context::user).
+#[derive(Clone)]
+pub struct User {
+    pub(crate) id: Option<Arc<str>>,
+    pub(crate) value: Arc<dyn Any + Send + Sync>,
+    pub(crate) expires_at: Option<Instant>,
+}
+
+debug_fields!(User { expires_at });
+
+struct Anonymous;
+
+impl User {
+    /// Creates the user with this id, whose value is the id as a `String`.
+    ///
+    /// The id has 1 to 1,024 bytes, and is the same in all sessions of a user. It must not be a secret, because the
+    /// user's client and the workers behind a director learn it.
+    pub fn named(id: impl Into<String>) -> Self {
+        let id: String = id.into();
+        Self { id: Some(id.as_str().into()), ..Self::new(id) }
+    }
+
+    /// Creates a user without an id, which only the hook `on_upgrade` may return.
+    pub fn new(value: impl Any + Send + Sync) -> Self {
+        Self { id: None, value: Arc::new(value), expires_at: None }
+    }
+
+    /// Accepts a caller without a user. If the server requires a login, it can call only public methods.
+    pub fn anonymous() -> Self {
+        Self::new(Anonymous)
+    }
+
+    /// Replaces the value. It never leaves the server.
+    #[must_use]
+    pub fn with_value(self, value: impl Any + Send + Sync) -> Self {
+        Self { value: Arc::new(value), ..self }
+    }
+
+    /// Ends the login after `time_left`, like [`Server::disconnect_users`](crate::Server::disconnect_users) (default:
+    /// never). Zero refuses it.
+    ///
+    /// The client then reconnects, so the hook can accept a session that was extended meanwhile.
+    #[must_use]
+    pub fn expires_in(self, time_left: Duration) -> Self {
+        Self { expires_at: Instant::now().checked_add(time_left), ..self }
+    }
+
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.value.is::<Anonymous>()
+    }
+
+    pub(crate) fn has_expired(&self) -> bool {
+        self.expires_at.is_some_and(|expires_at| expires_at <= Instant::now())
+    }
+}
