@@ -3,8 +3,8 @@
 use std::{future::ready, io, path::PathBuf, sync::Arc};
 
 use rpcnet::{
-    Carrier, Client, InProcess, PeerIdentity, Server, ServerConfig, ServerConfigBuilder, Service, Target,
-    metrics::CallMetrics,
+    Carrier, Client, InProcess, PeerIdentity, Server, ServerBuilder, ServerConfig, ServerConfigBuilder, Service,
+    Target, metrics::CallMetrics,
 };
 use rpcnet_cluster::{ClusterClient, StaticWorkers, WorkerInfo};
 use tempfile::TempDir;
@@ -12,8 +12,10 @@ use tempfile::TempDir;
 use crate::{
     callers::{Caller, GrpcCaller, HttpCaller},
     columns::{Column, Director, Entrance},
+    log::Log,
     rig::until,
-    service::{Handler, WordsClient, WordsServer},
+    service::{Handler, Method, WordsClient, WordsServer},
+    sessions::{Login, Sessions},
     settings::{self, MEMBER, MESSAGE_BYTES_MAX, SLOTS},
 };
 
@@ -27,12 +29,14 @@ pub(crate) struct Servers {
     /// The server that makes reverse calls, and the connection to it.
     hub: Option<(Server, Client)>,
     directory: TempDir,
+    pub(crate) sessions: Sessions,
 }
 
 impl Servers {
-    pub(crate) async fn start(column: Column, handler: &Handler) -> (Self, Box<dyn Caller>) {
+    pub(crate) async fn start(column: Column, login: Login, handler: &Handler) -> (Self, Box<dyn Caller>) {
         let directory = tempfile::tempdir().expect("a directory");
-        let mut servers = Self { column, chain: Vec::new(), hub: None, directory };
+        let sessions = Sessions { login, ended: Log::default() };
+        let mut servers = Self { column, chain: Vec::new(), hub: None, directory, sessions };
         if column.entrance != Entrance::InProcess {
             servers.add_worker(handler).await;
         }
@@ -52,9 +56,23 @@ impl Servers {
         self.chain.last().expect("a column with a server")
     }
 
+    /// Returns the builder for the next server of the chain.
+    fn builder(&self, config: ServerConfigBuilder) -> ServerBuilder {
+        let builder = Server::builder(built(config));
+        if self.sessions.login == Login::NotRequired {
+            return builder;
+        }
+        let builder = builder.public([Method::Persistent.full_name()]);
+        if self.chain.len() < self.column.directors.len() {
+            return builder.trusted_directors([MEMBER]);
+        }
+        let sessions = self.sessions.clone();
+        builder.authenticate(move |caller| sessions.clone().find(caller))
+    }
+
     async fn add_worker(&mut self, handler: &Handler) {
         let config = self.config().with_max_message_size(MESSAGE_BYTES_MAX);
-        let mut builder = Server::builder(built(config)).service(service(handler));
+        let mut builder = self.builder(config).service(service(handler));
         if self.column.has_slots {
             builder = builder.slots(SLOTS, ["Words"]);
         }
@@ -62,7 +80,7 @@ impl Servers {
     }
 
     async fn add_director(&mut self, director: Director) {
-        let builder = Server::builder(built(self.config()));
+        let builder = self.builder(self.config());
         let builder = match director {
             Director::Client => builder.service(WordsServer::forward(self.connect(Carrier::Tcp).await)),
             Director::ServerChannel => builder.service(WordsServer::forward(self.front().channel())),

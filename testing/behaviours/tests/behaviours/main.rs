@@ -9,7 +9,9 @@ mod rig;
 mod rows;
 mod runner;
 mod service;
+mod sessions;
 mod settings;
+mod single_logins;
 
 use std::{collections::BTreeMap, env};
 

@@ -11,6 +11,7 @@ use crate::{
     columns::{Column, Entrance},
     entrances::Servers,
     service::{Handler, Method},
+    sessions::Login,
     settings::WORKER_THREADS,
 };
 
@@ -29,9 +30,9 @@ pub(crate) struct Rig {
 }
 
 impl Rig {
-    pub(crate) async fn start(column: Column, metrics: PrometheusHandle) -> Self {
+    pub(crate) async fn start(column: Column, login: Login, metrics: PrometheusHandle) -> Self {
         let handler = Handler::default();
-        let (servers, caller) = Servers::start(column, &handler).await;
+        let (servers, caller) = Servers::start(column, login, &handler).await;
         Self { column, handler, servers, caller, metrics }
     }
 

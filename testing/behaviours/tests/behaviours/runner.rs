@@ -107,9 +107,9 @@ impl ColumnRunner {
     }
 
     async fn run(&mut self, row: &Row) {
-        let rig = match self.rig.take() {
+        let rig = match self.rig.take().filter(|rig| rig.servers.sessions.login == row.login) {
             Some(rig) => rig,
-            None => Rig::start(self.column, self.metrics.clone()).await,
+            None => Rig::start(self.column, row.login, self.metrics.clone()).await,
         };
         (row.check)(&rig).await;
         rig.until_calls_are_released().await;

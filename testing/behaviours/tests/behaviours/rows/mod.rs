@@ -6,6 +6,7 @@ mod cancellation;
 mod deadlines;
 mod errors;
 mod handlers;
+mod login;
 mod metadata;
 mod metrics;
 mod shutdown;
@@ -18,13 +19,20 @@ use rpcnet::{Carrier, Context};
 use crate::{
     columns::{Column, Entrance, Start},
     rig::Rig,
+    sessions::Login,
 };
 use Exception::{KnownFault, NotApplicable};
 
 /// Creates the row of an `async fn(&Rig)`, with the rules for its exceptions.
 macro_rules! row {
     ($check:path $(, $rule:expr)*) => {
-        Row { name: stringify!($check), check: |rig| Box::pin($check(rig)), rules: &[$($rule),*], spoils_rig: false }
+        Row {
+            name: stringify!($check),
+            check: |rig| Box::pin($check(rig)),
+            rules: &[$($rule),*],
+            login: Login::NotRequired,
+            spoils_rig: false,
+        }
     };
 }
 
@@ -68,6 +76,16 @@ pub(crate) fn table() -> Vec<Row> {
         row!(slots::stream_expires_in_the_queue, NEEDS_SLOTS, NEEDS_DEADLINES).spoiling_rig(),
         row!(shutdown::worker_completes_its_calls, NEEDS_SERVER).spoiling_rig(),
         row!(shutdown::director_completes_its_calls, NEEDS_DIRECTOR).spoiling_rig(),
+        row!(login::handler_learns_the_user_of_each_token, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::call_without_a_user_is_refused, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::public_method_runs_with_and_without_a_user, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::expired_login_is_refused, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::metadata_cannot_forge_a_user, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::faulty_hook_admits_nobody, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::logout_stops_the_calls_of_a_token, NEEDS_SERVER).with_login(Login::Token),
+        row!(login::expiry_stops_running_calls, NEEDS_SERVER).with_login(Login::Token).spoiling_rig(),
+        row!(login::handler_learns_the_user_without_a_token, NEEDS_SERVER).with_login(Login::Implicit),
+        row!(login::logout_stops_the_calls_without_a_token, NEEDS_SERVER).with_login(Login::Implicit).spoiling_rig(),
     ]
 }
 
@@ -79,7 +97,7 @@ const NEEDS_VALID_COLUMN: Rule = Rule {
 
 const NEEDS_SERVER: Rule = Rule {
     columns: |column| column.entrance == Entrance::InProcess,
-    exception: NotApplicable("`InProcess` has no server, and so no limits, load or shutdown"),
+    exception: NotApplicable("`InProcess` has no server, and so no limits, load, login or shutdown"),
 };
 
 const NEEDS_SLOTS: Rule =
@@ -112,10 +130,15 @@ pub(crate) struct Row {
     pub(crate) name: &'static str,
     pub(crate) check: fn(&Rig) -> LocalBoxFuture<'_, ()>,
     rules: &'static [Rule],
+    pub(crate) login: Login,
     pub(crate) spoils_rig: bool,
 }
 
 impl Row {
+    fn with_login(self, login: Login) -> Self {
+        Self { login, ..self }
+    }
+
     /// Gives the next row new servers, because this one stops a server or may leave a request on its way.
     fn spoiling_rig(self) -> Self {
         Self { spoils_rig: true, ..self }
