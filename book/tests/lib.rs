@@ -55,6 +55,7 @@ chapters! {
     service_macro: "macro.md",
     carriers: "carriers.md",
     web: "web.md",
+    login: "login.md",
     both_directions: "both-directions.md",
     streaming: "streaming.md",
     models: "models.md",
