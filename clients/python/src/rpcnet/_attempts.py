@@ -196,7 +196,9 @@ class StreamAttempt(Attempt):
         try:
             kind, payload = await self._reader.read(expected, wire.RESPONSE)
             if kind == wire.STARTED:
-                self.call.check(Status.OK, *wire.read_fields(payload, 0))
+                fields, rest = wire.read_fields(payload, 0)
+                self.call.check(Status.OK, fields, rest)
+                self.call.on_started(fields)
             elif kind == wire.RESPONSE:
                 payload = await self._read_response(payload)
             elif kind == wire.TOO_LARGE:

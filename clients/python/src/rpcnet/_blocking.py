@@ -15,6 +15,7 @@ from ._config import Config
 from ._direct import try_call
 from ._errors import ErrorKind, Executed, RpcError, closed
 from ._interceptors import Interceptor
+from ._owner import Owner
 from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 
@@ -35,6 +36,20 @@ class BlockingClient:
     def __exit__(self, *exception: object) -> None:
         self.close(timeout_at_exit(exception))
 
+    @property
+    def user(self) -> str | None:
+        """The user of the latest connection, like `Client.user`."""
+        return self._client._links.user(loop=None)
+
+    @property
+    def is_unauthenticated(self) -> bool:
+        """Whether the server has refused the login of the open connection."""
+        return self._client._links.is_unauthenticated(loop=None)
+
+    def reconnect(self) -> None:
+        """Replaces the connection like `Client.reconnect`."""
+        Background.current().run(self._client.reconnect())
+
     def close(self, timeout: float | None = None) -> None:
         """Closes the client like `Client.close`. It stays open in the other processes of a fork."""
         # At the end of the program, the loop's thread no longer runs.
@@ -54,6 +69,7 @@ class BlockingClient:
     def _perform(self, call: Call, requests: Iterable[Any]) -> bytes:
         background = Background.current()
         reconnector = self._client._reconnector
+        call.owner = Owner(reconnector.logins)
         # Interceptors run on the loop.
         connection = None if self._client._interceptors else reconnector.usable()
         # After a fork, the connection is the parent's.
@@ -66,7 +82,7 @@ class BlockingClient:
                 # An interruption can cancel the task before its first step.
                 background.loop.call_soon_threadsafe(sent.close)
                 raise
-        return background.run(self._client._perform(call, requests))
+        return background.run(self._client._perform(call, requests, call.owner))
 
     def _stream(
         self, method: Method[T], values: object, options: Options, items: Iterable[Any] = ()

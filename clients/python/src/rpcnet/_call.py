@@ -9,8 +9,9 @@ from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError, Status, Violation, from_status
-from ._frames import CLASS_FIELD, CRITICAL, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
+from ._frames import CLASS_FIELD, CRITICAL, OWNER_ENTRY, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
 from ._messages import pack
+from ._owner import Owner
 from ._reading import decode
 from ._retry import ATTEMPTS_MAX, Verdict, verdict_for
 from .codec import Codec, Fields, Mismatch
@@ -92,6 +93,7 @@ class Context:
     deadline: float | None  # The value of `time.monotonic` at which the handler is cancelled.
     response_metadata: dict[str, bytes | str] = field(default_factory=dict)
     has_ended: bool = False  # A plain handler cannot be cancelled, but can read this to stop early.
+    user_id: str | None = None  # The user for whom one of `Config.trusted_directors` calls.
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
@@ -149,6 +151,8 @@ def current(source: MetadataSource) -> Metadata:
 class Call:
     """The state of an outgoing call that lasts for all its attempts."""
 
+    owner: Owner  # A client sets it when the call starts. A call that is bound to one connection needs none.
+
     def __init__(self, method: Method[Any], arguments: object, options: Options, default_timeout: float) -> None:
         self.method = method
         self.options = options
@@ -157,6 +161,7 @@ class Call:
         # The default timeout does not limit a whole stream, so it is no part of `deadline`.
         self.deadline = inf if timeout is None else monotonic() + timeout
         self._inherited: Metadata = {}
+        self._repeated: Metadata = {}  # The server's entries that each resumption has.
         context = CURRENT.get()
         if context and not context.has_ended:
             if not context._runs_to_end:
@@ -166,14 +171,24 @@ class Call:
 
     def begin(self, start_timeout: float) -> None:
         """Makes this a new call with the current metadata. A resumable stream does so for each resumption."""
-        self.fields = self.options.fields(self._inherited)
+        self.fields = self.options.fields(self._inherited, self._repeated)
         self.start_deadline = min(self.deadline, monotonic() + start_timeout)
         self.may_have_run = False
         self._attempts_left = ATTEMPTS_MAX - 1
 
     def renew_metadata(self, added: Metadata) -> None:
         """Gives further attempts the current metadata, with the entries of interceptors."""
-        self.fields = self.options.fields(self._inherited, added)
+        self.fields = self.options.fields(self._inherited, {**added, **self._repeated})
+
+    def on_started(self, fields: dict[int, bytes]) -> None:
+        """Binds the resumptions of a stream to the user for whom it has first started."""
+        if self.method.resume is None or self._repeated:
+            return
+        self.owner.may_renew = False
+        with suppress(Violation):
+            entries, _ = read_metadata(fields)
+            if OWNER_ENTRY in entries:
+                self._repeated = {OWNER_ENTRY: entries[OWNER_ENTRY]}
 
     def head(self, id: int, deadline: float) -> bytes:
         time_left_ms = 0

@@ -9,6 +9,7 @@ from ._attempts import Attempt
 from ._call import Call
 from ._connection import Connection, before_deadline
 from ._errors import ErrorKind, Executed, RpcError
+from ._owner import wrong_user
 from ._reconnect import Reconnector
 from ._retry import Verdict, verdict_for
 
@@ -30,10 +31,13 @@ async def perform(
         attempt = sent or new_attempt(reconnector.usable() or await _wait_for_connection(reconnector, call), call)
         try:
             if not sent:
+                if not call.owner.admit(attempt.connection.login):
+                    raise wrong_user(attempt.connection.login)
                 if schema := attempt.connection.differing_schema(call):
                     await _schemas.check(attempt.connection, call, schema)
                 await attempt.send()
             sent = None
+            call.owner.on_sent()
             is_hedged = may_hedge and call.method.idempotent and attempt.can_repeat
             if is_hedged and await attempt.is_overtaken() and call.count_attempt(Executed.MAYBE):
                 break
@@ -58,13 +62,27 @@ async def _wait_for_connection(reconnector: Reconnector, call: Call) -> Connecti
 
 
 def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> bool:
-    if not attempt.can_repeat or reconnector.closed.is_set():
+    if reconnector.closed.is_set():
+        return False
+    if _try_renew(attempt, error):
+        return attempt.can_repeat
+    if not attempt.can_repeat:
         return False
     if error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
         # The status of a response can precede the go-away.
         attempt.connection.retire(error)
     # A call is never repeated on the connection that has failed it.
     return attempt.connection.refusal is not None and attempt.call.permits_repeat(error)
+
+
+def _try_renew(attempt: Attempt, error: RpcError) -> bool:
+    """Drains the connection and returns true if the call needs a login that a new connection may have."""
+    connection = attempt.connection
+    call = attempt.call
+    if call.may_have_run or not connection.lacks_login(error) or not call.owner.try_renew(connection.attempted_at):
+        return False
+    connection.renew()
+    return True
 
 
 async def _first_response(first: A, second: asyncio.Task[A]) -> A:

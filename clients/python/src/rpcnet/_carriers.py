@@ -8,7 +8,7 @@ from typing import cast
 
 from websockets import client, frames, http11, typing, uri  # type: ignore[import-not-found, unused-ignore]
 
-from ._config import Config
+from ._config import Config, current_headers
 from ._errors import Rejection, RpcError, TransportCode, Violation, lost
 from ._mux import Mux
 from ._proxy import USER_AGENT, http_failure
@@ -175,7 +175,7 @@ class WebSocket(Socket):
         url = uri.WebSocketURI(target.has_tls, target.host, target.port, target.url.path, target.url.query)
         self.protocol = client.ClientProtocol(url, subprotocols=[typing.Subprotocol(PROTOCOL)], max_size=RECORD_BYTES)
         self._request = self.protocol.connect()
-        self._request.headers.update(config.websocket_headers)
+        self._request.headers.update(current_headers(config))
         self._request.headers.setdefault("User-Agent", USER_AGENT)
 
     def _start(self) -> None:

@@ -16,6 +16,7 @@ from ._frames import Metadata
 from ._host import Host
 from ._interceptors import Chain, Interceptor, check_interceptors
 from ._links import Links
+from ._owner import Owner
 from ._reconnect import Reconnector
 from ._streaming import ResponseStream
 from ._target import Target
@@ -69,6 +70,25 @@ class Client:
         return self._links.is_connected()
 
     @property
+    def user(self) -> str | None:
+        """The user of the latest connection, to whom new calls belong. An outage keeps it; `reconnect` clears it."""
+        return self._links.user(_running_loop())
+
+    @property
+    def is_unauthenticated(self) -> bool:
+        """Whether the server has refused the login of the open connection."""
+        return self._links.is_unauthenticated(_running_loop())
+
+    async def reconnect(self) -> None:
+        """Replaces the connection, as after a login or logout. Raises `RpcError` if no new one can be opened.
+
+        The calls in flight complete on the old connection. A refused login is no error: see `is_unauthenticated`.
+        Other event loops replace their connections without being waited for.
+        """
+        self._links.restart()
+        await self._connect()
+
+    @property
     def _reconnector(self) -> Reconnector:
         """The reconnector of the loop that was the last to begin using the client."""
         return self._links.newest
@@ -104,15 +124,18 @@ class Client:
         value: T = method.decode(method.response, await self._perform(call, requests))
         return value
 
-    async def _perform(self, call: Call, requests: Requests) -> bytes:
-        """Returns the message of the response."""
+    async def _perform(self, call: Call, requests: Requests, owner: Owner | None = None) -> bytes:
+        """Returns the message of the response. `owner` is that of a call that has started on another thread."""
+        reconnector = self._links.current()
+        # After a fork, the other thread has seen the parent's logins.
+        call.owner = owner if owner and owner.logins is reconnector.logins else Owner(reconnector.logins)
         new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
         if self._interceptors:
-            chain = Chain(self._interceptors, call, partial(perform, self._links.current(), call, new_attempt))
+            chain = Chain(self._interceptors, call, partial(perform, reconnector, call, new_attempt))
             attempt = await chain.run()
             chain.outgoing._end(None)
         else:
-            attempt = await perform(self._links.current(), call, new_attempt)
+            attempt = await perform(reconnector, call, new_attempt)
         attempt.close()
         return attempt.message
 
@@ -127,6 +150,13 @@ def timeout_at_exit(exception: tuple[object, ...]) -> float | None:
     """Returns the timeout of `close` at the end of a block. A cancellation or Ctrl-C does not wait for calls."""
     is_interrupted = any(isinstance(part, asyncio.CancelledError | KeyboardInterrupt) for part in exception)
     return 0 if is_interrupted else None
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 def _new_reconnector(target: Target, config: Config, services: list[Service]) -> Reconnector:

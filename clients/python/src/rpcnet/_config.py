@@ -1,10 +1,12 @@
 """The settings of a client or worker."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from os import PathLike
 
+from ._errors import ErrorKind, Executed, RpcError
+from ._identity import is_pattern
 from ._liveness import DEFAULT_SILENCE_TIMEOUT
 from ._proxy import Proxy
 
@@ -39,6 +41,9 @@ class Config:
     # `http://[USER:PASSWORD@]HOST:PORT`, or "" for none. By default, `HTTPS_PROXY` and its relatives apply.
     websocket_proxy: str | None = field(default=None, repr=False)
     websocket_tls12: bool = False  # Whether `wss://` also accepts TLS 1.2, for a proxy that lacks TLS 1.3.
+    # Patterns, as in `allow`, for the peers that may name the user of a call. With any, the services require a user.
+    trusted_directors: Sequence[str] = ()
+    public: Sequence[str] = ()  # The services and methods that need no user, as "Service" or "Service.method".
 
     def __post_init__(self) -> None:
         for name in _LIMITS:
@@ -52,6 +57,18 @@ class Config:
         check_headers(self.websocket_headers)
         if self.websocket_proxy:
             Proxy.parse(self.websocket_proxy)
+        for name in ("trusted_directors", "public"):
+            object.__setattr__(self, name, _frozen_strings(name, getattr(self, name)))
+        for pattern in self.trusted_directors:
+            if not is_pattern(pattern):
+                remedy = "use a DNS name, a URI or `uid:NUMBER`, with `*` only in a final `/*`"
+                raise ValueError(f"invalid `trusted_directors`: {pattern!r} is not a pattern; {remedy}")
+
+
+def _frozen_strings(setting: str, values: object) -> tuple[str, ...]:
+    if isinstance(values, str) or not isinstance(values, Collection) or not all(isinstance(it, str) for it in values):
+        raise TypeError(f"invalid `{setting}`: use a list of strings, also for a single name")
+    return tuple(values)
 
 
 def check_headers(headers: Mapping[str, str]) -> None:
@@ -60,6 +77,16 @@ def check_headers(headers: Mapping[str, str]) -> None:
             raise ValueError("invalid `websocket_headers`: names must be HTTP tokens, and values printable ASCII")
         if _HANDSHAKE_HEADER.fullmatch(name.lower()):
             raise ValueError(f"invalid `websocket_headers`: `{name}` belongs to the handshake")
+
+
+def current_headers(config: Config) -> dict[str, str]:
+    """Returns the headers for a new WebSocket. Checks them again, because the program can change them."""
+    headers = dict(config.websocket_headers)
+    try:
+        check_headers(headers)
+    except (ValueError, TypeError) as error:
+        raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, str(error)) from None
+    return headers
 
 
 def announced_idle_timeout(config: Config) -> float:

@@ -71,6 +71,8 @@ class Connection:
         self.mux = Mux(bool(host.handlers), announced_idle_timeout(config), self._accept)
         self.session = Session(host, self.mux, config, self._close_if_done)
         self.watch = Watch(self.mux, config.silence_timeout, self._is_in_use, lambda: on_change(self))
+        self.attempted_at = monotonic()
+        self.login = wire.Login()
         self.socket: Socket | None = None
         self.lane: Lane | None = None
         self.attempts: set[InFlight] = set()
@@ -90,7 +92,7 @@ class Connection:
         self.mux.on_close.append(self.retire)
 
     async def greet(self) -> None:
-        """Exchanges the hellos, and opens the lane."""
+        """Exchanges the hellos, reads the login, and opens the lane."""
         bytes_max = self.config.max_message_size
         serves = bool(self.session.host.handlers)
         self._control = await self.mux.open()
@@ -99,6 +101,9 @@ class Connection:
         _, hello = await Reader(self._control).read(wire.HELLO)
         self.mux.liveness.on_round_trip(monotonic() - sent_at)
         calls_max, peer_bytes_max, features = wire.read_hello(hello)
+        if features & wire.HAS_LOGIN:
+            _, login = await Reader(self._control).read(wire.LOGIN)
+            self.login = wire.read_login(login)
         is_duplex = bool(features & wire.DUPLEX)
         self.fingerprints = wire.read_fingerprints(hello)
         self._request_bytes_max = min(peer_bytes_max, bytes_max)
@@ -135,7 +140,7 @@ class Connection:
         if self.attempts or self.refusal or self.differing_schema(call) or not self.mux.can_flush_now():
             return False
         is_valid = len(call.message) <= self._request_bytes_max and monotonic() < call.start_deadline
-        return is_valid and self.unary_permits.try_acquire()
+        return is_valid and call.owner.admit(self.login) and self.unary_permits.try_acquire()
 
     def differing_schema(self, call: Call) -> Schema | None:
         """Returns the schema of a call if the server has another version of it, unless that is known to fit."""
@@ -165,6 +170,15 @@ class Connection:
         """Refuses further calls in both directions."""
         self.session.go_away(None)
         self.retire(reason)
+
+    def lacks_login(self, error: RpcError) -> bool:
+        """Returns whether the refusal of this connection's login explains the error of a call."""
+        return self.login.is_refused and error.kind is ErrorKind.UNAUTHENTICATED and error.executed is Executed.NO
+
+    def renew(self) -> None:
+        """Drains the connection, so that the next one presents the current credentials."""
+        if not self.refusal:
+            self.drain(RpcError(ErrorKind.DRAINING, Executed.NO, "the client is renewing its connection"))
 
     def hand_over(self) -> None:
         """Tells the calls in flight that a newer connection is ready."""

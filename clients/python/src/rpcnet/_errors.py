@@ -95,7 +95,7 @@ class Status(IntEnum):
     OK, APPLICATION = range(2)
     UNKNOWN_METHOD, OVERLOADED, DRAINING, REQUEST_TOO_LARGE, MALFORMED, EXPIRED, UNSUPPORTED = range(0x10, 0x17)
     CANCELLED_BEFORE_START, UNAUTHENTICATED, PERMISSION_DENIED, RESOURCE_EXHAUSTED = range(0x17, 0x1B)
-    INTERNAL, CANCELLED, DEADLINE_EXCEEDED, RESPONSE_TOO_LARGE, STOPPED, DISCARDED = range(0x20, 0x26)
+    INTERNAL, CANCELLED, DEADLINE_EXCEEDED, RESPONSE_TOO_LARGE, STOPPED, DISCARDED, LOGIN_ENDED = range(0x20, 0x27)
 
 
 _FAILURES: dict[int, tuple[ErrorKind, str]] = {
@@ -116,6 +116,7 @@ _FAILURES: dict[int, tuple[ErrorKind, str]] = {
     Status.RESPONSE_TOO_LARGE: (ErrorKind.MESSAGE_TOO_LARGE, "the response is too large: raise `max_message_size`"),
     Status.STOPPED: (ErrorKind.CONNECTION, "the server stopped before the handler had finished"),
     Status.DISCARDED: (ErrorKind.OVERLOADED, "the server discarded the response: read responses faster"),
+    Status.LOGIN_ENDED: (ErrorKind.UNAUTHENTICATED, "the login ended while the handler ran: log in again"),
 }
 
 

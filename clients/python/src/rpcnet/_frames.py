@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from struct import Struct
 from typing import Any
 
@@ -21,6 +22,7 @@ PONG = 0x03
 POOLS = 0x05
 OFFER = 0x06
 DEMAND = 0x07
+LOGIN = 0x08
 CANCEL = 0x12
 LOAD = 0x14
 HELLO = 0x81
@@ -43,9 +45,13 @@ WANTS_LOAD = 1 << 0
 WANTS_SCHEMAS = 1 << 1
 DUPLEX = 1 << 4
 SLOTS = 1 << 5
+HAS_LOGIN = 1 << 6
 
 METADATA_FIELD = 0x01
 CLASS_FIELD = 0x07
+USER_FIELD = 0x09
+OWNER_ENTRY = "rpcnet-owner"
+_USER_BYTES_MAX = 1024
 PART_BYTES = 64 << 10
 _HEAD_BYTES = 16 << 10
 U32_MAX = 0xFFFF_FFFF
@@ -57,6 +63,7 @@ _HELLO = Struct("<4sHHIQI")
 _NODE_AND_SCHEMAS = Struct("<QH")
 _SCHEMA = Struct("<QQ")
 _FIELD = Struct("<BH")
+_LOGIN = Struct("<?H")
 NO_FIELDS = b"\x00"
 _NAME = re.compile(r"[a-z0-9_.-]{1,64}")
 
@@ -101,6 +108,32 @@ def read_fingerprints(hello: bytes) -> dict[int, int]:
         return {}
     _, count = unpack(_NODE_AND_SCHEMAS, hello, _HELLO.size)
     return dict(unpack(_SCHEMA, hello, start + index * _SCHEMA.size) for index in range(count))
+
+
+@dataclass(frozen=True)
+class Login:
+    """The result of a connection's login. The defaults describe a server without one."""
+
+    is_required: bool = False
+    is_refused: bool = False
+    user: str | None = None
+
+
+def read_login(payload: bytes) -> Login:
+    is_refused, size = unpack(_LOGIN, payload)
+    id = payload[_LOGIN.size : _LOGIN.size + size]
+    user = read_user(id)
+    if len(id) < size or (id and user is None):
+        raise Violation("invalid user id in the login frame")
+    return Login(is_required=True, is_refused=is_refused, user=user)
+
+
+def read_user(id: bytes) -> str | None:
+    """Returns the id of a user, unless it is invalid."""
+    try:
+        return id.decode() if 0 < len(id) <= _USER_BYTES_MAX else None
+    except UnicodeDecodeError:
+        return None
 
 
 def write_fields(metadata: Metadata, propagated: Metadata | None = None, error_class: int | None = None) -> bytes:

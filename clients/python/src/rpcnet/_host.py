@@ -19,6 +19,7 @@ _SLOTS_MAX = 1 << 20
 # These limits keep the list of the pools within one frame.
 _POOLS_MAX = 256
 _POOLED_METHODS_MAX = 1024
+_PUBLIC_SERVICES = ("rpcnet.Health", "rpcnet.Schema")
 
 
 class Handler:
@@ -27,6 +28,8 @@ class Handler:
     def __init__(self, method: Method[Any], function: Callable[..., Any]) -> None:
         self.method = method
         self.function = function
+        self.service = method.name.rpartition(".")[0]
+        self.is_public = self.service in _PUBLIC_SERVICES
         self.place = place_of(function, method.streams_responses)
         self.submit = submitter_of(function)
         self.pool: Pool | None = None
@@ -34,7 +37,7 @@ class Handler:
 
 
 class Host:
-    """The services of a worker or client. Raises `ValueError` if `slots` does not fit them."""
+    """The services of a worker or client. Raises `ValueError` if `slots` or `Config.public` does not fit them."""
 
     def __init__(self, services: Iterable[Service], config: Config, slots: Slots | None = None) -> None:
         self.handlers: dict[int, Handler] = {}
@@ -48,9 +51,13 @@ class Host:
                     raise ValueError("a method has two handlers: add each service once")
                 self.handlers[method.id] = Handler(method, function)
 
+        # A client without services can share its settings with a worker.
+        if self.handlers and config.public:
+            self._make_public(config)
+
         if isinstance(slots, Mapping):
             for names, size in slots.items():
-                self._add_pool(size, self._select([names] if isinstance(names, str) else names))
+                self._add_pool(size, self._select("slots", [names] if isinstance(names, str) else names))
         elif slots is not None:
             self._add_pool(slots, list(self.handlers.values()))
         others = [handler for handler in self.handlers.values() if not handler.pool]
@@ -59,13 +66,20 @@ class Host:
         if len(self.pools) > _POOLS_MAX or sum(len(pool.method_ids) for pool in self.pools) > _POOLED_METHODS_MAX:
             raise ValueError(f"invalid `slots`: the limits are {_POOLS_MAX} pools and {_POOLED_METHODS_MAX} methods")
 
-    def _select(self, names: Iterable[str]) -> list[Handler]:
+    def _make_public(self, config: Config) -> None:
+        for handler in self._select("public", config.public):
+            handler.is_public = True
+        if not config.trusted_directors:
+            log.warning("all methods run without a login, not only those in `public`: set `trusted_directors`")
+
+    def _select(self, setting: str, names: Iterable[str]) -> list[Handler]:
         selected = []
         for name in names:
-            found = [it for it in self.handlers.values() if name in (it.method.name, it.method.name.rpartition(".")[0])]
+            found = [it for it in self.handlers.values() if name in (it.method.name, it.service)]
             if not found:
                 known = ", ".join(handler.method.name for handler in self.handlers.values())
-                raise ValueError(f"invalid `slots`: no service or method is named {name!r}; the methods are {known}")
+                reason = f"no service or method is named {name!r}; the methods are {known}"
+                raise ValueError(f"invalid `{setting}`: {reason}")
             selected += found
         return selected
 

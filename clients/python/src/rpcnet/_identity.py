@@ -1,4 +1,4 @@
-"""The names of a peer, and the patterns of a method's `allow`."""
+"""The names of a peer, and the patterns of `allow` and `trusted_directors`."""
 
 import socket
 import sys
@@ -24,6 +24,12 @@ def unix_names(connected: socket.socket) -> list[str]:
         return []
     _, user, _ = _CREDENTIALS.unpack(connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
     return [f"uid:{user}"]
+
+
+def is_pattern(pattern: str) -> bool:
+    """Returns whether a pattern is valid: printable ASCII without spaces, and `*` only in a final `/*`."""
+    name = pattern.removesuffix("/*")
+    return bool(name) and all("!" <= character <= "~" and character != "*" for character in name)
 
 
 def is_allowed(names: Iterable[str], patterns: Sequence[str]) -> bool:

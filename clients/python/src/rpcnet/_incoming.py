@@ -68,6 +68,7 @@ class Incoming:
         self._session = session
         self._reader = reader
         self._context = Context(*wire.read_metadata(fields), deadline)
+        self._claimed_user = fields.get(wire.USER_FIELD)
         self._handler = session.host.handlers.get(method_id)
         self._stage = _Stage.WAITING
         self._slot: Slot | None = None
@@ -216,11 +217,28 @@ class Incoming:
         if not self._handler:
             raise _Failed(Status.UNKNOWN_METHOD)
         method = self._handler.method
+        if self._session.config.trusted_directors:
+            self._context.user_id = self._authenticate(self._handler)
         if method.allow and not is_allowed(self._session.mux.peer_names, method.allow):
             raise _Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
         if is_streaming != (method.streams_responses or method.requests is not None):
             raise _Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
         return self._handler
+
+    def _authenticate(self, handler: Handler) -> str | None:
+        """Returns the user that a trusted director has named. Only a public method can have none."""
+        user = None
+        if self._claimed_user is not None:
+            if not is_allowed(self._session.mux.peer_names, self._session.config.trusted_directors):
+                raise _Failed(Status.PERMISSION_DENIED, "`trusted_directors` has none of the caller's names")
+            user = wire.read_user(self._claimed_user)
+            if user is None:
+                raise _Failed(Status.PERMISSION_DENIED, "the id of the forwarded user is invalid")
+        elif not handler.is_public:
+            raise _Failed(Status.UNAUTHENTICATED, f"{handler.method.name} requires a login")
+        if self._context.metadata.get(wire.OWNER_ENTRY) not in (None, self._claimed_user):
+            raise _Failed(Status.UNAUTHENTICATED, "the stream belongs to another user")
+        return user
 
     async def _run(self, handler: Handler) -> bytes:
         """Waits for the request and a slot, and returns the message of a successful response."""

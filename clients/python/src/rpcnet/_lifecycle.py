@@ -19,13 +19,18 @@ REPEAT_MAX = 2.0
 class State(Enum):
     CONNECTING = auto()
     READY = auto()
+    UNAUTHENTICATED = auto()  # Replaces `READY` if the server has refused the login.
     SILENT = auto()
     DOWN = auto()
     CLOSED = auto()
 
 
+USABLE_STATES = (State.READY, State.UNAUTHENTICATED)
+
+
 class Event(Enum):
     CONNECTED = auto()  # An attempt has succeeded.
+    UNAUTHENTICATED = auto()  # An attempt has opened a connection whose login the server has refused.
     REFUSED = auto()  # An attempt has failed as it does while a server restarts.
     FAILED = auto()  # An attempt has failed in another way.
     SILENT = auto()
@@ -46,7 +51,7 @@ class Action(Enum):
 
 def action_for(state: State, wait_for_ready: bool) -> Action:
     match state:
-        case State.READY:
+        case State.READY | State.UNAUTHENTICATED:
             return Action.SEND
         case State.CONNECTING | State.SILENT:
             return Action.WAIT
@@ -91,6 +96,7 @@ class Lifecycle:
 
     def __init__(self, now: float, connect_timeout: float) -> None:
         self.state = State.CONNECTING
+        self._answering_state = State.READY  # The state to which a silent connection returns.
         self._entered_at = now
         self._outage_started_at = now
         self._connect_timeout = connect_timeout
@@ -100,7 +106,9 @@ class Lifecycle:
         state = self._state_after(event, now)
         if state is self.state:
             return
-        if self.state is State.READY:
+        if state in USABLE_STATES:
+            self._answering_state = state
+        if self.state in USABLE_STATES:
             self._backoff.on_ended(now - self._entered_at)
             self._outage_started_at = now
         if state is State.CONNECTING:
@@ -112,11 +120,15 @@ class Lifecycle:
         match self.state, event:
             case (State.CLOSED, _) | (_, Event.CLOSE):
                 return State.CLOSED
-            case (_, Event.CONNECTED) | (State.SILENT, Event.HEARD):
+            case _, Event.CONNECTED:
                 return State.READY
-            case State.READY, Event.SILENT:
+            case _, Event.UNAUTHENTICATED:
+                return State.UNAUTHENTICATED
+            case State.SILENT, Event.HEARD:
+                return self._answering_state
+            case State.READY | State.UNAUTHENTICATED, Event.SILENT:
                 return State.SILENT
-            case State.READY | State.SILENT, Event.LOST | Event.DRAINING:
+            case State.READY | State.UNAUTHENTICATED | State.SILENT, Event.LOST | Event.DRAINING:
                 return State.CONNECTING
             case State.CONNECTING, Event.REFUSED:
                 may_be_restarting = now < self._outage_started_at + self._connect_timeout

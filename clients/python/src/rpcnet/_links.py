@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from . import _forks
 from ._errors import Executed, closed
+from ._lifecycle import State
 from ._reconnect import Reconnector
 from ._threads import call_soon
 
@@ -45,6 +46,31 @@ class Links:
             return asyncio.get_running_loop() in loops
         except RuntimeError:
             return bool(loops)
+
+    def user(self, loop: asyncio.AbstractEventLoop | None) -> str | None:
+        reconnector = self._find(loop)
+        return reconnector.logins.user if reconnector else None
+
+    def is_unauthenticated(self, loop: asyncio.AbstractEventLoop | None) -> bool:
+        reconnector = self._find(loop)
+        return reconnector is not None and reconnector.lifecycle.state is State.UNAUTHENTICATED
+
+    def _find(self, loop: asyncio.AbstractEventLoop | None) -> Reconnector | None:
+        """Returns the open reconnector of a loop, or the newest one without a loop."""
+        self._forget_unusable()
+        for (_, its_loop), reconnector in reversed(self._by_place.copy().items()):
+            if loop in (None, its_loop) and not reconnector.closed.is_set():
+                return reconnector
+        return None
+
+    def restart(self) -> None:
+        """Makes each loop replace its connection. Raises `RpcError` after `close`."""
+        own = self.current()
+        own.restart()
+        self._forget_unusable()
+        for (_, loop), reconnector in self._by_place.copy().items():
+            if reconnector is not own:
+                call_soon(loop, reconnector.restart)
 
     def close(self, own_loop: asyncio.AbstractEventLoop | None = None) -> Reconnector | None:
         """Refuses new calls. Each loop closes its connections after their calls.

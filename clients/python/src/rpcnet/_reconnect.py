@@ -9,7 +9,8 @@ from ._connection import Connection
 from ._dial import Dial, is_refusal
 from ._errors import ErrorKind, Executed, RpcError, closed, lost
 from ._host import Host
-from ._lifecycle import Action, Event, Lifecycle, State, action_for
+from ._lifecycle import USABLE_STATES, Action, Event, Lifecycle, State, action_for
+from ._owner import Logins
 from ._serving import log
 from ._signal import Signal, jitter, wait
 from ._target import Target
@@ -29,6 +30,7 @@ class Reconnector:
         self.target = target
         self.config = config
         self.lifecycle = Lifecycle(monotonic(), config.connect_timeout)
+        self.logins = Logins()
         self.connection: Connection | None = None  # The newest one.
         self.failure: RpcError | None = None  # The error of the last attempt.
         self.closed = asyncio.Event()
@@ -67,6 +69,13 @@ class Reconnector:
             return connection
         finally:
             self._waiting_calls -= 1
+
+    def restart(self) -> None:
+        """Gives up the connection and the attempts in progress, because their credentials may be stale."""
+        self.logins.on_reconnect()
+        self._cancel_attempts()
+        if self.connection:
+            self.connection.renew()
 
     def close(self) -> list[Connection]:
         """Stops connecting. Returns the connections, which the caller must close."""
@@ -118,7 +127,7 @@ class Reconnector:
             await self._connect()
 
     async def _connect(self) -> None:
-        """Starts attempts until the state is ready."""
+        """Starts attempts until a connection is usable."""
         paused_since = monotonic()
         while not self.usable():
             await self._pause(paused_since)
@@ -178,6 +187,7 @@ class Reconnector:
     def _on_failure(self, number: int, error: RpcError) -> None:
         self.failure = RpcError(error.kind, Executed.NO, f"cannot connect to {self.target.name}: {error}")
         self._newest_failed = max(self._newest_failed, number)
+        self.logins.on_interruption()
         log.debug("%s", self.failure)
         # A server that this client has never reached is not taken to be restarting.
         self._apply(Event.REFUSED if self.connection and is_refusal(error) else Event.FAILED)
@@ -189,7 +199,8 @@ class Reconnector:
         self._connections = [older for older in self._connections if older.socket and not older.socket.closed.is_set()]
         self._connections.append(connection)
         self._attempts = [attempt for attempt in self._attempts if attempt is not asyncio.current_task()]
-        self._apply(Event.CONNECTED)
+        self.logins.on_connected(connection.login)
+        self._apply(Event.UNAUTHENTICATED if connection.login.is_refused else Event.CONNECTED)
         if previous and not previous.refusal:
             previous.drain(lost("connection lost: pings unanswered"))
         self._on_change(connection)
@@ -205,14 +216,17 @@ class Reconnector:
         before = self.lifecycle.state
         self.lifecycle.on(event, monotonic())
         state = self.lifecycle.state
-        self._usable = self.connection if state is State.READY else None
-        if state in (State.READY, State.CLOSED):
-            for attempt in self._attempts:
-                attempt.cancel()
-            self._attempts = []
+        self._usable = self.connection if state in USABLE_STATES else None
+        if self._usable or state is State.CLOSED:
+            self._cancel_attempts()
         if state is not before:
             self._log(state)
         self._changed.set()
+
+    def _cancel_attempts(self) -> None:
+        for attempt in self._attempts:
+            attempt.cancel()
+        self._attempts = []
 
     def _log(self, state: State) -> None:
         if state is State.DOWN and self.connection:

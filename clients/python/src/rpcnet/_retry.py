@@ -32,6 +32,8 @@ def verdict_for(error: RpcError, is_idempotent: bool) -> Verdict:
 
 def resumes_after(error: RpcError) -> bool:
     """Returns whether a resumable stream makes a new call after this error."""
+    if error.kind is ErrorKind.UNAUTHENTICATED:
+        return error.executed is Executed.YES
     return error.kind in (*_LOST, ErrorKind.OVERLOADED, ErrorKind.RESOURCE_EXHAUSTED) or _is_unavailable(error)
 
 

@@ -15,6 +15,7 @@ from ._errors import ErrorKind, Executed, RpcError, closed, expired
 from ._interceptors import Chain, Interceptor, OutgoingCall
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
 from ._messages import packed_entries, unpack
+from ._owner import Owner
 from ._reconnect import Reconnector
 from ._retry import resumes_after
 from ._signal import jitter, wait
@@ -104,6 +105,7 @@ class ResponseStream(AsyncIterator[T_co]):
         if not self._attempt and not self._has_ended:
             try:
                 self._reconnector = self._find_reconnector()
+                self._call.owner = Owner(self._reconnector.logins)
                 await self._open()
             except BaseException as error:
                 self._end(error)

@@ -145,6 +145,10 @@ class Worker:
                 lease = await self._register(connection, number)
             except Exception as error:  # noqa: BLE001 - the function for the metadata can raise anything.
                 pause = self._on_failure(director, error)
+                if isinstance(error, RpcError) and connection.lacks_login(error):
+                    await wait(connection.retired.wait(), pause)
+                    connection.renew()
+                    return
             else:
                 is_unlimited = lease >= _LEASE_UNLIMITED
                 director.lease = _Lease(connection, inf if is_unlimited else monotonic() + lease)
