@@ -63,11 +63,14 @@ const frameTooShort = () => new Violation("a frame is too short");
 /** Reads the peer's bytes. Integers above 2^53 are rounded. */
 export class Reader {
   position = 0;
+  readonly #tooShort: () => Violation;
 
   constructor(
     readonly bytes: Uint8Array,
-    readonly tooShort: () => Violation = frameTooShort,
-  ) {}
+    tooShort: () => Violation = frameTooShort,
+  ) {
+    this.#tooShort = tooShort;
+  }
 
   get left(): number {
     return this.bytes.length - this.position;
@@ -106,7 +109,7 @@ export class Reader {
   }
 
   #advance(size: number): number {
-    if (size > this.left) throw this.tooShort();
+    if (size > this.left) throw this.#tooShort();
     this.position += size;
     return this.position - size;
   }

@@ -19,11 +19,14 @@ import type { UrlSource } from "./url.js";
  * `"unreachable"`, they wait for one attempt to connect. A client of `createClient` starts as `"connecting"`.
  */
 export type ConnectionState = "connected" | "connecting" | "unreachable" | "closed";
+/** The state of a client, with `"unauthenticated"` in place of `"connected"` if the server has refused the login. */
+export type ClientStatus = ConnectionState | "unauthenticated";
 type Listener = (state: ConnectionState, error?: RpcError) => void;
 
-const PUBLIC_STATES: Record<State, ConnectionState> = {
+const PUBLIC_STATES: Record<State, ClientStatus> = {
   connecting: "connecting",
   ready: "connected",
+  unauthenticated: "unauthenticated",
   silent: "connecting",
   down: "unreachable",
   closed: "closed",
@@ -32,8 +35,9 @@ const CLOSE_TIMEOUT = 10_000;
 
 /** A connection to a server, which is replaced when it is lost. Generated clients share it. */
 export class Client {
-  #state: ConnectionState | "idle" = "idle";
+  #state: ClientStatus | "idle" = "idle";
   #demand: Demand = "none";
+  #reconnects = 0; // The calls of `reconnect` that wait for their result.
   readonly #settings: Settings;
   readonly #calls: Calls;
   readonly #connector: Connector;
@@ -44,10 +48,9 @@ export class Client {
   private constructor(settings: Settings) {
     this.#settings = settings;
     this.#calls = new Calls(settings, () => this.#onUse());
-    this.#connector = new Connector(settings, {
-      demand: () => (this.#calls.size > 0 && this.#demand === "none" ? "background" : this.#demand),
+    this.#connector = new Connector(settings, this.#calls, {
+      demand: () => this.#currentDemand(),
       onState: (state, error) => this.#setState(PUBLIC_STATES[state], error),
-      onAlternative: (caller) => this.#calls.forEach((call) => call.onAlternative?.(caller)),
       onClosed: () => this.#finishClosing(),
     });
   }
@@ -97,7 +100,31 @@ export class Client {
     this.#connector.start();
   }
 
-  /** Reacts to `connect`, and to the start or the end of a call. */
+  /**
+   * Drains the connection and opens a new one, for example after a login or a logout. Resolves when the next attempt
+   * has a result, which `status` and `user` show. Never rejects.
+   */
+  async reconnect(): Promise<void> {
+    if (this.#closed) return;
+    this.#reconnects++;
+    this.#onUse();
+    this.#connector.reconnect();
+    await new Promise<void>((resolve) => {
+      const stopWatching = this.watch(() => {
+        stopWatching();
+        resolve();
+      });
+    });
+    this.#reconnects--;
+    this.#onUse();
+  }
+
+  #currentDemand(): Demand {
+    if (this.#reconnects > 0) return "urgent";
+    return this.#calls.size > 0 && this.#demand === "none" ? "background" : this.#demand;
+  }
+
+  /** Reacts to `connect`, and to the start or the end of a call or of `reconnect`. */
   #onUse(): void {
     const { platform, routes } = this.#settings;
     if (this.#state === "closed") return;
@@ -106,11 +133,21 @@ export class Client {
       if (routes || !platform.keepAlive) this.#demand = "background";
       this.#state = "connecting";
     }
-    platform.keepAlive?.(this.#demand !== "none" || this.#calls.size > 0);
+    platform.keepAlive?.(this.#currentDemand() !== "none");
   }
 
   get state(): ConnectionState {
+    return this.status === "unauthenticated" ? "connected" : this.status;
+  }
+
+  /** Equals `state`, but is `"unauthenticated"` on a connection whose login the server has refused. */
+  get status(): ClientStatus {
     return this.#state === "idle" ? "connecting" : this.#state;
+  }
+
+  /** The id of the latest connection's user, who owns new calls. An outage keeps it, and `reconnect` clears it. */
+  get user(): string | undefined {
+    return this.#calls.user;
   }
 
   /** Calls `listener` when the state changes or an attempt to connect fails. Returns a function that stops this. */
@@ -126,7 +163,7 @@ export class Client {
     const timeLeft = Math.max(1, Math.min(timeout, DELAY_MAX));
     this.#closeTimer = setTimeout(() => this.#connector.cut(), timeLeft);
     this.#connector.close(timeLeft);
-    this.#calls.endPauses();
+    this.#calls.paused.forEach((wake) => wake());
     return this.#closed;
   }
 
@@ -169,8 +206,9 @@ export class Client {
     this.#setState("closed");
   }
 
-  #setState(state: ConnectionState, error?: RpcError): void {
-    this.#state = state;
+  #setState(status: ClientStatus, error?: RpcError): void {
+    this.#state = status;
+    const { state } = this;
     for (const listener of this.#listeners) {
       // A listener that throws, or that closes the client, must not interrupt the change.
       queueMicrotask(() => this.#listeners.has(listener) && listener(state, error));

@@ -3,9 +3,10 @@
 import { RpcError, withExecuted } from "./errors.js";
 import { jitter } from "./lifecycle/backoff.js";
 import { actionOfNewCall, Lifecycle, type Pause, type State } from "./lifecycle/states.js";
-import type { Call, Waiters } from "./session/call.js";
+import type { Call, Calls, Waiters } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
 import { Connection, NO_ANSWER } from "./session/connection.js";
+import { NOBODY } from "./session/frames.js";
 import { lost } from "./session/socket.js";
 import type { Settings } from "./settings.js";
 import { backgroundTimer, Patience, type Timer } from "./timers.js";
@@ -13,12 +14,16 @@ import { backgroundTimer, Patience, type Timer } from "./timers.js";
 const CLOSED = new RpcError("connection", "no", "the client was closed");
 const GONE_AWAY = new RpcError("draining", "no", "the server has asked for a new connection");
 const SILENT = new RpcError("connection", "maybe", "the server is silent: no answer to pings");
+const REFUSED = new RpcError("unauthenticated", "no", "the server does not accept the login");
+export const USER_CHANGED = new RpcError("unauthenticated", "no", "the login has ended, or the user has changed");
 const UNNEEDED = lost("another connection is in use");
 
-const TRY_TIME = 1000; // With the time for an answer, the longest wait of a call while the server is down.
-const OVERLAP_MIN = 500; // The time after which an attempt without an answer is joined by another one.
-const ATTEMPTS_MAX = 4; // At the same time.
-const CONTEST_TIME_MAX = 5000; // The server waits 10 s for the hello of the serving half.
+const enum Limit {
+  tryTime = 1000, // With the time for an answer, the longest wait of a call while the server is down.
+  overlapMin = 500, // The time after which an attempt without an answer is joined by another one.
+  attempts = 4, // At the same time.
+  contestTime = 5000, // The server waits 10 s for the hello of the serving half.
+}
 
 /** How much a client needs a connection, apart from its waiting calls. `"urgent"` shortens the pauses. */
 export type Demand = "none" | "background" | "urgent";
@@ -27,31 +32,30 @@ export interface ConnectorEvents {
   demand(): Demand;
   /** The state has changed, or an attempt has failed. */
   onState(state: State, error?: RpcError): void;
-  /** Calls on a connection that drains or is silent can use this one. */
-  onAlternative(caller: Caller): void;
   /** The last connection of a closed client has ended. */
   onClosed(): void;
 }
 
-type Attempt = { number: number; startedAt: number };
-
 export class Connector {
+  /** The number of attempts to connect that have started. */
+  started = 0;
   readonly #settings: Settings;
+  readonly #calls: Calls;
   readonly #events: ConnectorEvents;
   #lifecycle: Lifecycle;
   readonly #waiters: Waiters = new Set(); // The calls that wait for a connection.
   readonly #connections = new Set<Connection>(); // All that have not ended.
-  readonly #attempts = new Map<Connection, Attempt>(); // Those without a hello, oldest first.
+  readonly #attempts = new Map<Connection, number>(); // The start times of those without a hello, oldest first.
   #current?: Connection; // The one that is ready or silent.
   #challenger?: { connection: Connection; patience: Patience }; // It replaces the current one unless that answers.
-  #attemptsStarted = 0;
   #latestFailed = 0; // The highest number of an attempt that has failed.
   #handshake?: number; // The duration of the last successful attempt.
   #pause?: Pause & { since: number; factor: number };
   #pauseTimer?: Timer;
   #error?: RpcError; // Why there is no connection.
 
-  constructor(settings: Settings, events: ConnectorEvents) {
+  constructor(settings: Settings, calls: Calls, events: ConnectorEvents) {
+    this.#calls = calls;
     this.#settings = settings;
     this.#events = events;
     this.#lifecycle = new Lifecycle(settings, performance.now());
@@ -59,8 +63,27 @@ export class Connector {
 
   /** Makes an attempt if one is due. The times of the first outage count from the first attempt. */
   start(): void {
-    if (this.#attemptsStarted === 0) this.#lifecycle = new Lifecycle(this.#settings, performance.now());
+    if (this.started === 0) this.#lifecycle = new Lifecycle(this.#settings, performance.now());
     this.#schedule();
+  }
+
+  /** Replaces the connection and the attempts in progress, because the user may have changed. */
+  reconnect(): void {
+    this.#calls.assign(NOBODY);
+    this.#calls.user = undefined;
+    this.#cancelAttempts();
+    if (this.#current) this.renew(this.#current);
+    this.start();
+  }
+
+  /** Drains a connection, so that another one replaces it. Does nothing if it is no longer in use. */
+  renew(connection: Connection): void {
+    if (connection !== this.#current || this.isClosed) return;
+    this.#cancelAttempts();
+    this.#current = undefined;
+    this.#lifecycle.lost(performance.now());
+    connection.retire();
+    this.#report(undefined);
   }
 
   get isClosed(): boolean {
@@ -75,7 +98,7 @@ export class Connector {
 
   /** Waits for a connection that accepts calls. */
   async waitForCaller(call: Call): Promise<Caller> {
-    const earlierAttempts = this.#attemptsStarted; // These may fail although the server is back.
+    const earlierAttempts = this.started; // These may fail although the server is back.
     let patience: Patience | undefined;
     try {
       while (!this.caller) {
@@ -83,7 +106,7 @@ export class Connector {
         if (action === "fail") throw CLOSED;
         if (action === "try") {
           if (this.#latestFailed > earlierAttempts) throw this.unreachable();
-          patience ??= new Patience(TRY_TIME + this.#answerTime, () => call.interrupt?.(this.unreachable()));
+          patience ??= new Patience(Limit.tryTime + this.#answerTime, () => call.interrupt?.(this.unreachable()));
         }
         const woken = call.wait(this.#waiters);
         if (this.#waiters.size === 1) this.start();
@@ -130,7 +153,7 @@ export class Connector {
     const now = performance.now();
     this.#pause ??= { ...this.#lifecycle.nextPause(now), since: now, factor: jitter() };
     let pause = this.#pause.factor * (demand === "urgent" ? this.#pause.wanted : this.#pause.idle);
-    if (this.#attempts.size > 0) pause = Math.max(pause, OVERLAP_MIN, this.#answerTime);
+    if (this.#attempts.size > 0) pause = Math.max(pause, Limit.overlapMin, this.#answerTime);
     const left = this.#pause.since + pause - now;
     if (left > 0) this.#pauseTimer = backgroundTimer(() => this.#schedule(), Math.ceil(left));
     else this.#attempt(now);
@@ -138,13 +161,12 @@ export class Connector {
 
   #attempt(now: number): void {
     this.#pause = undefined;
-    this.#attemptsStarted++;
-    const attempt = { number: this.#attemptsStarted, startedAt: now };
+    this.started++;
     // The oldest attempt stays, because the link may have become slow.
-    if (this.#attempts.size === ATTEMPTS_MAX) this.#discard([...this.#attempts.keys()][1]);
-    const connection: Connection = new Connection(this.#settings, () => this.#update(connection));
+    if (this.#attempts.size === Limit.attempts) this.#discard([...this.#attempts.keys()][1]);
+    const connection: Connection = new Connection(this.#settings, this.started, () => this.#update(connection));
     this.#connections.add(connection);
-    this.#attempts.set(connection, attempt);
+    this.#attempts.set(connection, now);
     this.#schedule();
   }
 
@@ -170,57 +192,77 @@ export class Connector {
   /** Reacts to a change of a connection, according to its role. */
   #update(connection: Connection): void {
     const { error } = connection.mux;
-    const attempt = this.#attempts.get(connection);
+    const startedAt = this.#attempts.get(connection);
     if (error) this.#connections.delete(connection);
     if (this.isClosed) {
       if (this.#connections.size === 0) this.#events.onClosed();
-    } else if (attempt) {
+    } else if (startedAt !== undefined) {
       this.#attempts.delete(connection);
-      if (error) this.#onFailed(attempt, error);
-      else this.#onGreeted(attempt, connection);
+      if (error) this.#onFailed(connection, error);
+      else this.#onGreeted(connection, startedAt);
     } else if (connection === this.#current) {
       this.#onCurrentChanged(connection);
     } else if (connection === this.#challenger?.connection) {
       if (connection.isOver) this.#takeChallenger();
       this.#schedule();
-    } else if (connection.health === "overdue" && this.caller) {
-      this.#events.onAlternative(this.caller);
+    } else if (connection.health === "overdue") {
+      this.#offerAlternative();
     }
   }
 
-  #onFailed(attempt: Attempt, error: RpcError): void {
+  #onFailed(connection: Connection, error: RpcError): void {
     const now = performance.now();
     const isRefusal = (error.kind === "connection" || error.kind === "draining") && error !== NO_ANSWER;
     if (isRefusal) this.#lifecycle.refused(now);
     else this.#lifecycle.failed(now);
-    this.#latestFailed = Math.max(this.#latestFailed, attempt.number);
+    this.#latestFailed = Math.max(this.#latestFailed, connection.number);
+    if (this.#calls.hasLogin) this.#calls.assign(NOBODY); // Somebody else may log in during an outage.
     if (this.#pause && this.#attempts.size === 0) this.#pause.since = now;
     this.#report(error);
   }
 
-  #onGreeted(attempt: Attempt, connection: Connection): void {
-    this.#handshake = performance.now() - attempt.startedAt;
+  #onGreeted(connection: Connection, startedAt: number): void {
+    this.#handshake = performance.now() - startedAt;
     this.#cancelAttempts();
     if (!this.#current) return this.#adopt(connection);
     this.#current.mux.ping();
-    const patience = new Patience(Math.min(this.#handshake, CONTEST_TIME_MAX), () => this.#adopt(connection));
+    const patience = new Patience(Math.min(this.#handshake, Limit.contestTime), () => this.#adopt(connection));
     this.#challenger = { connection, patience };
   }
 
   #adopt(connection: Connection): void {
     const replaced = this.#current;
+    const login = connection.caller?.peer.login;
     this.#takeChallenger();
     this.#current = connection;
-    this.#lifecycle.connected(performance.now());
+    this.#lifecycle.connected(performance.now(), login?.isRefused);
+    if (login) this.#calls.hasLogin = true;
+    this.#setUser(login?.user || undefined);
     replaced?.retire();
     this.#onReady();
     connection.adopt();
   }
 
+  /** Makes `user` the owner of new and undecided calls. Closes the connections of other users. */
+  #setUser(user: string | undefined): void {
+    this.#calls.user = user;
+    if (user) this.#calls.assign(user);
+    for (const connection of this.#connections) {
+      const previous = connection.caller?.peer.login?.user;
+      if (previous && previous !== user) connection.close(withExecuted(USER_CHANGED, "maybe"));
+    }
+  }
+
   #onReady(): void {
     this.#cancelAttempts();
-    this.#report(undefined);
-    if (this.caller) this.#events.onAlternative(this.caller);
+    this.#report(this.#lifecycle.state === "unauthenticated" ? REFUSED : undefined);
+    this.#offerAlternative();
+  }
+
+  /** Offers the current connection to the calls on connections that drain or are silent. */
+  #offerAlternative(): void {
+    const { caller } = this;
+    if (caller) this.#calls.forEach((call) => call.onAlternative?.(caller));
   }
 
   #onCurrentChanged(connection: Connection): void {
@@ -231,7 +273,7 @@ export class Connector {
       this.#lifecycle.lost(now);
       if (this.#challenger) this.#adopt(this.#challenger.connection);
       else this.#report(connection.mux.error ?? GONE_AWAY);
-    } else if (state === "ready" && connection.health !== "alive") {
+    } else if (state !== "silent" && connection.health !== "alive") {
       this.#lifecycle.silent(now);
       this.#report(SILENT);
     } else if (state === "silent" && connection.health === "alive") {

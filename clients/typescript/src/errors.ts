@@ -18,6 +18,7 @@ const STATUSES = {
   0x23: ["messageTooLarge", "the response is too large"],
   0x24: ["connection", "the server stopped before the handler had finished"],
   0x25: ["overloaded", "the server discarded the response: the client reads too slowly"],
+  0x26: ["unauthenticated", "the login ended and the handler was stopped"],
 } as const;
 type KnownStatus = keyof typeof STATUSES;
 const SERVER_STOPPED = 0x24;

@@ -1,12 +1,14 @@
 // The entry point for browsers, and the types for all platforms.
 
+// The codecs come first, which keeps them together in a bundle, where they compress better.
+export * as codec from "./codec/index.js";
+
 import { Client } from "./client.js";
 import { SUBPROTOCOL } from "./session/socket.js";
 import type { ClientOptions, Platform } from "./settings.js";
 import type { UrlSource } from "./url.js";
 
-export { Client, type ConnectionState } from "./client.js";
-export * as codec from "./codec/index.js";
+export { Client, type ClientStatus, type ConnectionState } from "./client.js";
 export { Float, SOME_NULL } from "./codec/msgpack.js";
 export type { Tensor } from "./codec/tensor.js";
 export type { BigIntArray, Codec, NumberArray } from "./codec/values.js";

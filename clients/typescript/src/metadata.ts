@@ -20,8 +20,10 @@ export class Metadata extends Map<string, Uint8Array> {
 }
 
 const NAME = /^[a-z0-9._-]{1,64}$/;
-const ENTRIES_MAX = 64;
-const BYTES_MAX = 8 * 1024;
+const enum Max {
+  entries = 64,
+  bytes = 8 * 1024,
+}
 const NAME_LENGTH_MASK = 0x7f; // Bit 7 marks a propagated entry.
 const WRONG_FORM = "metadata and headers must be an object, Headers or an array of pairs";
 
@@ -57,7 +59,7 @@ export function encodeMetadata(...sources: unknown[]): Uint8Array {
     const value = bytesOf(name, entries.get(name));
     out.uint(name.length, 1).push(utf8.encode(name)).uint(value.length, 2).push(value);
   }
-  if (entries.size > ENTRIES_MAX || out.length > BYTES_MAX) throw invalid("the metadata exceeds 64 entries or 8 KiB");
+  if (entries.size > Max.entries || out.length > Max.bytes) throw invalid("the metadata exceeds 64 entries or 8 KiB");
   return out.take();
 }
 
@@ -75,5 +77,5 @@ export function decodeMetadata(bytes: Uint8Array): Metadata | undefined {
     metadata.set(name, new Uint8Array(reader.take(size)));
     previous = name;
   }
-  return metadata.size <= ENTRIES_MAX && bytes.length <= BYTES_MAX ? metadata : undefined;
+  return metadata.size <= Max.entries && bytes.length <= Max.bytes ? metadata : undefined;
 }

@@ -5,7 +5,7 @@ import { nextTick } from "node:process";
 import { type UpgradeRequest, WebSocket } from "ws";
 
 import { Client } from "./client.js";
-import { invalid, RpcError } from "./errors.js";
+import { invalid, RpcError, Violation } from "./errors.js";
 import { entriesOf } from "./metadata.js";
 import { proxyFor } from "./proxy.js";
 import { RECORD_BYTES_MAX } from "./qmux/wire.js";
@@ -19,6 +19,7 @@ export * from "./index.js";
 
 const USER_AGENT = "rpcnet/0.2.0 (Node)";
 const CLOSE_TIMEOUT = 1000;
+const TEMPORARY_STATUSES = /^(404|408|421|425|429|[5-9]..)$/; // Proxies return these while their server restarts.
 
 /** Connects to the server at a `wss://` or `ws://` URL. Rejects with an `RpcError` if that fails. */
 export async function connect(url: UrlSource, options: ClientOptions = {}): Promise<Client> {
@@ -35,10 +36,26 @@ function platformFor(options: ClientOptions): Platform {
   if (!options.cert !== !options.key) throw invalid("a client certificate needs both options, cert and key");
   return {
     open: (url, onBytes) => openSocket(url, options, onBytes),
+    explain,
     openDelayMax: 0,
     defer: nextTick,
     keepAlive: keepAlive(),
   };
+}
+
+/** Recognizes the errors of WebSocket framing, of TLS and of the upgrade. */
+function explain(detail: string, cause: { code?: unknown } | undefined, isOpen: boolean): RpcError | undefined {
+  const code = String(cause?.code);
+  if (code.startsWith("WS_ERR")) return new Violation(detail);
+  if (isOpen) return undefined;
+  if (/CERT|SSL|TLS|SIGNATURE/.test(code)) return new RpcError("tls", "no", `${detail}: check ca, cert and key`, cause);
+  const status = /server response: (\d+)/.exec(detail)?.[1];
+  if (!status) return undefined;
+  const message = `the upgrade to WebSocket got the HTTP status ${status}`;
+  if (TEMPORARY_STATUSES.test(status)) {
+    return new RpcError("connection", "no", `${message}: check the URL, and that the server runs`, cause);
+  }
+  return new RpcError("protocol", "no", `${message}: check the URL and the options headers and proxy`, cause);
 }
 
 async function headersOf({ headers }: ClientOptions): Promise<object> {

@@ -1,6 +1,6 @@
 // Makes the attempts of a call. This is the only place that retries.
 
-import type { Connector } from "./connector.js";
+import { type Connector, USER_CHANGED } from "./connector.js";
 import { RpcError } from "./errors.js";
 import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
 import { Attempt, type Call } from "./session/call.js";
@@ -21,12 +21,23 @@ export interface Steps<Reply, Result> {
 /** Makes attempts until one succeeds, or the retry table says that the call fails. */
 export async function repeat<Reply, Result>(call: Call, connector: Connector, steps: Steps<Reply, Result>) {
   const { idempotent = false, requests } = call.method.definition;
+  const earlierAttempts = connector.started; // The user may have logged in since these were made.
+  call.start();
   for (;;) {
     const first = new Attempt(call, connector.caller ?? (await connector.waitForCaller(call)));
     try {
+      if (!call.accepts(first.caller)) throw USER_CHANGED;
       return steps.accept(await (idempotent && !requests ? race(first, steps.send) : steps.send(first)));
     } catch (error) {
       if (call.error || !(error instanceof RpcError)) throw error;
+      const { connection, peer } = call.caller ?? first.caller;
+      if (error.kind === "unauthenticated" && error.executed === "no" && peer.login?.isRefused) {
+        call.resetOwner();
+        if (connection.number > earlierAttempts) throw error;
+        connector.renew(connection);
+        if (steps.isRepeatable?.() === false) throw error;
+        continue;
+      }
       // A call is never repeated on the connection that has failed it.
       if (!call.caller?.isDraining || steps.isRepeatable?.() === false) throw error;
       const verdict = verdictOn(error, idempotent);
@@ -66,6 +77,7 @@ function race<Reply>(first: Attempt, send: (attempt: Attempt) => Promise<Reply>)
     };
     call.onAlternative = (caller: Caller) => {
       if (call.error || first.caller.connection.health !== "overdue" || call.retries + 1 >= ATTEMPTS_MAX) return;
+      if (!call.accepts(caller)) return;
       call.onAlternative = undefined;
       call.retries++;
       call.noteExecuted("maybe");

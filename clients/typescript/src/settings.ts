@@ -1,6 +1,6 @@
 // The options of clients and calls, and the checked form of a client's.
 
-import { invalid } from "./errors.js";
+import { invalid, type RpcError } from "./errors.js";
 import type { Interceptor } from "./interceptors.js";
 import type { LivenessSettings } from "./lifecycle/liveness.js";
 import type { LifecycleSettings } from "./lifecycle/states.js";
@@ -45,7 +45,7 @@ export interface ClientOptions {
   waitForReady?: boolean;
   /** The size of the largest message that the client accepts, in bytes. The default is 4 MiB. */
   maxMessageSize?: number;
-  /** Metadata for all calls. A function is called for each attempt, so it can return a fresh token. */
+  /** Metadata for all calls. A function is called for each attempt, or once for a call if the server has a login. */
   metadata?: Source<MetadataInit | undefined>;
   /** Functions that run around each call. The first one is the outermost. */
   interceptors?: Interceptor[];
@@ -70,6 +70,8 @@ export interface CallOptions {
 export interface Platform {
   /** Opens a WebSocket. Calls `onBytes` for the parts of messages, if the platform shows them. */
   open(url: string, onBytes: () => void): WebSocket | Promise<WebSocket>;
+  /** Returns the error for a failure of a WebSocket whose cause it recognizes. Pages do not have this. */
+  explain?(detail: string, cause: object | undefined, isOpen: boolean): RpcError | undefined;
   /** Keeps the process running, or lets it exit. Pages do not have this. */
   keepAlive?(isOn: boolean): void;
   /** The time for which the platform may hold back an attempt to connect. */
@@ -94,11 +96,13 @@ export interface Settings extends LifecycleSettings {
   onHandlerError(error: unknown, method: string): void;
 }
 
-const TIMEOUT = 30_000;
-const CONNECT_TIMEOUT = 10_000;
-const IDLE_TIMEOUT = 30_000;
+const enum Default {
+  timeout = 30_000,
+  connectTimeout = 10_000,
+  idleTimeout = timeout,
+  maxMessageSize = 4 * 1024 * 1024,
+}
 const BACKOFF = [20, 10_000];
-const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Checks the options, and adds the defaults. @internal */
 export function settingsOf(url: UrlSource, platform: Platform, options: ClientOptions): Settings {
@@ -112,14 +116,14 @@ export function settingsOf(url: UrlSource, platform: Platform, options: ClientOp
     url,
     interceptors: [...(options.interceptors ?? [])],
     server: "the server",
-    timeout: optional("timeout") ?? TIMEOUT,
-    connectTimeout: optional("connectTimeout") ?? CONNECT_TIMEOUT,
+    timeout: optional("timeout") ?? Default.timeout,
+    connectTimeout: optional("connectTimeout") ?? Default.connectTimeout,
     tolerance,
-    idleTimeout: optional("idleTimeout") ?? (tolerance && Math.max(tolerance, IDLE_TIMEOUT)),
+    idleTimeout: optional("idleTimeout") ?? (tolerance && Math.max(tolerance, Default.idleTimeout)),
     backoffMin: limit("reconnectBackoff", backoff[0]),
     backoffMax: limit("reconnectBackoff", backoff[1]),
     waitForReady: Boolean(options.waitForReady),
-    maxMessageSize: optional("maxMessageSize") ?? MESSAGE_BYTES_MAX,
+    maxMessageSize: optional("maxMessageSize") ?? Default.maxMessageSize,
     metadata: options.metadata,
     routes: options.services && routesOf(options.services),
     onHandlerError: options.onHandlerError ?? console.error,
@@ -129,7 +133,7 @@ export function settingsOf(url: UrlSource, platform: Platform, options: ClientOp
 /** Combines the client's timeouts with the server's idle timeout, where 0 means none. @internal */
 export function livenessSettings({ idleTimeout, tolerance }: Settings, ofServer: number): LivenessSettings {
   const shorter = Math.min(idleTimeout ?? Infinity, ofServer || Infinity);
-  return { timeout: shorter === Infinity ? IDLE_TIMEOUT : shorter, tolerance };
+  return { timeout: shorter === Infinity ? Default.idleTimeout : shorter, tolerance };
 }
 
 function limit(name: string, value: unknown): number {

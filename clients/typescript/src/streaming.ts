@@ -150,6 +150,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     call.receive(fields);
     call.unlimitWait();
     if (!call.method.definition.resume) return;
+    call.noteOwner(fields);
     call.onAlternative = () => {
       if (exchange.caller.isDraining) exchange.close(MOVED);
     };
@@ -226,7 +227,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
   async #pause(duration: number): Promise<void> {
     if (duration === 0) return;
     this.#call.unlimitWait();
-    await this.#call.calls.pause(this.#call, duration);
+    await this.#call.wait(this.#call.calls.paused, duration);
     this.#call.limitWait();
   }
 

@@ -39,7 +39,8 @@ export function connections({ lifecycle: { settings, connections } }) {
         const { wanted, idle } = lifecycle.nextPause(at_ms);
         return { wanted_ms: wanted, idle_ms: idle };
       }
-      lifecycle[event === "draining" ? "lost" : event](at_ms);
+      if (event === "unauthenticated") lifecycle.connected(at_ms, true);
+      else lifecycle[event === "draining" ? "lost" : event](at_ms);
       return { state: lifecycle.state };
     });
   }

@@ -101,9 +101,11 @@ async function test(platform, call) {
 }
 
 const node = await import("./node.js");
+const login = await import("./login.js");
 const suites = await import("./suites.js");
 const { platform } = await import("./support.js");
-Object.assign(platform, { isNode: true, suites: { node }, certificateOf, ca: readFileSync(languages.ca, "utf8") });
+const ca = readFileSync(languages.ca, "utf8");
+Object.assign(platform, { isNode: true, suites: { node, login }, certificateOf, ca });
 await test("Node", (name, argument) => suites[name](argument));
 
 // No timer or socket of a closed client may keep Node running.

@@ -6,13 +6,16 @@ import { WebSocketServer } from "ws";
 
 const hex = (text) => [...Buffer.from(text.replaceAll(" ", ""), "hex")];
 const varint = (value) => [0x80 | (value >> 24), (value >> 16) & 255, (value >> 8) & 255, value & 255];
-const frame = (type, payload = []) => [type, payload.length & 255, payload.length >> 8, 0, ...payload];
-const [CONTROL, LANE, STREAMING] = [0, 4, 8];
+export const frame = (type, payload = []) => [type, payload.length & 255, payload.length >> 8, 0, ...payload];
+export const [CONTROL, LANE, STREAMING] = [0, 4, 8];
 const DUPLEX = 16;
-const PARAMETERS = [...hex("ff5153300d0a0d0a 24"), ...[4, 5, 6, 7, 8, 9].flatMap((id) => [id, 4, ...varint(1 << 20)])];
-const hello = (version, features = 0) =>
+export const PARAMETERS = [
+  ...hex("ff5153300d0a0d0a 24"),
+  ...[4, 5, 6, 7, 8, 9].flatMap((id) => [id, 4, ...varint(1 << 20)]),
+];
+export const hello = (version, features = 0) =>
   frame(0x81, [...hex("7270636e"), version, 0, version, 0, ...hex("01000000 0000400000000000"), features, 0, 0, 0]);
-const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, status, 0, ...message]);
+export const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, status, 0, ...message]);
 const ECHO = response(0, hex("c4 01 07"));
 const GO_AWAY = frame(0x84, [0, 0, 0, 0]);
 const STARTED = frame(0x93, [0]);
@@ -132,7 +135,7 @@ const SCRIPTS = {
   },
 };
 
-class Peer {
+export class Peer {
   requests = 0;
   isSilent = false;
   #offsets = new Map();

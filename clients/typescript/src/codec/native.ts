@@ -20,8 +20,10 @@ export const receiving = <N, P>(native: Conversion<N>, plain: Codec<P>): Codec<N
   decode: native.decode,
 });
 
-const MILLIS_PER_SECOND = 1000;
-const NANOS_PER_MILLI = 1_000_000;
+const enum Time {
+  millisPerSecond = 1000,
+  nanosPerMilli = 1_000_000,
+}
 const RFC_3339 = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/;
 
 /** A `Date` has neither nanoseconds nor an offset. One that was received is sent on with them, unless it has changed. */
@@ -56,14 +58,14 @@ export const systemTime = dates(
     const time = date.getTime();
     if (time < 0) expected("a time after the start of 1970");
     return new Map([
-      ["secs_since_epoch", Math.floor(time / MILLIS_PER_SECOND)],
-      ["nanos_since_epoch", (time % MILLIS_PER_SECOND) * NANOS_PER_MILLI],
+      ["secs_since_epoch", Math.floor(time / Time.millisPerSecond)],
+      ["nanos_since_epoch", (time % Time.millisPerSecond) * Time.nanosPerMilli],
     ]);
   },
   (wire) => {
     const seconds = Number(u64.decode(entriesOf(wire).get("secs_since_epoch") ?? null));
     const nanos = u32.decode(entriesOf(wire).get("nanos_since_epoch") ?? null);
-    return seconds * MILLIS_PER_SECOND + Math.floor(nanos / NANOS_PER_MILLI);
+    return seconds * Time.millisPerSecond + Math.floor(nanos / Time.nanosPerMilli);
   },
 );
 

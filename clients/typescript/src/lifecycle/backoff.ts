@@ -3,15 +3,17 @@
 /** Returns 0 at first, and then pauses that double from `min` to `max`. */
 export class Backoff {
   #pause = 0;
+  readonly #min: number;
+  readonly #max: number;
 
-  constructor(
-    readonly min: number,
-    readonly max: number,
-  ) {}
+  constructor(min: number, max: number) {
+    this.#min = min;
+    this.#max = max;
+  }
 
   next(): number {
     const pause = this.#pause;
-    this.#pause = Math.min(Math.max(2 * pause, this.min), this.max);
+    this.#pause = Math.min(Math.max(2 * pause, this.#min), this.#max);
     return pause;
   }
 

@@ -51,5 +51,6 @@ export function verdictOn(failure: Failure, isIdempotent: boolean): Verdict {
 
 /** Returns whether a resumable stream that has started makes a new call after this failure. */
 export function resumesAfter(failure: Failure): boolean {
+  if (failure.kind === "unauthenticated") return failure.executed === "yes"; // The login has ended while it ran.
   return rowOf(failure).resumes;
 }

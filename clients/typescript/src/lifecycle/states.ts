@@ -3,7 +3,7 @@
 
 import { Backoff } from "./backoff.js";
 
-export type State = "connecting" | "ready" | "silent" | "down" | "closed";
+export type State = "connecting" | "ready" | "unauthenticated" | "silent" | "down" | "closed";
 
 /** What a new call does. `"try"` waits for one attempt to connect. */
 export type Action = "send" | "wait" | "try" | "fail";
@@ -17,12 +17,15 @@ export interface LifecycleSettings {
   connectTimeout: number;
 }
 
-const WANTED_PAUSE_MAX = 500;
-const OUTAGE_PER_PAUSE = 60; // A waiting call is delayed by a sixtieth of the outage.
+const enum WantedPause {
+  max = 500,
+  outageDivisor = 60, // A waiting call is delayed by a sixtieth of the outage.
+}
 
 export function actionOfNewCall(state: State, waitForReady: boolean): Action {
   switch (state) {
     case "ready":
+    case "unauthenticated":
       return "send";
     case "connecting":
     case "silent":
@@ -35,7 +38,8 @@ export function actionOfNewCall(state: State, waitForReady: boolean): Action {
 }
 
 export class Lifecycle {
-  #state: State = "connecting";
+  #state: Exclude<State, "unauthenticated"> = "connecting";
+  #isRefused = false; // Whether the server has refused the login of the latest connection.
   #enteredAt: number;
   #outageStart: number;
   readonly #settings: LifecycleSettings;
@@ -49,16 +53,18 @@ export class Lifecycle {
   }
 
   get state(): State {
-    return this.#state;
+    return this.#state === "ready" && this.#isRefused ? "unauthenticated" : this.#state;
   }
 
   get needsConnection(): boolean {
     return this.#state !== "ready" && this.#state !== "closed";
   }
 
-  /** An attempt has succeeded. */
-  connected(now: number): void {
-    if (this.needsConnection) this.#enter("ready", now);
+  /** An attempt has succeeded. With `isRefused`, the server has refused its login. */
+  connected(now: number, isRefused = false): void {
+    if (!this.needsConnection) return;
+    this.#isRefused = isRefused;
+    this.#enter("ready", now);
   }
 
   /** An attempt was refused, as during a restart of the server. */
@@ -94,12 +100,12 @@ export class Lifecycle {
   nextPause(now: number): Pause {
     const { backoffMin } = this.#settings;
     const idle = this.#backoff.next();
-    const forOutage = backoffMin + (now - this.#outageStart) / OUTAGE_PER_PAUSE;
-    const wantedMax = Math.max(WANTED_PAUSE_MAX, backoffMin);
+    const forOutage = backoffMin + (now - this.#outageStart) / WantedPause.outageDivisor;
+    const wantedMax = Math.max(WantedPause.max, backoffMin);
     return { wanted: Math.min(idle, forOutage, wantedMax), idle };
   }
 
-  #enter(state: State, now: number): void {
+  #enter(state: Exclude<State, "unauthenticated">, now: number): void {
     if (this.#state === "ready" && this.#backoff.isOutlastedBy(now - this.#enteredAt)) {
       this.#backoff.reset();
       this.#outageStart = now;

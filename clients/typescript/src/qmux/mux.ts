@@ -5,11 +5,13 @@ import { ByteQueue, EMPTY, lossyUtf8, Reader } from "../bytes.js";
 import { RpcError } from "../errors.js";
 import { InFlight } from "./in-flight.js";
 import { Stream, STREAM_WINDOW, Window } from "./stream.js";
-import { BIDIRECTIONAL, ErrorCode, FrameType, PARAMETERS, PING, PONG, putParameters, readParameters } from "./wire.js";
-import { RECORD_BYTES_MAX, StreamFlag, type TransportParameters, TransportViolation, UNIDIRECTIONAL } from "./wire.js";
+import { ErrorCode, FrameType, PARAMETERS, PING, PONG, putParameters, readParameters } from "./wire.js";
+import { RECORD_BYTES_MAX, StreamFlag, StreamType, type TransportParameters, TransportViolation } from "./wire.js";
 
-const HEADS_BYTES = 96; // The room for a ping and for the frames of a stream's turn, apart from its data.
-const CONNECTION_WINDOW = 2 ** 52; // The streams' windows bound the memory, so an unread stream blocks no other.
+const enum Size {
+  heads = 96, // The room for a ping and for the frames of a stream's turn, apart from its data.
+  connectionWindow = 2 ** 52, // The streams' windows bound the memory, so an unread stream blocks no other.
+}
 
 // The parts of a stream's id (RFC 9000, section 2.1).
 const CLIENT = 0;
@@ -55,7 +57,7 @@ export class Mux {
     ];
     putParameters(this.#out, {
       ...settings,
-      data: CONNECTION_WINDOW,
+      data: Size.connectionWindow,
       ownStreamData: STREAM_WINDOW,
       peerStreamData: STREAM_WINDOW,
       unidirectionalStreamData: STREAM_WINDOW,
@@ -126,7 +128,7 @@ export class Mux {
   #takeTurns(peer: TransportParameters): number {
     const budget = this.#inFlight.budget;
     let dataBytes = 0;
-    while (this.#out.length + 2 * HEADS_BYTES <= RECORD_BYTES_MAX) {
+    while (this.#out.length + 2 * Size.heads <= RECORD_BYTES_MAX) {
       const queue = dataBytes < budget && this.#blocked.size > 0 ? this.#blocked : this.#scheduled;
       const stream = queue.values().next().value;
       if (!stream) break;
@@ -139,12 +141,12 @@ export class Mux {
   /** Writes the due frames of a stream, with up to `budget` bytes of data. Returns their number. */
   #takeTurn(stream: Stream, peer: TransportParameters, budget: number): number {
     const { id, outgoing } = stream;
-    const streamsMax = kindOf(id) === BIDIRECTIONAL ? peer.bidirectionalStreams : peer.unidirectionalStreams;
+    const streamsMax = kindOf(id) === StreamType.bidirectional ? peer.bidirectionalStreams : peer.unidirectionalStreams;
     if (this.#isOwn(id) && numberOf(id) >= streamsMax) return 0;
     this.#putReceivingFrames(stream);
     const limit = Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer));
     const credit = Math.min(limit - stream.sent, peer.data - this.#sent);
-    const room = RECORD_BYTES_MAX - HEADS_BYTES - this.#out.length;
+    const room = RECORD_BYTES_MAX - Size.heads - this.#out.length;
     const size = Math.min(outgoing.length, credit, room, budget);
     this.#putSendingFrames(stream, size);
     if (outgoing.length > 0 && size < credit) {
@@ -238,17 +240,17 @@ export class Mux {
         return this.#onMaxStreamData(reader);
       case FrameType.maxData:
         return this.#raise(peer, "data", reader.varint());
-      case FrameType.maxStreams + BIDIRECTIONAL:
+      case FrameType.maxStreams + StreamType.bidirectional:
         return this.#raise(peer, "bidirectionalStreams", reader.varint());
-      case FrameType.maxStreams + UNIDIRECTIONAL:
+      case FrameType.maxStreams + StreamType.unidirectional:
         return this.#raise(peer, "unidirectionalStreams", reader.varint());
       case FrameType.streamDataBlocked:
         reader.varint();
         reader.varint();
         return;
       case FrameType.dataBlocked:
-      case FrameType.streamsBlocked + BIDIRECTIONAL:
-      case FrameType.streamsBlocked + UNIDIRECTIONAL:
+      case FrameType.streamsBlocked + StreamType.bidirectional:
+      case FrameType.streamsBlocked + StreamType.unidirectional:
         reader.varint();
         return;
       case FrameType.transportClose:
@@ -302,7 +304,7 @@ export class Mux {
   /** Returns the stream of a frame about one of this end's directions, unless the stream is over. */
   #find(id: number, direction: "sending" | "receiving"): Stream | undefined {
     const kind = kindOf(id);
-    const lacksDirection = kind === UNIDIRECTIONAL && (direction === "sending") !== this.#isOwn(id);
+    const lacksDirection = kind === StreamType.unidirectional && (direction === "sending") !== this.#isOwn(id);
     const isUnopened = this.#isOwn(id) && numberOf(id) >= this.#opened[kind];
     if (lacksDirection || isUnopened) {
       throw new TransportViolation(ErrorCode.streamState, "a frame belongs to a stream that does not exist");
@@ -342,5 +344,5 @@ export class Mux {
 /** Returns the window that the peer's parameters grant to a stream. */
 function firstWindowOf(id: number, isOwn: boolean, peer: TransportParameters): number {
   if (!isOwn) return peer.ownStreamData;
-  return kindOf(id) === BIDIRECTIONAL ? peer.peerStreamData : peer.unidirectionalStreamData;
+  return kindOf(id) === StreamType.bidirectional ? peer.peerStreamData : peer.unidirectionalStreamData;
 }

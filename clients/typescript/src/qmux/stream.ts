@@ -13,27 +13,29 @@ export class Window {
   used = 0;
   #limit = 0; // The part of `released` that the peer knows.
   released = 0;
+  readonly #size: number;
+  readonly #errorCode: number;
 
-  constructor(
-    readonly size: number,
-    readonly errorCode: number,
-  ) {}
+  constructor(size: number, errorCode: number) {
+    this.#size = size;
+    this.#errorCode = errorCode;
+  }
 
   take(amount: number): void {
     this.used += amount;
-    if (this.used <= this.size + this.#limit) return;
-    throw new TransportViolation(this.errorCode, "it exceeded a limit of flow control");
+    if (this.used <= this.#size + this.#limit) return;
+    throw new TransportViolation(this.#errorCode, "it exceeded a limit of flow control");
   }
 
   /** Whether the peer should be told. Peers expect that at most a tenth is withheld. */
   get isDue(): boolean {
-    return this.released - this.#limit >= Math.max(1, Math.floor(this.size / 10));
+    return this.released - this.#limit >= Math.max(1, Math.floor(this.#size / 10));
   }
 
   /** Moves the window, and returns the limit to announce. */
   advance(): number {
     this.#limit = this.released;
-    return this.size + this.#limit;
+    return this.#size + this.#limit;
   }
 }
 
@@ -52,12 +54,14 @@ export class Stream {
   end?: "finish" | "reset"; // How this end's direction ends.
   isEndSent = false;
   readonly #waiting: (() => void)[] = [];
+  readonly #schedule: (stream: Stream) => void;
 
   constructor(
     readonly id: number,
-    readonly schedule: (stream: Stream) => void,
+    schedule: (stream: Stream) => void,
     isOwn: boolean,
   ) {
+    this.#schedule = schedule;
     if (!this.isUnidirectional) return;
     if (isOwn) {
       this.hasEnded = true;
@@ -82,13 +86,13 @@ export class Stream {
   /** Removes bytes from `incoming`, so that the peer may send more. */
   read(size: number): Uint8Array {
     this.window.released += size;
-    if (this.window.isDue) this.schedule(this);
+    if (this.window.isDue) this.#schedule(this);
     return this.incoming.take(size);
   }
 
   /** Returns the queue to which data is appended. The data is discarded if this direction has ended. */
   write(): ByteQueue {
-    this.schedule(this);
+    this.#schedule(this);
     return this.end ? new ByteQueue() : this.outgoing;
   }
 
@@ -105,14 +109,14 @@ export class Stream {
   /** Ends this direction after the data that was written. */
   finish(): void {
     this.end ??= "finish";
-    this.schedule(this);
+    this.#schedule(this);
   }
 
   /** Aborts this direction, and discards the unsent data. */
   reset(): void {
     if (!this.isEndSent) this.end = "reset";
     this.outgoing.take();
-    this.schedule(this);
+    this.#schedule(this);
     this.notify();
   }
 
@@ -124,7 +128,7 @@ export class Stream {
     this.onEnd = undefined;
     this.incoming.take();
     if (!this.end) this.reset();
-    this.schedule(this);
+    this.#schedule(this);
     this.notify();
   }
 }

@@ -4,8 +4,10 @@ import { ByteQueue, Reader } from "../bytes.js";
 import { Violation } from "../errors.js";
 
 export const RECORD_BYTES_MAX = 16382;
-export const BIDIRECTIONAL = 0;
-export const UNIDIRECTIONAL = 1;
+export const enum StreamType {
+  bidirectional = 0,
+  unidirectional = 1,
+}
 
 // These types of frames exceed the integers of a `number`, so they are encoded.
 export const PARAMETERS = Uint8Array.of(0xff, 0x51, 0x53, 0x30, 0x0d, 0x0a, 0x0d, 0x0a);

@@ -1,4 +1,4 @@
-// The state of an outgoing call across its attempts: deadline, cancellation and metadata.
+// The state of an outgoing call across its attempts: deadline, cancellation, metadata and owner.
 
 import { lossyUtf8 } from "../bytes.js";
 import { CLASSES, type Executed, invalid, RpcError, statusError, withExecuted } from "../errors.js";
@@ -9,7 +9,7 @@ import type { CallOptions, ClientOptions } from "../settings.js";
 import { evaluate, handled, isPromise } from "../source.js";
 import { Alarm } from "../timers.js";
 import type { Caller } from "./caller.js";
-import { encodeFields, type Fields, NO_FIELDS, type Response, Status } from "./frames.js";
+import { encodeFields, type Fields, NO_FIELDS, NOBODY, type Response, Status } from "./frames.js";
 
 export type Waiters = Set<(error?: RpcError) => void>;
 type Defaults = { timeout: number } & Pick<ClientOptions, "metadata" | "interceptors">;
@@ -18,11 +18,17 @@ type Defaults = { timeout: number } & Pick<ClientOptions, "metadata" | "intercep
 export type Head = { timeLeft: number; fields: Uint8Array };
 
 const TIME_LEFT_MAX = 2 ** 32 - 1;
+const OWNER_ENTRY = "rpcnet-owner";
 
 /** The calls of a client. They share one timer. */
 export class Calls extends Set<Call> {
   readonly alarm = new Alarm(() => this.#expire(performance.now()));
-  readonly #paused: Waiters = new Set();
+  /** Whether the server is known to have a login. */
+  hasLogin = false;
+  /** The owner of new calls: the user of the latest connection, if it has one. */
+  user?: string;
+  /** The calls that pause before a resumption. */
+  readonly paused: Waiters = new Set();
 
   /** `onChange` is called when a call has started or ended. */
   constructor(
@@ -32,13 +38,9 @@ export class Calls extends Set<Call> {
     super();
   }
 
-  /** Delays a call. The pause ends early if the call is aborted, and with `endPauses`. */
-  pause(call: Call, duration: number): Promise<void> {
-    return call.wait(this.#paused, duration);
-  }
-
-  endPauses(): void {
-    this.#paused.forEach((wake) => wake());
+  /** Gives an owner to the calls that have none yet. */
+  assign(owner: string): void {
+    for (const call of this) call.owner ??= owner;
   }
 
   #expire(now: number): void {
@@ -54,8 +56,8 @@ abstract class Interruptible {
   /** Stops the current step, which knows whether the handler may have run. */
   interrupt?: (error: RpcError) => void;
 
-  /** Returns why the call was aborted. */
-  abstract get error(): RpcError | undefined;
+  /** Why the call was aborted. */
+  abstract readonly error?: RpcError;
 
   /** Waits until its function in `waiters` is called, it is interrupted, or `duration` has passed. */
   wait(waiters: Waiters, duration?: number): Promise<void> {
@@ -97,7 +99,7 @@ export class Attempt extends Interruptible {
   loadMetadata(): Promise<unknown> | undefined {
     const { calls, options } = this.call;
     if (this.error || !(calls.defaults.metadata || options.metadata)) return;
-    this.metadata = [calls.defaults.metadata, options.metadata].map(evaluate);
+    this.metadata = this.call.evaluateMetadata();
     if (!this.metadata.some(isPromise)) return;
     return new Promise((resolve) => {
       this.interrupt = resolve;
@@ -125,14 +127,18 @@ export class Call extends Interruptible {
   /** Receives a connection that is ready, while others drain or are silent. */
   onAlternative?: (caller: Caller) => void;
   retries = 0;
+  error?: RpcError;
   /** The entries that interceptors have added. */
   metadata?: OutgoingCall["metadata"];
+  /** The user whose connections may carry the call, or `NOBODY`. It is undecided at most until the call is sent. */
+  owner?: string;
+  #ownerEntry?: Record<string, Uint8Array>; // Names the user of the token with which a stream has started.
+  #evaluated?: unknown[]; // The latest values of the options for metadata.
   #onEnd?: (outcome: Outcome) => void;
   #executed: Executed = "no"; // Whether an earlier attempt has run.
-  #error?: RpcError;
   readonly #isResumption: boolean;
 
-  /** A call that resumes a stream has the deadline of its `predecessor`. */
+  /** A call that resumes a stream has the deadline and the owner of its `predecessor`. */
   constructor(
     readonly calls: Calls,
     readonly method: Method,
@@ -145,17 +151,17 @@ export class Call extends Interruptible {
     const timeout = options.timeout ?? ofMethod ?? (requests || streamsResponses ? Infinity : calls.defaults.timeout);
     this.deadline = predecessor?.deadline ?? performance.now() + timeout;
     this.#isResumption = predecessor !== undefined;
-    if (predecessor) this.#executed = "yes";
+    this.owner = predecessor?.owner ?? calls.user;
+    if (predecessor) {
+      this.#executed = "yes";
+      this.#ownerEntry = predecessor.#ownerEntry;
+    }
     calls.add(this);
     calls.onChange?.();
     if (typeof timeout !== "number" || isNaN(timeout)) this.abort(invalid("the timeout must be a number"));
     this.limitWait();
     if (options.signal?.aborted) this.handleEvent();
     else if (!this.error) options.signal?.addEventListener("abort", this);
-  }
-
-  get error(): RpcError | undefined {
-    return this.#error;
   }
 
   /** Starts the client's timeout anew, for a resumption and for a stream without a timeout of its own. */
@@ -186,7 +192,7 @@ export class Call extends Interruptible {
 
   /** Stops the attempts of a call that has ended. */
   stop(error: RpcError): void {
-    this.#error ??= error;
+    this.error ??= error;
     this.interrupt?.(error);
   }
 
@@ -207,9 +213,40 @@ export class Call extends Interruptible {
     });
   }
 
+  /** Starts a series of attempts. With a login, it takes its token at once: a later one may be another user's. */
+  start(): void {
+    this.#evaluated = undefined;
+    if (this.calls.hasLogin && !this.error) this.evaluateMetadata();
+  }
+
+  /** Returns the metadata of the client and of the call, or promises of it. With a login, the attempts share it. */
+  evaluateMetadata(): unknown[] {
+    if (!this.#evaluated || !this.calls.hasLogin) {
+      this.#evaluated = [this.calls.defaults.metadata, this.options.metadata].map(evaluate).map(handled);
+    }
+    return this.#evaluated;
+  }
+
+  /** Returns whether the call may be sent on this connection. */
+  accepts(caller: Caller): boolean {
+    return (this.owner ?? NOBODY) === (caller.peer.login?.user ?? NOBODY);
+  }
+
+  /** Decides the owner anew, if the call belongs to nobody and has never run. */
+  resetOwner(): void {
+    if (this.owner === NOBODY && this.#executed === "no") this.owner = this.calls.user;
+  }
+
+  /** Keeps the first owner that the start of a stream names, for its resumptions. */
+  noteOwner(fields: Fields): void {
+    const owner = fields.metadata && decodeMetadata(fields.metadata)?.get(OWNER_ENTRY);
+    if (owner) this.#ownerEntry ??= { [OWNER_ENTRY]: owner };
+  }
+
   /** Returns the head for an attempt with this metadata. Throws if the call is over. */
   head(sources: unknown[]): Head {
-    const metadata = (sources.length > 0 || this.metadata) && encodeMetadata(...sources, this.metadata);
+    const hasMetadata = sources.length > 0 || this.metadata || this.#ownerEntry;
+    const metadata = hasMetadata && encodeMetadata(...sources, this.metadata, this.#ownerEntry);
     const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");

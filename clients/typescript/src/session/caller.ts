@@ -4,7 +4,7 @@ import { EMPTY, type Reader } from "../bytes.js";
 import { Lists } from "../codec/msgpack.js";
 import { RpcError, tooLarge, Violation, withExecuted } from "../errors.js";
 import type { Stream } from "../qmux/stream.js";
-import { BIDIRECTIONAL } from "../qmux/wire.js";
+import { StreamType } from "../qmux/wire.js";
 import type { Attempt, Head } from "./call.js";
 import type { Connection } from "./connection.js";
 import {
@@ -12,6 +12,7 @@ import {
   Failed,
   FrameKind,
   nextFrame,
+  NOBODY,
   type PeerHello,
   putFrame,
   putMessage,
@@ -33,8 +34,10 @@ type Pending = { resolve(response: Response): void; reject(error: unknown): void
 export type Exchange = { caller: Caller; stream: Stream; end: number; lists: Lists; close(error?: RpcError): void };
 
 const DRAINING = new RpcError("draining", "no", "the server shut down before it handled the request");
-const CONTROL_AND_LANE_STREAMS = 17;
-const CALL_STREAMS = 32;
+const enum ReservedStreams {
+  controlAndLanes = 17,
+  calls = 32,
+}
 
 export class Caller {
   isDraining = false; // Whether new calls must use another connection.
@@ -52,10 +55,10 @@ export class Caller {
     streamsMax: number,
   ) {
     // Streaming calls may last forever, so they leave streams for large calls, and those that the peer withholds.
-    const reserved = CONTROL_AND_LANE_STREAMS + Math.max(CALL_STREAMS, Math.floor(streamsMax / 10));
+    const reserved = ReservedStreams.controlAndLanes + Math.max(ReservedStreams.calls, Math.floor(streamsMax / 10));
     this.#streamPermits = new Permits(Math.max(1, streamsMax - reserved));
     this.#unaryPermits = new Permits(peer.callsMax);
-    this.#lane = connection.mux.open(BIDIRECTIONAL);
+    this.#lane = connection.mux.open(StreamType.bidirectional);
     this.#lane.write().uint(StreamKind.lane, 1);
     void this.#readLane();
   }
@@ -106,7 +109,7 @@ export class Caller {
     const loading = attempt.loadMetadata();
     if (loading) await loading;
     const head = this.#admit(attempt, message, permits);
-    const stream = this.connection.mux.open(BIDIRECTIONAL);
+    const stream = this.connection.mux.open(StreamType.bidirectional);
     stream.write().uint(isUnary ? StreamKind.call : StreamKind.streaming, 1);
     putRequest(stream, attempt, 0, head, EMPTY);
     putMessage(stream, message);
@@ -137,6 +140,7 @@ export class Caller {
       if (attempt.error) throw attempt.error;
       if (message.length > this.peer.messageBytesMax) throw tooLarge(this.peer.messageBytesMax, "no");
       if (this.isDraining) throw DRAINING;
+      attempt.call.owner ??= NOBODY; // A connection with a user has assigned the call already.
       return attempt.call.head(attempt.metadata);
     } catch (error) {
       this.#leave(permits);

@@ -5,7 +5,7 @@ import { RpcError, Violation } from "../errors.js";
 import { type Health, Liveness } from "../lifecycle/liveness.js";
 import { Mux, type MuxEvents } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
-import { BIDIRECTIONAL } from "../qmux/wire.js";
+import { StreamType } from "../qmux/wire.js";
 import { livenessSettings, type Settings } from "../settings.js";
 import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
@@ -29,8 +29,10 @@ const CLOSE_REASONS: Record<number, string> = {
   [CloseCode.distrusted]: "it no longer trusts this client's certificate",
 };
 export const NO_ANSWER = new RpcError("connection", "no", "the server did not respond in time");
-const CALL_STREAMS_MAX = 256;
-const RESPONSE_STREAMS_MAX = 1024;
+const enum Max {
+  callStreams = 256,
+  responseStreams = 1024,
+}
 const NO_TIME_LIMIT = 0;
 
 export class Connection implements MuxEvents, SocketEvents {
@@ -46,22 +48,25 @@ export class Connection implements MuxEvents, SocketEvents {
   readonly #alarm = new Alarm(() => this.#checkLiveness(performance.now()));
   #isAdopted = false;
   readonly #earlyStreams: Stream[] = []; // The server's streams that have arrived before the adoption.
+  readonly #onChange: () => void;
 
   /** `onChange` is called when the hellos are exchanged, the health changes, or the connection drains or has ended. */
   constructor(
     readonly settings: Settings,
-    readonly onChange: () => void,
+    readonly number: number, // Counts the client's attempts to connect, from 1.
+    onChange: () => void,
   ) {
+    this.#onChange = onChange;
     this.#socket = new Socket(settings, this);
     this.#helloPatience = new Patience(settings.connectTimeout, () => {
       this.close(NO_ANSWER, CloseCode.helloTimeout);
     });
     this.mux = new Mux(this, {
       idleTimeout: Math.ceil(settings.idleTimeout ?? 0),
-      bidirectionalStreams: settings.routes ? CALL_STREAMS_MAX : 0,
-      unidirectionalStreams: RESPONSE_STREAMS_MAX,
+      bidirectionalStreams: settings.routes ? Max.callStreams : 0,
+      unidirectionalStreams: Max.responseStreams,
     });
-    this.#control = this.mux.open(BIDIRECTIONAL);
+    this.#control = this.mux.open(StreamType.bidirectional);
     this.#greet().catch((error) => this.close(error, CloseCode.violation));
   }
 
@@ -95,18 +100,18 @@ export class Connection implements MuxEvents, SocketEvents {
     else this.caller?.drain();
   }
 
-  close(error: RpcError, code = CloseCode.done): void {
+  close(error: RpcError, code = error instanceof Violation ? CloseCode.violation : CloseCode.done): void {
     if (this.mux.error) return;
     this.#helloPatience.stop();
     this.#alarm.stop();
     this.#socket.close(this.mux.close(error, code));
     this.caller?.drain();
-    this.onChange();
+    this.#onChange();
   }
 
   /** Returns the error of a stream. Closes the connection if it is a violation of the protocol. */
   readonly check = (error: unknown): RpcError => {
-    if (error instanceof Violation) this.close(error, CloseCode.violation);
+    if (error instanceof Violation) this.close(error);
     return error as RpcError;
   };
 
@@ -117,7 +122,7 @@ export class Connection implements MuxEvents, SocketEvents {
       if (this.#isAdopted && this.#server && !this.#server.isDone) this.#control.finish();
       else this.close(lost("the connection was closed"));
     }
-    this.onChange();
+    this.#onChange();
   }
 
   async #greet(): Promise<void> {
@@ -137,7 +142,7 @@ export class Connection implements MuxEvents, SocketEvents {
     const { drain } = this.caller;
     const reading = eachFrame(this.#control, { [FrameKind.goAway]: drain });
     void reading.catch(this.check).then(drain);
-    this.onChange();
+    this.#onChange();
   }
 
   async #accept(stream: Stream): Promise<void> {
@@ -148,7 +153,7 @@ export class Connection implements MuxEvents, SocketEvents {
   }
 
   get #isInUse(): boolean {
-    return this.caller !== undefined && this.caller.active > 0;
+    return Boolean(this.caller?.active);
   }
 
   /** Sends a probe if one is due, and reports a change of the health. Each received record also calls this. */
@@ -162,7 +167,7 @@ export class Connection implements MuxEvents, SocketEvents {
     this.#alarm.ringBy(liveness.nextCheckAt(this.#isInUse));
     if (liveness.health === this.#reportedHealth) return;
     this.#reportedHealth = liveness.health;
-    this.onChange();
+    this.#onChange();
   }
 
   nextRecord(): Uint8Array {
@@ -176,10 +181,6 @@ export class Connection implements MuxEvents, SocketEvents {
     return record;
   }
 
-  onBytes(): void {
-    this.onRecord(EMPTY);
-  }
-
   onRecord(record: Uint8Array): void {
     const now = performance.now();
     this.#liveness?.heard(now);
@@ -189,10 +190,6 @@ export class Connection implements MuxEvents, SocketEvents {
       this.close(error as RpcError, CloseCode.violation);
     }
     this.#checkLiveness(now);
-  }
-
-  onFailure(error: RpcError): void {
-    this.close(error, error instanceof Violation ? CloseCode.violation : CloseCode.done);
   }
 
   onWork(): void {

@@ -1,6 +1,6 @@
 // The frames of rpcnet/1, as docs/WIRE.md describes them.
 
-import { ByteQueue, EMPTY, Reader, utf8 } from "../bytes.js";
+import { ByteQueue, EMPTY, lossyUtf8, Reader, utf8 } from "../bytes.js";
 import { RpcError, tooLarge, Violation } from "../errors.js";
 import type { Stream } from "../qmux/stream.js";
 
@@ -17,6 +17,7 @@ export const enum FrameKind {
   ping = 0x02,
   pong = 0x03,
   goAway = 0x84,
+  login = 0x08,
   cancel = 0x12,
   request = 0x90,
   response = 0x91,
@@ -51,20 +52,30 @@ export const PART_BYTES_MAX = 64 * 1024; // The largest message on a lane, and t
 const HEAD_BYTES_MAX = 16 * 1024;
 const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + HEAD_BYTES_MAX;
 const MAGIC = utf8.encode("rpcn");
-const VERSION = 1;
-const NODE_BYTES = 8;
-const SCHEMAS = 1 << 1;
-const ROWS = 1 << 3;
-const DUPLEX = 1 << 4;
-const METADATA = 0x01;
-const ERROR_CLASS = 0x07;
+const enum HelloField {
+  version = 1,
+  nodeBytes = 8,
+}
+const enum Feature {
+  schemas = 1 << 1,
+  rows = 1 << 3,
+  duplex = 1 << 4,
+  login = 1 << 6,
+}
+const enum FieldTag {
+  metadata = 0x01,
+  errorClass = 0x07,
+}
 export const ROWS_FLAG = 1 << 1;
+export const NOBODY = "";
 export const NO_FIELDS = Uint8Array.of(0);
 
 export type Frame = { type: number; payload: Reader };
 export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boolean };
+/** The result of a connection's login. `user` is `NOBODY` if there is none. */
+export type Login = { isRefused: boolean; user: string };
 /** The hello of a peer, with the fingerprint of each service that it lists. */
-export type PeerHello = Hello & { acceptsRows: boolean; fingerprints: Map<bigint, bigint> };
+export type PeerHello = Hello & { acceptsRows: boolean; fingerprints: Map<bigint, bigint>; login?: Login };
 export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
@@ -138,27 +149,38 @@ export function putMessage(stream: Stream, message: Uint8Array): void {
 }
 
 export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, isClient = false): void {
-  const out = putFrame(stream, FrameKind.hello, 24).push(MAGIC).uint(VERSION, 2).uint(VERSION, 2).uint(callsMax, 4);
-  out.uint(messageBytesMax, 8).uint((isDuplex ? DUPLEX : 0) | (isClient ? SCHEMAS | ROWS : 0), 4);
+  const out = putFrame(stream, FrameKind.hello, 24)
+    .push(MAGIC)
+    .uint(HelloField.version, 2)
+    .uint(HelloField.version, 2)
+    .uint(callsMax, 4);
+  out
+    .uint(messageBytesMax, 8)
+    .uint((isDuplex ? Feature.duplex : 0) | (isClient ? Feature.schemas | Feature.rows : 0), 4);
 }
 
-/** Reads the peer's hello. Returns `undefined` if there is no common version. */
+/** Reads the peer's hello, and the login that it announces. Returns `undefined` if there is no common version. */
 export async function readHello(stream: Stream): Promise<PeerHello | undefined> {
   const { payload } = await nextFrame(stream, FrameKind.hello);
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
-  if (payload.uint(2) > VERSION || payload.uint(2) < VERSION) return undefined;
+  if (payload.uint(2) > HelloField.version || payload.uint(2) < HelloField.version) return undefined;
   const callsMax = payload.uint(4);
   const messageBytesMax = payload.uint(8);
   const features = payload.left >= 4 ? payload.uint(4) : 0;
-  const isDuplex = (features & DUPLEX) !== 0;
-  const acceptsRows = (features & ROWS) !== 0;
-  return { callsMax, messageBytesMax, isDuplex, acceptsRows, fingerprints: readFingerprints(payload) };
+  const isDuplex = (features & Feature.duplex) !== 0;
+  const acceptsRows = (features & Feature.rows) !== 0;
+  const login = features & Feature.login ? readLogin((await nextFrame(stream, FrameKind.login)).payload) : undefined;
+  return { callsMax, messageBytesMax, isDuplex, acceptsRows, login, fingerprints: readFingerprints(payload) };
+}
+
+function readLogin(reader: Reader): Login {
+  return { isRefused: reader.uint(1) !== 0, user: lossyUtf8.decode(reader.take(reader.uint(2))) };
 }
 
 function readFingerprints(hello: Reader): Map<bigint, bigint> {
   const fingerprints = new Map<bigint, bigint>();
-  if (hello.left < NODE_BYTES + 2) return fingerprints;
-  hello.take(NODE_BYTES);
+  if (hello.left < HelloField.nodeBytes + 2) return fingerprints;
+  hello.take(HelloField.nodeBytes);
   for (let count = hello.uint(2); count > 0; count--) fingerprints.set(readId(hello), readId(hello));
   return fingerprints;
 }
@@ -172,8 +194,8 @@ export function readId(reader: Reader): bigint {
 /** Encodes the flags and the fields of a head. */
 export function encodeFields(metadata = EMPTY, errorClass = 0): Uint8Array {
   const fields = new ByteQueue();
-  if (metadata.length > 0) fields.uint(METADATA, 1).uint(metadata.length, 2).push(metadata);
-  if (errorClass > 0) fields.uint(ERROR_CLASS, 1).uint(1, 2).uint(errorClass, 1);
+  if (metadata.length > 0) fields.uint(FieldTag.metadata, 1).uint(metadata.length, 2).push(metadata);
+  if (errorClass > 0) fields.uint(FieldTag.errorClass, 1).uint(1, 2).uint(errorClass, 1);
   return fields.length > 0 ? new ByteQueue().uint(1, 1).uint(fields.length, 2).push(fields.take()).take() : NO_FIELDS;
 }
 
@@ -185,8 +207,8 @@ export function readFields(reader: Reader): Fields {
   for (const list = flags & 1 && new Reader(reader.take(reader.uint(2))); list && list.left > 0;) {
     const tag = list.uint(1);
     const value = list.take(list.uint(2));
-    if (tag === METADATA) fields.metadata = value;
-    if (tag === ERROR_CLASS) fields.errorClass = value[0];
+    if (tag === FieldTag.metadata) fields.metadata = value;
+    if (tag === FieldTag.errorClass) fields.errorClass = value[0];
     fields.isUnsupported ||= tag >= CRITICAL;
   }
   return fields;

@@ -5,19 +5,22 @@ import type { Attempt, Waiters } from "./call.js";
 export class Permits {
   readonly #waiters: Waiters = new Set();
   #error?: RpcError;
+  #free: number;
 
-  constructor(private free: number) {}
+  constructor(free: number) {
+    this.#free = free;
+  }
 
   /** Takes a permit. Returns a promise only if the call has to wait for it. */
   acquire(attempt: Attempt): Promise<void> | undefined {
     if (this.#error) throw this.#error;
-    if (this.free === 0) return attempt.wait(this.#waiters);
-    this.free--;
+    if (this.#free === 0) return attempt.wait(this.#waiters);
+    this.#free--;
   }
 
   release(): void {
     if (this.#waiters.size > 0) this.#waiters.values().next().value?.();
-    else this.free++;
+    else this.#free++;
   }
 
   /** Fails the calls that wait, and later ones. */

@@ -9,9 +9,11 @@ import type { Caller } from "./caller.js";
 
 type Incompatible = { name: string; differences: string; refused: boolean };
 
-/** The time limit for a comparison. Calls wait at most this long, or half of their time. */
-const TIMEOUT = 1000;
-const REASON_LENGTH_MAX = 500;
+const enum Max {
+  /** The time limit for a comparison. Calls wait at most this long, or half of their time. */
+  time = 1000,
+  reasonLength = 500,
+}
 const INCOMPATIBLE = struct<Incompatible>([
   { name: "name", codec: string },
   { name: "differences", codec: string },
@@ -31,11 +33,13 @@ export class Comparison {
   #calls = 0;
   readonly #refused = new Map<string, string>();
   readonly #waiters: Waiters = new Set();
+  readonly #caller: Caller;
+  readonly #schema: Schema;
 
-  constructor(
-    readonly caller: Caller,
-    readonly schema: Schema,
-  ) {}
+  constructor(caller: Caller, schema: Schema) {
+    this.#caller = caller;
+    this.#schema = schema;
+  }
 
   /** Throws if the call would lose data. */
   async check(attempt: Attempt): Promise<void> {
@@ -45,7 +49,7 @@ export class Comparison {
     const isDue = this.#state === "failed" && Number.isInteger(Math.log2(this.#calls));
     if (isDue || this.#state === "new") void this.#compare();
     if (this.#state === "first") {
-      await attempt.wait(this.#waiters, Math.min(TIMEOUT, (call.expiry - performance.now()) / 2));
+      await attempt.wait(this.#waiters, Math.min(Max.time, (call.expiry - performance.now()) / 2));
     }
     const reason = this.#refused.get(call.method.definition.name);
     if (reason === undefined) return;
@@ -55,13 +59,13 @@ export class Comparison {
   async #compare(): Promise<void> {
     this.#state = this.#state === "new" ? "first" : "repeated";
     // The comparison is sent without the client's metadata, and has a timer of its own.
-    const calls = new Calls({ timeout: TIMEOUT });
+    const calls = new Calls({ timeout: Max.time });
     const call = new Call(calls, COMPARE as Method, {});
     try {
-      const { description } = this.schema;
-      const response = await this.caller.unary(new Attempt(call, this.caller), encode(opaque, description, "no"));
+      const { description } = this.#schema;
+      const response = await this.#caller.unary(new Attempt(call, this.#caller), encode(opaque, description, "no"));
       for (const method of decode(COMPARE.definition.response, call.check(response)).methods) {
-        const reason = method.differences.slice(0, REASON_LENGTH_MAX);
+        const reason = method.differences.slice(0, Max.reasonLength);
         if (method.refused) this.#refused.set(`${description.name}.${method.name}`, reason);
       }
       this.#state = "done";

@@ -4,7 +4,7 @@ import { EMPTY, type Reader } from "../bytes.js";
 import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
 import { decode, encode, type Method } from "../method.js";
 import type { Stream } from "../qmux/stream.js";
-import { UNIDIRECTIONAL } from "../qmux/wire.js";
+import { StreamType } from "../qmux/wire.js";
 import type { Connection } from "./connection.js";
 import {
   eachFrame,
@@ -37,8 +37,11 @@ export class Server {
   #goAway?: number; // The milliseconds that the go-away frame announces, once it is due.
   #isRefusing = false;
   readonly #running = { unary: 0, streaming: 0 }; // The calls, until their handlers return or their replies leave.
+  readonly #connection: ServedConnection;
 
-  constructor(readonly connection: ServedConnection) {}
+  constructor(connection: ServedConnection) {
+    this.#connection = connection;
+  }
 
   /** Asks the peer to make no more calls. Does nothing if it was asked before. */
   goAway(timeLeft: number): void {
@@ -66,7 +69,7 @@ export class Server {
     stream.onEnd = () => (stream.error || stream.end || kind === StreamKind.call) && call.abort();
     if (stream.hasEnded || stream.error || stream.end) stream.onEnd();
     try {
-      const message = await readMessage(stream, this.connection.settings.maxMessageSize);
+      const message = await readMessage(stream, this.#connection.settings.maxMessageSize);
       await this.#run(call, message, kind === StreamKind.streaming ? stream : undefined);
     } catch (error) {
       if (!(error instanceof RpcError) || error.kind !== "messageTooLarge") throw error;
@@ -79,7 +82,7 @@ export class Server {
   async #serveControl(control: Stream): Promise<void> {
     this.#control = control;
     const hello = await readHello(control);
-    const messageBytesMax = this.connection.settings.maxMessageSize;
+    const messageBytesMax = this.#connection.settings.maxMessageSize;
     if (!hello) throw new Violation("its second hello has another version");
     this.#responseBytesMax = hello.messageBytesMax;
     putHello(control, { callsMax: CALLS_MAX, messageBytesMax, isDuplex: true });
@@ -87,7 +90,7 @@ export class Server {
     const onPing = ({ bytes }: Reader) => putFrame(control, FrameKind.pong, bytes.length).push(bytes);
     await eachFrame(control, { [FrameKind.ping]: onPing }, { replies: true });
     this.isDone = true;
-    this.connection.update();
+    this.#connection.update();
     await closed(control);
   }
 
@@ -117,7 +120,7 @@ export class Server {
   }
 
   async #replyLarge(lane: Stream, id: number, reply: (stream: Stream) => void): Promise<void> {
-    const stream = this.connection.mux.open(UNIDIRECTIONAL);
+    const stream = this.#connection.mux.open(StreamType.unidirectional);
     stream.write().uint(StreamKind.response, 1);
     putFrame(stream, FrameKind.lane, 8).uint(lane.id, 8);
     reply(stream);
@@ -129,7 +132,7 @@ export class Server {
 
   /** Runs the handler, and replies. `stream` is the stream of a streaming call. */
   async #run(call: Invocation, message: Uint8Array, stream?: Stream): Promise<void> {
-    const { routes, maxMessageSize, onHandlerError } = this.connection.settings;
+    const { routes, maxMessageSize, onHandlerError } = this.#connection.settings;
     const shape = stream ? "streaming" : "unary";
     const route = routes?.get(call.methodId);
     if (this.#isRefusing) return call.reply(Refused.draining);
@@ -176,10 +179,10 @@ export class Server {
           stream &&
           (await nextFrame(stream, FrameKind.fragment, FrameKind.message, FrameKind.end));
         if (!frame || frame.type === FrameKind.end) return { done: true, value: undefined };
-        const message = await readMessage(stream, this.connection.settings.maxMessageSize, frame);
+        const message = await readMessage(stream, this.#connection.settings.maxMessageSize, frame);
         return { done: false, value: decode(requests, message) };
       } catch (error) {
-        throw this.connection.check(error);
+        throw this.#connection.check(error);
       }
     };
     let turn = Promise.resolve<IteratorResult<unknown>>({ value: undefined });

@@ -1,5 +1,6 @@
 // The WebSocket of a connection: it moves records, and explains failures.
 
+import { EMPTY } from "../bytes.js";
 import { invalid, messageOf, RpcError, Violation } from "../errors.js";
 import type { Platform, Settings } from "../settings.js";
 import type { Timer } from "../timers.js";
@@ -7,10 +8,11 @@ import { resolveUrl } from "../url.js";
 
 export const SUBPROTOCOL = "qmux-02.rpcnet-1";
 const NORMAL_CLOSURE = 1000;
-const REASON_LENGTH_MAX = 200;
-const BUFFERED_BYTES_MAX = 256 * 1024; // Further data waits in its stream, where small calls can overtake it.
+const enum Max {
+  reasonLength = 200,
+  bufferedBytes = 256 * 1024, // Further data waits in its stream, where small calls can overtake it.
+}
 const BUFFER_POLL_INTERVAL = 1; // No event reports that the buffer has drained.
-const TEMPORARY_STATUSES = /^(404|408|421|425|429|[5-9]..)$/; // Proxies return these while their server restarts.
 
 export function lost(why: string): RpcError {
   return new RpcError("connection", "maybe", `connection lost: ${why}`);
@@ -18,16 +20,16 @@ export function lost(why: string): RpcError {
 
 /** Describes how the peer has closed. Its reason is quoted, so that it cannot forge lines of a log. */
 export function closeDetail(code: number, reason: string): string {
-  return `code ${code}${reason && ` ${JSON.stringify(reason.slice(0, REASON_LENGTH_MAX))}`}`;
+  return `code ${code}${reason && ` ${JSON.stringify(reason.slice(0, Max.reasonLength))}`}`;
 }
 
 export interface SocketEvents {
   /** Returns the next record to send, which is empty if there is nothing. */
   nextRecord(): Uint8Array;
-  /** A part of a record has arrived. */
-  onBytes(): void;
+  /** A record has arrived. An empty one stands for a part of a record. */
   onRecord(record: Uint8Array): void;
-  onFailure(error: RpcError): void;
+  /** Ends the connection, because the socket has failed. */
+  close(error: RpcError): void;
 }
 
 export class Socket {
@@ -44,7 +46,7 @@ export class Socket {
     this.#open(settings).catch((error) => {
       // The platform's error would repeat the URL.
       const hint = "the URL, a header or the certificate is invalid, or the page may not open the URL";
-      events.onFailure(error instanceof RpcError ? error : invalid(hint));
+      events.close(error instanceof RpcError ? error : invalid(hint));
     });
   }
 
@@ -52,7 +54,7 @@ export class Socket {
     const url = await resolveUrl(settings.url);
     if (this.#state === "closed") return;
     settings.server = url.host;
-    this.#attach(await this.#platform.open(url.href, () => this.#events.onBytes()));
+    this.#attach(await this.#platform.open(url.href, () => this.#events.onRecord(EMPTY)));
   }
 
   #attach(socket: WebSocket): void {
@@ -65,10 +67,10 @@ export class Socket {
     socket.onmessage = ({ data }) => this.#receive(data);
     socket.onerror = (event) => {
       const cause = (event as ErrorEvent).error;
-      this.#events.onFailure(this.#explain(cause ? messageOf(cause) : "the WebSocket was closed", cause));
+      this.#events.close(this.#explain(cause ? messageOf(cause) : "the WebSocket was closed", cause));
     };
     socket.onclose = ({ code, reason }) => {
-      this.#events.onFailure(this.#explain(`the WebSocket was closed with the ${closeDetail(code, reason)}`));
+      this.#events.close(this.#explain(`the WebSocket was closed with the ${closeDetail(code, reason)}`));
     };
     if (this.#state === "closed") socket.close(NORMAL_CLOSURE);
   }
@@ -100,7 +102,7 @@ export class Socket {
     clearTimeout(this.#pollTimer);
     this.#pollTimer = undefined;
     while (this.#socket && this.#isOpen) {
-      if (this.#socket.bufferedAmount > BUFFERED_BYTES_MAX) {
+      if (this.#socket.bufferedAmount > Max.bufferedBytes) {
         this.#pollTimer = setTimeout(this.#flush, BUFFER_POLL_INTERVAL);
         return;
       }
@@ -113,24 +115,15 @@ export class Socket {
   #receive(data: ArrayBuffer | string): void {
     if (this.#pollTimer !== undefined) this.flushSoon(); // The timer may be late, unlike the answers to pings.
     if (typeof data !== "string") this.#events.onRecord(new Uint8Array(data));
-    else this.#events.onFailure(new Violation("it sent text"));
+    else this.#events.close(new Violation("it sent text"));
   }
 
   /** Explains the failure of the socket. Only Node reports a `cause`. */
-  #explain(detail: string, cause?: { code?: unknown }): RpcError {
-    const code = String(cause?.code);
-    if (code.startsWith("WS_ERR")) return new Violation(detail);
-    if (this.#state === "open") return lost(detail);
-    if (/CERT|SSL|TLS|SIGNATURE/.test(code))
-      return new RpcError("tls", "no", `${detail}: check ca, cert and key`, cause);
-    const status = /server response: (\d+)/.exec(detail)?.[1];
-    if (!status) {
-      return new RpcError("connection", "no", `${detail}: check the URL, certificate and allowed origins`, cause);
-    }
-    const message = `the upgrade to WebSocket got the HTTP status ${status}`;
-    if (TEMPORARY_STATUSES.test(status)) {
-      return new RpcError("connection", "no", `${message}: check the URL, and that the server runs`, cause);
-    }
-    return new RpcError("protocol", "no", `${message}: check the URL and the options headers and proxy`, cause);
+  #explain(detail: string, cause?: object): RpcError {
+    const isOpen = this.#state === "open";
+    const explained = this.#platform.explain?.(detail, cause, isOpen);
+    if (explained) return explained;
+    if (isOpen) return lost(detail);
+    return new RpcError("connection", "no", `${detail}: check the URL, certificate and allowed origins`, cause);
   }
 }
