@@ -1,7 +1,7 @@
 //! A login with a cookie. It asks for no password, so anyone can take any name.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, SystemTime},
 };
 
@@ -14,7 +14,7 @@ use axum::{
     response::IntoResponse,
     routing::{MethodRouter, get},
 };
-use rpcnet::{RpcError, ServerMonitor, UpgradeRequest, User};
+use rpcnet::{Credentials, RpcError, ServerMonitor, User};
 use serde::{Deserialize, Serialize};
 
 use crate::table::Table;
@@ -42,15 +42,18 @@ impl Session {
 
 pub(crate) struct Logins {
     pub(crate) sessions: Table<Session>,
-    pub(crate) server: ServerMonitor,
+    pub(crate) server: Arc<OnceLock<ServerMonitor>>,
 }
 
 impl Logins {
-    /// Determines the user of a WebSocket.
-    pub(crate) async fn authenticate(self: Arc<Self>, request: UpgradeRequest) -> Result<User, RpcError> {
-        let session = self.find(request.headers()).ok_or_else(|| RpcError::unauthenticated("not logged in"))?;
-        let time_left = session.time_left();
-        Ok(User::new(session).expires_in(time_left))
+    /// Determines the user of a connection. Workers have the identity of the Unix socket, and pages a cookie.
+    pub(crate) async fn authenticate(self: Arc<Self>, caller: Credentials) -> Result<User, RpcError> {
+        if let Some(worker) = caller.peer_identity() {
+            return Ok(User::named(format!("worker {worker}")));
+        }
+        let session = caller.cookie("session").and_then(|token| self.find_by_token(token));
+        let session = session.ok_or_else(|| RpcError::unauthenticated("not logged in"))?;
+        Ok(User::named(format!("person {}", session.name)).expires_in(session.time_left()).with_value(session))
     }
 
     /// Returns the routes of the session. Unlike `POST`, pages of other origins cannot send `PUT` and `DELETE`.
@@ -60,7 +63,10 @@ impl Logins {
 
     fn find(&self, headers: &HeaderMap) -> Option<Session> {
         let cookies = String::from_utf8_lossy(headers.get(COOKIE)?.as_bytes());
-        let token = cookies.split("; ").find_map(|cookie| cookie.strip_prefix("session="))?;
+        self.find_by_token(cookies.split("; ").find_map(|cookie| cookie.strip_prefix("session="))?)
+    }
+
+    fn find_by_token(&self, token: &str) -> Option<Session> {
         let session = self.sessions.rows().borrow().iter().find(|session| session.token == token).cloned();
         session.filter(|session| !session.time_left().is_zero())
     }
@@ -69,7 +75,9 @@ impl Logins {
     async fn end(&self, headers: &HeaderMap) -> Result<(), Failure> {
         let Some(Session { token, .. }) = self.find(headers) else { return Ok(()) };
         self.sessions.update(|all| all.retain(|session| session.token != token)).await.map_err(|_| NOT_SAVED)?;
-        self.server.disconnect_users(move |session: &Session| session.token == token);
+        if let Some(server) = self.server.get() {
+            server.disconnect_users(move |session: &Session| session.token == token);
+        }
         Ok(())
     }
 }

@@ -61,19 +61,19 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .with_unix_socket(directory.join("workers.sock"))
         .with_allowed_origins([&origin])
         .with_calls_to_clients(true);
-    let server = Server::builder(config.build()?).service(workers.service());
-    let models = ClusterClient::new(workers, ClientConfig::without_tls().build()?).channel("role=model");
     let monitor = Arc::new(OnceLock::new());
+    let logins =
+        Arc::new(Logins { sessions: Table::open(directory.join("sessions.json"))?, server: Arc::clone(&monitor) });
+    let session = Arc::clone(&logins).routes();
+    let server = Server::builder(config.build()?)
+        .authenticate(move |caller| Arc::clone(&logins).authenticate(caller))
+        .service(workers.service());
+    let models = ClusterClient::new(workers, ClientConfig::without_tls().build()?).channel("role=model");
     let room = MyRoom { messages: Table::open(directory.join("messages.json"))?, server: Arc::clone(&monitor) };
     let server = server.service(RoomServer::new(room)).service(ChatServer::forward(models.clone())).start().await?;
     monitor.get_or_init(|| server.monitor());
 
-    let logins = Arc::new(Logins { sessions: Table::open(directory.join("sessions.json"))?, server: server.monitor() });
-    let session = Arc::clone(&logins).routes();
-    let rpc = server
-        .websocket_service()
-        .with_peer_addr(|request| Some(request.get::<ConnectInfo<SocketAddr>>()?.0))
-        .on_upgrade(move |request| Arc::clone(&logins).authenticate(request));
+    let rpc = server.websocket_service().with_peer_addr(|request| Some(request.get::<ConnectInfo<SocketAddr>>()?.0));
     let mut app = Router::new().route("/session", session).route_service("/rpc", rpc);
     for (path, file, content_type) in FILES {
         let headers = [(CONTENT_TYPE, content_type), (CONTENT_SECURITY_POLICY, POLICY)];

@@ -174,7 +174,7 @@ try {
     await button(tab, "Log out").click();
     for (const each of ada.tabs) await button(each, "Log in").waitFor();
     await ada.context.addCookies(cookies);
-    assert.equal(await postAsAda("after the logout"), "connection");
+    assert.equal(await postAsAda("after the logout"), "unauthenticated");
     await post(bob, "still here");
     await expectShown(bob);
   });

@@ -16,5 +16,5 @@ export const api = queries(room);
 
 const watch = (listener: () => void) => client.watch(listener);
 export const useConnection = () => useSyncExternalStore(watch, () => client.state);
-// A browser does not reveal why a connection was refused, so the page asks whether its session has ended.
+// A new connection may have another user, or none.
 watch(() => void cache.invalidateQueries({ queryKey: ["session"] }));
