@@ -35,7 +35,7 @@ pub struct UnaryCall {
     /// The interceptors that run around each attempt.
     pub(crate) interceptors: Option<Arc<AttemptInterceptors>>,
     pub(crate) idempotent: bool,
-    /// The id of the user for whom a director makes the call.
+    /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
 }
 
@@ -63,7 +63,7 @@ pub struct StreamingCall {
     /// If the handler sends a single response, the maximum time between the last request and this response.
     response_timeout: Duration,
     pub(crate) idempotent: bool,
-    /// The id of the user for whom a director makes the call.
+    /// The id of the user, if a director forwards the call.
     pub(crate) forwarded_user: Option<Arc<str>>,
     /// Whether the handler sends one response instead of a stream. Until this response arrives, the client does not
     /// know whether the handler has started.

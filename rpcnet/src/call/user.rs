@@ -1,4 +1,4 @@
-//! The user for whom a call is made.
+//! The user of a call.
 
 use std::{any::Any, sync::Arc, time::Duration};
 

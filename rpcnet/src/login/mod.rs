@@ -61,7 +61,7 @@ impl LoginPolicy {
     }
 }
 
-/// Refuses a user whom clients and workers could not tell from others.
+/// Refuses a user without an id, which clients and workers need to tell users apart.
 pub(crate) fn require_id(user: User) -> Result<User, RpcError> {
     match user.id.is_some() || user.is_anonymous() {
         true => Ok(user),

@@ -26,7 +26,7 @@ pub(crate) struct Fields {
     pub(crate) error_class: Option<ErrorClass>,
     /// The status with which the server would have refused the call, had its handler not started.
     pub(crate) late_refusal: Option<u8>,
-    /// The id of the user for whom a director calls. Empty if it is invalid.
+    /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,
     /// The tag of an unknown critical field. The call must be refused.
     pub(crate) unknown_critical: Option<u8>,

@@ -162,7 +162,7 @@ impl<I: Interceptor> ServerBuilder<I> {
     ///
     /// A call without a user is refused before its interceptors, unless its method is [public](Self::public) or a
     /// health check. The hook runs as a task: once for each connection, and once for each call that has a token or
-    /// comes through [`Server::channel`], as those of gateways do.
+    /// comes through [`Server::channel`], as a gateway's calls do.
     ///
     /// It refuses a caller with [`RpcError::unauthenticated`] or [`RpcError::permission_denied`]. Any other error, a
     /// panic and the [handshake timeout](crate::ServerConfigBuilder::with_handshake_timeout) count as an outage. The
