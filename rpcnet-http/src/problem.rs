@@ -7,7 +7,9 @@ use hyper::{
     body::Bytes,
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
-use rpcnet::{__internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{
+    __internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, InvalidArgument, RpcError,
+};
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
 
@@ -27,12 +29,21 @@ pub(crate) struct Problem {
     /// The error of the handler, as JSON.
     details: Option<String>,
     class: Option<ErrorClass>,
+    invalid_argument: Option<Box<InvalidArgument>>,
 }
 
 impl Problem {
     /// Creates the error for a request whose method was not called.
     pub(crate) fn new(status: StatusCode, kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { status, kind, message: message.into(), executed: Executed::No, details: None, class: None }
+        Self {
+            status,
+            kind,
+            message: message.into(),
+            executed: Executed::No,
+            details: None,
+            class: None,
+            invalid_argument: None,
+        }
     }
 
     /// Creates the error for a call whose handler has returned `details`.
@@ -108,6 +119,10 @@ impl Problem {
         if let Some(class) = self.class {
             problem["class"] = class.as_str().into();
         }
+        if let Some(invalid) = &self.invalid_argument {
+            problem["field"] = invalid.field().into();
+            problem["reason"] = invalid.reason().into();
+        }
         let problem = problem.to_string();
         // The details are inserted as text, so that their numbers keep all digits.
         let details = details.as_deref().and_then(|details| RawValue::from_string(details.to_owned()).ok());
@@ -129,7 +144,8 @@ impl From<CallError<String>> for Problem {
                 let (status, message) = describe(&error);
                 let message = message.map_or_else(|| error.to_string(), str::to_owned);
                 tracing::debug!(%error, "a call for an HTTP client failed");
-                Self::new(status, error.kind(), message).with_executed(error.executed())
+                let invalid_argument = error.invalid_argument().cloned().map(Box::new);
+                Self { executed: error.executed(), invalid_argument, ..Self::new(status, error.kind(), message) }
             }
         }
     }

@@ -5,6 +5,7 @@ use std::{borrow::Cow, error::Error, fmt, sync::Arc};
 use bytes::Bytes;
 
 use crate::{
+    InvalidArgument,
     peer_text::printable,
     proto::{ErrorClass, Status},
 };
@@ -126,6 +127,7 @@ struct Inner {
     executed: Executed,
     class: Option<ErrorClass>,
     late_refusal: Option<ErrorKind>,
+    invalid_argument: Option<InvalidArgument>,
     method: Option<Cow<'static, str>>,
     peer: Option<Arc<str>>,
     message: Cow<'static, str>,
@@ -215,6 +217,12 @@ impl RpcError {
         self.inner.late_refusal
     }
 
+    /// Returns the field and the reason, if the validation of a type has refused a value of the request. Returns `None`
+    /// for all kinds other than [`ErrorKind::Serialization`].
+    pub fn invalid_argument(&self) -> Option<&InvalidArgument> {
+        self.inner.invalid_argument.as_ref()
+    }
+
     /// Returns the status for this error of a handler or an interceptor, if the handler has started.
     pub(crate) fn status_after_start(&self) -> Status {
         // An error with a method comes from another call, so it is no refusal of this one.
@@ -261,26 +269,31 @@ impl RpcError {
     }
 
     pub(crate) fn new(kind: ErrorKind, executed: Executed, message: impl Into<Cow<'static, str>>) -> Self {
-        let (method, peer, body, source) = (None, None, Bytes::new(), None);
-        let (message, refused, explained, response) = (message.into(), false, false, None);
-        let ended_by = EndedBy::default();
         Self {
             inner: Box::new(Inner {
-                late_refusal: None,
                 kind,
                 executed,
                 class: None,
-                method,
-                peer,
-                message,
-                body,
-                source,
-                refused,
-                explained,
-                response,
-                ended_by,
+                late_refusal: None,
+                invalid_argument: None,
+                method: None,
+                peer: None,
+                message: message.into(),
+                body: Bytes::new(),
+                source: None,
+                refused: false,
+                explained: false,
+                response: None,
+                ended_by: EndedBy::default(),
             }),
         }
+    }
+
+    /// Creates the error for a value that its type has refused.
+    pub(crate) fn of_invalid_argument(invalid: InvalidArgument) -> Self {
+        let mut error = Self::new(ErrorKind::Serialization, Executed::No, invalid.to_string());
+        error.inner.invalid_argument = Some(invalid);
+        error
     }
 
     /// Creates an error for a channel that is implemented in another crate.
@@ -392,6 +405,12 @@ impl RpcError {
             error.inner.class = class;
             return error;
         }
+        let description = str::from_utf8(&detail).map(printable).unwrap_or_default();
+        if status == Status::MalformedRequest
+            && let Some(invalid) = InvalidArgument::from_description(&description)
+        {
+            return Self::of_invalid_argument(invalid);
+        }
         let executed = executed_by(status);
         let (kind, message) = match status {
             Status::Ok | Status::Application(_) => (Kind::Protocol, "the response contains no error"),
@@ -445,9 +464,9 @@ impl RpcError {
             }
             Status::UnknownFailure(_) => (Kind::Protocol, "the call failed with an unknown status: update the client"),
         };
-        let mut error = match std::str::from_utf8(&detail) {
-            Ok(detail) if !detail.is_empty() => Self::new(kind, executed, format!("{message} ({})", printable(detail))),
-            _ => Self::new(kind, executed, message),
+        let mut error = match description.is_empty() {
+            true => Self::new(kind, executed, message),
+            false => Self::new(kind, executed, format!("{message} ({description})")),
         };
         if kind == Kind::DeadlineExceeded {
             error.inner.body = detail;

@@ -65,6 +65,7 @@ pub mod health;
 mod in_process;
 mod input_file;
 pub mod interceptors;
+mod invalid_argument;
 mod lifecycle;
 #[cfg(test)]
 mod lifecycle_cases;
@@ -120,6 +121,7 @@ pub use config::{
 pub use deprecated::*;
 pub use error::{ErrorKind, Executed, RpcError};
 pub use in_process::InProcess;
+pub use invalid_argument::InvalidArgument;
 pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
 ///

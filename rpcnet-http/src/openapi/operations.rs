@@ -74,6 +74,8 @@ impl<'a> Operations<'a> {
             .with("message", text("The reason for the failure."), true)
             .with("executed", json!({"type": "string", "enum": ["no", "maybe", "yes"]}), true)
             .with("class", text("The class of the handler's error, such as `NOT_FOUND`."), false)
+            .with("field", text("The path of an invalid argument, such as `order.lines[2].email`."), false)
+            .with("reason", text("Why the argument in `field` is invalid."), false)
             .with("details", self.schemas.schema(details, Direction::Response), false);
         let service = &self.schemas.service.name;
         let name = match details {

@@ -3,7 +3,7 @@
 //! Generated code passes the arguments as a tuple, and their names separately. A generated struct with serde's derives
 //! would take far longer to compile.
 
-use std::{error::Error, fmt, marker::PhantomData, mem};
+use std::{fmt, marker::PhantomData, mem};
 
 use serde::{
     Deserialize, Serialize as _,
@@ -16,6 +16,7 @@ use super::json;
 use super::{
     Body, Payload, ReceivedLists, SentLists, ValueMemory, decode,
     encode::{self, EncodeError},
+    validation::Undecodable,
 };
 use crate::{ErrorKind, Executed, RpcError, peer_text::printable, proto::Encoding};
 
@@ -250,7 +251,11 @@ fn argument_not_encoded(name: &str, error: EncodeError) -> RpcError {
     RpcError::new(ErrorKind::Serialization, Executed::No, message).with_source(error)
 }
 
-fn not_decoded(error: impl Error + Send + Sync + 'static) -> RpcError {
+#[cold]
+fn not_decoded(error: impl Undecodable) -> RpcError {
+    if let Some(invalid) = error.invalid_argument() {
+        return RpcError::of_invalid_argument(invalid);
+    }
     RpcError::new(ErrorKind::Serialization, Executed::No, "cannot decode the arguments").with_source(error)
 }
 

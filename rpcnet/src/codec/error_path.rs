@@ -13,7 +13,9 @@ impl ErrorPath {
 
     pub(super) fn push_name(&mut self, name: &str) {
         let end = name.floor_char_boundary(NAME_BYTES_MAX);
-        self.0.push(format!(".{}{}", &name[..end], if end < name.len() { "…" } else { "" }));
+        // A backtick would end the path in the error's text.
+        let start = name[..end].replace('`', "'");
+        self.0.push(format!(".{start}{}", if end < name.len() { "…" } else { "" }));
     }
 
     /// Returns the path followed by the text of an error. A long path is cut, so that there is room for the error.

@@ -5,6 +5,8 @@ mod path;
 mod representable;
 mod wrappers;
 
+use std::cell::RefCell;
+
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
@@ -36,12 +38,12 @@ pub(crate) fn encode<T: Payload>(value: &T, out: &mut Vec<u8>) -> Result<(), Rpc
 
 /// Decodes a `T` from JSON text.
 fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, RpcError> {
-    decode_within(text, &ValueMemory::unlimited())
+    decode_within(text, &ValueMemory::unlimited()).map_err(undecodable::<T>)
 }
 
 /// Decodes a `T` from JSON text. Fails if the value needs more than the available `memory`.
-pub(super) fn decode_within<T: DeserializeOwned>(text: &[u8], memory: &ValueMemory<'_>) -> Result<T, RpcError> {
-    read(text, memory, |deserializer| T::deserialize(deserializer)).map_err(undecodable::<T>)
+pub(super) fn decode_within<T: DeserializeOwned>(text: &[u8], memory: &ValueMemory<'_>) -> Result<T, Error> {
+    read(text, memory, |deserializer| T::deserialize(deserializer))
 }
 
 /// Appends the JSON text of a MessagePack message whose type is not known.
@@ -85,8 +87,9 @@ pub(super) fn read<'de, T>(
     read: impl FnOnce(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let mut deserializer = Deserializer::from_slice(text);
-    let value = read(Limited::new(&mut deserializer, WRAPPERS_MAX, memory));
-    let value = value.map_err(|error| path::with_path(error, text))?;
+    let failed = RefCell::default();
+    let value = read(Limited::new(&mut deserializer, WRAPPERS_MAX, memory, &failed));
+    let value = value.map_err(|error| path::with_path(error, text, &failed.take()))?;
     deserializer.end()?;
     Ok(value)
 }

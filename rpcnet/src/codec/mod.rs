@@ -24,6 +24,7 @@ pub(crate) mod json;
 mod marker;
 mod payload;
 mod scratch;
+mod validation;
 mod value_memory;
 
 pub(crate) use arguments::Arguments;
@@ -42,6 +43,7 @@ use std::error::Error;
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
+use self::{decode::DecodeError, validation::Undecodable};
 use crate::{
     ErrorKind, Executed, RpcError,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
@@ -82,7 +84,7 @@ pub(crate) fn decode_response<T: DeserializeOwned>(
     message_bytes_max: usize,
 ) -> Result<T, RpcError> {
     let has_room = value_memory::limit_for(message.clone(), message_bytes_max);
-    decode_within(message, lists, &ValueMemory::new(&has_room))
+    decode_within(message, lists, &ValueMemory::new(&has_room)).map_err(undecodable::<T>)
 }
 
 /// Decodes a `T` like [`decode_response`], but fails if the value needs more than the available `memory`.
@@ -91,18 +93,18 @@ fn decode_within<T: DeserializeOwned>(
     message: Cursor<'_>,
     lists: &mut ReceivedLists,
     memory: &ValueMemory<'_>,
-) -> Result<T, RpcError> {
-    decode::read(message, lists, memory, |decoder| decoder.typed()).map_err(undecodable::<T>)
+) -> Result<T, DecodeError> {
+    decode::read(message, lists, memory, |decoder| decoder.typed())
 }
 
 /// Returns the function that decodes the items of a stream of requests.
 pub(crate) fn item_decoder<T: DeserializeOwned>(encoding: Encoding) -> DecodeItem<T> {
     match encoding {
         Encoding::MessagePack | Encoding::Rows => {
-            |message, lists, memory| decode_within((&*message).into(), lists, memory)
+            |message, lists, memory| decode_within((&*message).into(), lists, memory).map_err(undecodable_item::<T>)
         }
         #[cfg(feature = "json")]
-        Encoding::Json => |message, _, memory| json::decode_within(&message, memory),
+        Encoding::Json => |message, _, memory| json::decode_within(&message, memory).map_err(undecodable_item::<T>),
     }
 }
 
@@ -122,6 +124,14 @@ fn undecodable<T>(error: impl Error + Send + Sync + 'static) -> RpcError {
         std::any::type_name::<T>()
     );
     RpcError::new(ErrorKind::Serialization, Executed::Yes, message).with_source(error)
+}
+
+#[cold]
+fn undecodable_item<T>(error: impl Undecodable) -> RpcError {
+    match error.invalid_argument() {
+        Some(invalid) => RpcError::of_invalid_argument(invalid).with_executed(Executed::Yes),
+        None => undecodable::<T>(error),
+    }
 }
 
 /// Copies a small message into its own buffer, because a slice of a packet buffer keeps the whole buffer alive.

@@ -139,10 +139,10 @@ mod tests {
     use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
     use super::*;
-    use crate::{RpcError, codec};
+    use crate::codec;
 
     /// Returns the number of bytes that `decode` reserves.
-    fn reserved_by<T>(decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>) -> usize {
+    fn reserved_by<T, E: std::fmt::Debug>(decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, E>) -> usize {
         let reserved = Cell::new(0);
         let resize = |bytes: usize| {
             reserved.set(bytes);

@@ -4,6 +4,9 @@ use crate::{ErrorKind, Executed, Reply, RpcError, log_limit::LogLimit, proto::St
 
 /// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.
 pub(super) fn reply(error: &RpcError) -> Reply {
+    if let Some(invalid) = error.invalid_argument().filter(|_| error.executed() == Executed::No) {
+        return Reply::status(Status::MalformedRequest, invalid.to_string());
+    }
     static LOG: LogLimit = LogLimit::new();
     if let Some(suppressed) = LOG.next_line("forwarded call failed") {
         tracing::warn!(suppressed, "forwarded call failed: {error}");

@@ -1,10 +1,11 @@
-//! Limits the memory of decoded values, and how many newtypes and options are nested around a value.
+//! Limits the memory of decoded values, and how many newtypes and options are nested around a value. Records
+//! the elements in which an error occurs.
 //!
 //! Newtypes and options do not appear in the JSON text, so serde_json does not limit them. Without this limit, a type
 //! that contains only itself, such as `struct Endless(Option<Box<Endless>>)`, would be decoded until the stack
 //! overflows.
 
-use std::{fmt, marker::PhantomData, mem};
+use std::{cell::RefCell, fmt, marker::PhantomData};
 
 use serde::de::{
     self, Deserialize, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
@@ -17,13 +18,21 @@ use crate::codec::ValueMemory;
 pub(in crate::codec) struct Limited<'m, T> {
     inner: T,
     limits: Limits<'m>,
-    /// Whether the next entry is the first one of a map.
-    is_first: bool,
+    /// The index of the next element of a list or a map.
+    index: usize,
 }
 
 impl<'m, T> Limited<'m, T> {
-    pub(super) fn new(inner: T, left: u16, memory: &'m ValueMemory<'m>) -> Self {
-        Limits { left, depth: 0, memory }.wrap(inner)
+    pub(super) fn new(inner: T, left: u16, memory: &'m ValueMemory<'m>, failed: &'m RefCell<Vec<usize>>) -> Self {
+        Limits { left, depth: 0, memory, failed }.wrap(inner)
+    }
+
+    /// Decodes the next element of a list, or value of a map.
+    #[inline]
+    fn element<V, E>(&mut self, decode: impl FnOnce(&mut T, Limits<'m>) -> Result<V, E>) -> Result<V, E> {
+        let index = self.index;
+        self.index += 1;
+        decode(&mut self.inner, self.limits).inspect_err(|_| self.limits.failed_in(index))
     }
 }
 
@@ -34,11 +43,18 @@ struct Limits<'m> {
     /// The number of lists and maps around the value.
     depth: u16,
     memory: &'m ValueMemory<'m>,
+    /// The index of the failed element in each container, from the innermost one.
+    failed: &'m RefCell<Vec<usize>>,
 }
 
 impl<'m> Limits<'m> {
     fn wrap<T>(self, inner: T) -> Limited<'m, T> {
-        Limited { inner, limits: self, is_first: true }
+        Limited { inner, limits: self, index: 0 }
+    }
+
+    #[cold]
+    fn failed_in(self, index: usize) {
+        self.failed.borrow_mut().push(index);
     }
 
     /// Enters a newtype or an option.
@@ -180,12 +196,12 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Limited<'_, A> {
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         self.limits.memory.add_buffered::<S::Value>(self.limits.depth).map_err(de::Error::custom)?;
-        self.inner.next_element_seed(self.limits.wrap(seed))
+        self.element(|inner, limits| inner.next_element_seed(limits.wrap(seed)))
     }
 
     fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, A::Error> {
         self.limits.memory.add_value::<T>().map_err(de::Error::custom)?;
-        self.inner.next_element_seed(self.limits.wrap(PhantomData::<T>))
+        self.element(|inner, limits| inner.next_element_seed(limits.wrap(PhantomData::<T>)))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -203,17 +219,17 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Limited<'_, A> {
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.limits.memory.add_buffered::<S::Value>(self.limits.depth).map_err(de::Error::custom)?;
-        self.inner.next_value_seed(self.limits.wrap(seed))
+        self.element(|inner, limits| inner.next_value_seed(limits.wrap(seed)))
     }
 
     fn next_value<T: Deserialize<'de>>(&mut self) -> Result<T, A::Error> {
         self.limits.memory.add_value::<T>().map_err(de::Error::custom)?;
-        self.inner.next_value_seed(self.limits.wrap(PhantomData::<T>))
+        self.element(|inner, limits| inner.next_value_seed(limits.wrap(PhantomData::<T>)))
     }
 
     fn next_entry<K: Deserialize<'de>, V: Deserialize<'de>>(&mut self) -> Result<Option<(K, V)>, A::Error> {
         let Some(key) = self.next_key()? else { return Ok(None) };
-        if mem::take(&mut self.is_first) {
+        if self.index == 0 {
             self.limits.memory.add_unused_slots::<V>().map_err(de::Error::custom)?;
         }
         Ok(Some((key, self.next_value()?)))
@@ -242,11 +258,11 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.newtype_variant_seed(self.limits.wrap(seed))
+        self.inner.newtype_variant_seed(self.limits.wrap(seed)).inspect_err(|_| self.limits.failed_in(0))
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.inner.tuple_variant(length, self.limits.wrap(visitor))
+        self.inner.tuple_variant(length, self.limits.wrap(visitor)).inspect_err(|_| self.limits.failed_in(0))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -254,6 +270,6 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.inner.struct_variant(fields, self.limits.wrap(visitor))
+        self.inner.struct_variant(fields, self.limits.wrap(visitor)).inspect_err(|_| self.limits.failed_in(0))
     }
 }

@@ -38,6 +38,7 @@ pub(crate) trait Words {
     async fn forbidden(&self, words: Vec<String>) -> Result<Note, Fault>;
     #[rpc(allow = "other.example")]
     async fn secrets(&self, words: Vec<String>) -> Result<impl Stream<Item = Result<Note, Fault>>, Fault>;
+    async fn validated(&self, words: Vec<Lowercase>) -> Result<Note, Fault>;
 }
 
 pub(crate) const PROTO: &str = r#"
@@ -53,6 +54,7 @@ service Words {
   rpc Allowed(Note) returns (Note);
   rpc Forbidden(Note) returns (Note);
   rpc Secrets(Note) returns (stream Note);
+  rpc Validated(Note) returns (Note);
 }
 message Note { repeated string words = 1; }
 message NoteAndPosition { repeated string words = 1; uint32 from = 2; }
@@ -72,6 +74,7 @@ pub(crate) enum Method {
     Allowed,
     Forbidden,
     Secrets,
+    Validated,
 }
 
 impl Method {
@@ -95,6 +98,19 @@ impl Method {
 pub(crate) struct Note {
     #[prost(string, repeated, tag = "1")]
     pub(crate) words: Vec<String>,
+}
+
+/// A word that is validated when it is decoded.
+#[derive(Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Lowercase(pub(crate) String);
+
+impl TryFrom<String> for Lowercase {
+    type Error = &'static str;
+
+    fn try_from(word: String) -> Result<Self, Self::Error> {
+        if word == word.to_lowercase() { Ok(Self(word)) } else { Err("must be in lowercase") }
+    }
 }
 
 /// The error of a handler. Its class is the one that its message names, or else `Invalid`.
@@ -254,6 +270,10 @@ impl Words for Handler {
 
     async fn secrets(&self, words: Vec<String>) -> Result<impl Stream<Item = Result<Note, Fault>>, Fault> {
         self.download(words).await
+    }
+
+    async fn validated(&self, words: Vec<Lowercase>) -> Result<Note, Fault> {
+        self.unary(words.into_iter().map(|word| word.0).collect()).await
     }
 }
 

@@ -117,6 +117,11 @@ fn failure(trailers: &Fields) -> Option<Failure> {
         assert_eq!(executed, Executed::Yes);
         return Some(Failure::Application(trailers["grpc-message"].clone(), class_of(status)));
     }
+    if status == INVALID_ARGUMENT {
+        let message = trailers["grpc-message"].strip_prefix("invalid argument `").expect("an invalid argument");
+        let (field, reason) = message.split_once("`: ").expect("a reason");
+        return Some(Failure::Invalid(field.to_owned(), reason.to_owned()));
+    }
     // Several kinds share a status. These are the ones that rows expect.
     let kind = match status {
         DEADLINE_EXCEEDED => ErrorKind::DeadlineExceeded,

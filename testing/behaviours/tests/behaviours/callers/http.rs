@@ -89,6 +89,9 @@ async fn read_events(mut body: Incoming, request: &Request, ending: &mut Ending)
 fn failure(json: &[u8]) -> Failure {
     let error: Value = serde_json::from_slice(json).expect("JSON");
     let text = |path| error.pointer(path).and_then(Value::as_str).unwrap_or_else(|| panic!("no {path} in {error}"));
+    if error.get("field").is_some() {
+        return Failure::Invalid(text("/field").to_owned(), text("/reason").to_owned());
+    }
     if text("/kind") != "APPLICATION" {
         return Failure::Rpc(text("/kind").to_owned(), parse_executed(text("/executed")));
     }

@@ -77,6 +77,8 @@ pub(crate) enum Failure {
     Application(String, ErrorClass),
     /// The name of an [`ErrorKind`], and whether the handler has run.
     Rpc(String, Executed),
+    /// The field and the reason of an invalid argument.
+    Invalid(String, String),
 }
 
 impl Failure {

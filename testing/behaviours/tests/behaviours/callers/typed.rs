@@ -4,7 +4,7 @@ use futures::{FutureExt, TryStreamExt, future::BoxFuture};
 use rpcnet::{CallError, CapturedMetadata, Channel, ClassifiedError, ResponseStream};
 
 use super::{Caller, Ending, Failure, Request, fields};
-use crate::service::{Fault, Method, Note, WordsClient};
+use crate::service::{Fault, Lowercase, Method, Note, WordsClient};
 
 impl<C: Channel> Caller for WordsClient<C> {
     fn call(&self, request: Request) -> BoxFuture<'static, Ending> {
@@ -34,6 +34,7 @@ async fn call(client: WordsClient<impl Channel>, request: &Request) -> Result<()
         Method::Allowed => request.receive(client.allowed(words).await?),
         Method::Forbidden => request.receive(client.forbidden(words).await?),
         Method::Secrets => receive_all(request, client.secrets(words).await?).await?,
+        Method::Validated => request.receive(client.validated(words.into_iter().map(Lowercase).collect()).await?),
     }
     Ok(())
 }
@@ -48,6 +49,9 @@ async fn receive_all(request: &Request, mut notes: ResponseStream<Note, Fault>) 
 fn failure(error: CallError<Fault>) -> Failure {
     match error {
         CallError::Application(fault) => Failure::Application(fault.message.clone(), fault.class()),
-        CallError::Rpc(error) => Failure::rpc(error.kind(), error.executed()),
+        CallError::Rpc(error) => match error.invalid_argument() {
+            Some(invalid) => Failure::Invalid(invalid.field().to_owned(), invalid.reason().to_owned()),
+            None => Failure::rpc(error.kind(), error.executed()),
+        },
     }
 }

@@ -37,6 +37,13 @@ pub(super) async fn typed_error_ends_each_kind_of_call(rig: &Rig) {
     }
 }
 
+pub(super) async fn invalid_argument_names_its_field(rig: &Rig) {
+    let invalid = Failure::Invalid("words[1]".to_owned(), "must be in lowercase".to_owned());
+    rig.call(Method::Validated, &["a", "B", "c"]).await.assert_failure(invalid);
+    assert_eq!(rig.handler.started.len(), 0);
+    rig.call(Method::Validated, &["a"]).await.assert_answers(&["a"]);
+}
+
 /// Panics in the first poll, and in a later one.
 pub(super) async fn panic_fails_only_its_call(rig: &Rig) {
     rig.handler.answer_with(async |word| {

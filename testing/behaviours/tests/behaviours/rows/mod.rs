@@ -68,6 +68,7 @@ pub(crate) fn table() -> Vec<Row> {
         row!(sizes::oversized_response_fails_as_executed, NEEDS_SERVER),
         row!(errors::typed_error_keeps_its_class),
         row!(errors::typed_error_ends_each_kind_of_call),
+        row!(errors::invalid_argument_names_its_field),
         row!(errors::panic_fails_only_its_call),
         row!(deadlines::handler_sees_the_deadline, NEEDS_DEADLINES),
         row!(deadlines::deadline_stops_the_handler, NEEDS_DEADLINES).spoiling_rig(),
