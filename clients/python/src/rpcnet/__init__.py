@@ -6,7 +6,7 @@ from ._call import Context, Method, Schema, Service
 from ._classes import is_set
 from ._client import Client, Stub
 from ._config import Config
-from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
+from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, RpcError
 from ._interceptors import Interceptor, OutgoingCall, Proceed, log_calls
 from ._messages import Pairs, Some, UnknownVariant
 from ._requests import RequestStream
@@ -16,5 +16,5 @@ from ._worker import Worker
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
 __all__ += ["RequestStream", "batched"]
 __all__ += ["Interceptor", "OutgoingCall", "Proceed", "log_calls"]
-__all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "RpcError"]
+__all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "InvalidArgument", "RpcError"]
 __all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

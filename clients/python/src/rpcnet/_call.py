@@ -8,9 +8,19 @@ from math import inf
 from time import monotonic
 from typing import Any, Generic, TypeVar
 
-from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError, Status, Violation, from_status
+from ._errors import (
+    ApplicationError,
+    ErrorClass,
+    ErrorKind,
+    Executed,
+    InvalidArgument,
+    RpcError,
+    Status,
+    Violation,
+    from_status,
+)
 from ._frames import CLASS_FIELD, CRITICAL, OWNER_ENTRY, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
-from ._messages import pack
+from ._messages import Refusal, pack
 from ._owner import Owner
 from ._reading import decode
 from ._retry import ATTEMPTS_MAX, Verdict, verdict_for
@@ -67,14 +77,25 @@ class Method(Generic[T]):
         try:
             return pack(codec(value, True))
         except _FAILURES as error:
-            raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, f"cannot encode for {self.name}: {error}") from None
+            invalid = _invalid_argument(error) if codec in (self.arguments, self.requests) else None
+            text = f"cannot encode for {self.name}: {error}"
+            raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, text, invalid) from None
 
     def decode(self, codec: Codec, message: bytes) -> Any:
         try:
             return decode(codec, message, self.fields if codec == self.arguments else codec)
         except _FAILURES as error:
+            has_other_shape = type(error) is Mismatch
+            if codec == self.arguments and not has_other_shape and (invalid := _invalid_argument(error)):
+                raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, str(invalid), invalid) from None
             text = f"cannot decode for {self.name}: {error}; check that both sides have compatible versions"
             raise RpcError(ErrorKind.SERIALIZATION, Executed.YES, text) from None
+
+
+def _invalid_argument(error: Exception) -> InvalidArgument | None:
+    if isinstance(error, Refusal) and error.path:
+        return InvalidArgument(error.path.removeprefix("."), error.reason)
+    return None
 
 
 @dataclass

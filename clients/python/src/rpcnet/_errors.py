@@ -1,10 +1,13 @@
 """The errors of calls, and their statuses on the wire."""
 
+import re
+from dataclasses import dataclass
 from enum import Enum, IntEnum
 from typing import Generic, TypeVar
 
 E = TypeVar("E")
 _TEXT_MAX = 1024
+_INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
 
 
 class Executed(Enum):
@@ -27,19 +30,33 @@ class ErrorClass(IntEnum):
     INVALID, NOT_FOUND, CONFLICT, DENIED, UNAVAILABLE, INTERNAL = range(1, 7)
 
 
+@dataclass(frozen=True)
+class InvalidArgument:
+    """A value that its type has refused."""
+
+    field: str  # The path with the names on the wire, such as `form.lines[2].email`.
+    reason: str
+
+    def __str__(self) -> str:
+        return f"invalid argument `{self.field}`: {self.reason}"
+
+
 class RpcError(Exception):
     """A failed call. `executed` tells whether it is safe to repeat."""
 
-    def __init__(self, kind: ErrorKind, executed: Executed, message: str) -> None:
+    def __init__(
+        self, kind: ErrorKind, executed: Executed, message: str, invalid_argument: InvalidArgument | None = None
+    ) -> None:
         self.kind = kind
         self.executed = executed
         self.message = message
+        self.invalid_argument = invalid_argument
 
     def __str__(self) -> str:
         return self.message
 
     def with_executed(self, executed: Executed) -> "RpcError":
-        return RpcError(self.kind, executed, self.message)
+        return RpcError(self.kind, executed, self.message, self.invalid_argument)
 
 
 class ApplicationError(RpcError, Generic[E]):
@@ -129,6 +146,8 @@ def from_status(status: int, detail: bytes = b"") -> RpcError:
     """Returns the error for a status other than OK and APPLICATION."""
     kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
     text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
+    if status == Status.MALFORMED and (parts := _INVALID_ARGUMENT.fullmatch(text)):
+        return RpcError(kind, Executed.NO, text, InvalidArgument(parts[1], parts[2]))
     return RpcError(kind, _executed(status), f"{message} ({text})" if text else message)
 
 

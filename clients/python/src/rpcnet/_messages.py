@@ -13,12 +13,39 @@ T_co = TypeVar("T_co", covariant=True)
 Codec = Callable[[Any, bool], Any]
 HEADER_BYTES_MAX = 5
 _PACKER_BYTES = 1024
+_NAME_LENGTH_MAX = 40
 # Creating a packer costs more than packing a small message. Each one is taken out for its use, so threads share none.
 _idle_packers: list["_Packer"] = []
 
 
-class Mismatch(ValueError):
+class Refusal(ValueError):
+    """A value that a codec or the validation of a class has refused."""
+
+    path = ""  # The names on the wire, as in `.order.lines[2].email`.
+    reason = ""  # The text without the position. It is set together with `path`.
+
+
+class Mismatch(Refusal):
     """A value that does not fit its type. The text never contains the value."""
+
+
+class Invalid(Mismatch):
+    """A mismatch of a value that has the right shape, so that it is no sign of another version."""
+
+
+def locate(error: ValueError, step: str, prefix: str = "") -> Refusal:
+    """Returns the error of a part, with `step` before its path and `prefix` before its text."""
+    inner = error if isinstance(error, Refusal) else Refusal(str(error) or type(error).__name__)
+    outer = type(inner)(f"{prefix}{inner}")
+    outer.path = step + inner.path
+    outer.reason = inner.reason or str(inner)
+    return outer
+
+
+def step_to(key: object) -> str:
+    """Returns the part of a path for a key. It is cut to leave room for the reason, and a backtick would end it."""
+    name = str(key).replace("`", "'")
+    return f".{name}" if len(name) <= _NAME_LENGTH_MAX else f".{name[:_NAME_LENGTH_MAX]}…"
 
 
 @dataclass(frozen=True)

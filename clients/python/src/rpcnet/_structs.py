@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from ._messages import Codec, Mismatch, header_packer, pack, to_map
+from ._messages import Codec, header_packer, locate, pack, step_to, to_map
 from ._reading import Read, Unusual, reader_of
 from ._shortcuts import Unchanged
 
@@ -100,7 +100,7 @@ class Compiled:
 
     def compile(self, parameters: str, lines: list[str], **names: Any) -> Callable[..., Any]:
         """Returns a function with these lines, which can also use `names`."""
-        names |= {"Mismatch": Mismatch, "Unusual": Unusual, "cls": self._cls, "general": self._general}
+        names |= {"locate": locate, "Unusual": Unusual, "cls": self._cls, "general": self._general}
         names |= {f"codec{index}": entry.codec for index, entry in self.entries}
         source = "\n    ".join([f"def convert({parameters}):", *lines])
         exec(compile(source, f"<rpcnet codec of {self._cls.__name__}>", "exec"), names)  # noqa: S102
@@ -121,8 +121,8 @@ def _with_path(entry: Entry, statement: str) -> list[str]:
     return [
         "try:",
         f"    {statement}",
-        "except Mismatch as error:",
-        f"    raise Mismatch('{entry.attribute}: ' + str(error)) from None",
+        "except ValueError as error:",
+        f"    raise locate(error, {step_to(entry.sent_key)!r}, '{entry.attribute}: ') from None",
     ]
 
 

@@ -11,7 +11,7 @@ from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 from . import _arrays, _classes, _messages, _native, _reading, _shortcuts
-from ._messages import Packed, Pairs, Some, UnknownVariant, pack, to_map, unpack
+from ._messages import Invalid, Packed, Pairs, Some, UnknownVariant, locate, pack, step_to, to_map, unpack
 from ._shortcuts import F32_MARKER, SINGLE, Unchanged
 from ._structs import Compiled, Entry, can_compile
 
@@ -54,7 +54,7 @@ def _integer(lowest: int, highest: int) -> Codec:
         if type(value) is not int:
             value = _check(_arrays.to_scalar(value), int, "int")
         if not lowest <= value <= highest:
-            raise Mismatch(f"expected an integer from {lowest} to {highest}")
+            raise Invalid(f"expected an integer from {lowest} to {highest}")
         return value
 
     return Unchanged(int, (lowest, highest)).mark(convert)
@@ -73,7 +73,7 @@ def _to_float(value: Any, layout: struct.Struct, encodes: bool) -> Any:
 
 
 def _too_large(layout: struct.Struct) -> Mismatch:
-    return Mismatch(f"the number is too large for {8 * layout.size} bits")
+    return Invalid(f"the number is too large for {8 * layout.size} bits")
 
 
 def _f32(value: Any, encodes: bool) -> Any:
@@ -156,7 +156,7 @@ def native(conversion: _native.Conversion, plain: Codec, is_received: bool = Fal
         try:
             return conversion.from_wire(value)
         except (ValueError, ArithmeticError):
-            raise Mismatch(f"the value has no form as a {conversion.name} in Python") from None
+            raise Invalid(f"the value has no form as a {conversion.name} in Python") from None
 
     return convert
 
@@ -167,7 +167,7 @@ def one_of(values: Sequence[int]) -> Codec:
     def convert(value: Any, _: bool) -> Any:
         value = _check(_arrays.to_scalar(value), int, "int")
         if value not in values:
-            raise Mismatch(f"expected one of {values}")
+            raise Invalid(f"expected one of {values}")
         return value
 
     return convert
@@ -225,8 +225,8 @@ def _items(codecs: Iterable[Codec], items: Iterable[Any], encodes: bool) -> list
     try:
         for codec, item in zip(codecs, items):
             converted.append(codec(item, encodes))
-    except Mismatch as error:
-        raise Mismatch(f"{len(converted)}: {error}") from None
+    except ValueError as error:
+        raise locate(error, f"[{len(converted)}]", f"{len(converted)}: ") from None
     return converted
 
 
@@ -311,9 +311,24 @@ def tuple_of(*parts: Codec) -> Codec:
     return convert
 
 
+def _pairs(keys: Codec, values: Codec, pairs: Any, encodes: bool) -> list[tuple[Any, Any]]:
+    """Converts the entries of a map. A key stays out of an error's text, because it may be secret."""
+    converted = []
+    for index, pair in enumerate(_check_sequence(pairs, "list", None, (), encodes)):
+        key, value = _check_sequence(pair, "tuple", 2, (keys, values), encodes)
+        try:
+            new_key = keys(key, encodes)
+        except ValueError as error:
+            raise locate(error, "", f"{index}: 0: ") from None
+        try:
+            converted.append((new_key, values(value, encodes)))
+        except ValueError as error:
+            raise locate(error, step_to(new_key if encodes else key), f"{index}: 1: ") from None
+    return converted
+
+
 def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
     """A `dict`, or a list of pairs if the keys cannot be those of a `dict`."""
-    convert_pairs = list_of(tuple_of(keys, values))
     unchanged_keys = None if as_pairs else Unchanged.of(keys)
     unchanged_values = Unchanged.of(values)
 
@@ -327,7 +342,7 @@ def map_of(keys: Codec, values: Codec, as_pairs: bool = False) -> Codec:
             return dict(value)
         if not (encodes and as_pairs):
             value = value.pairs if isinstance(value, Pairs) else list(_check(value, Mapping, "dict").items())
-        pairs = convert_pairs(value, encodes)
+        pairs = _pairs(keys, values, value, encodes)
         return to_map(pairs) if encodes else pairs if as_pairs else _check(to_map(pairs), dict, "unique keys")
 
     return convert
@@ -348,6 +363,10 @@ class Field:
     written_as: str | None = None
     aliases: Sequence[str] = ()
     clearable: bool = False  # Rust may write `Some(None)` for the `None` of a field that is set.
+
+    def locate(self, error: ValueError) -> ValueError:
+        """Returns an error of the value that names this field."""
+        return locate(error, "" if self.flattened else step_to(self.name), f"{self.attribute}: ")
 
 
 class Fields:
@@ -385,8 +404,8 @@ class Fields:
                     data |= entries
                 else:
                     data[field.name] = field.codec(value, True)
-            except Mismatch as error:
-                raise Mismatch(f"{field.attribute}: {error}") from None
+            except ValueError as error:
+                raise field.locate(error) from None
         return data
 
     def decode(self, data: Any) -> dict[str, Any]:
@@ -408,10 +427,10 @@ class Fields:
                     values[field.attribute] = field.codec(found[field.attribute], False)
                 elif not field.optional and not (field.omitted and _READING.get() == _LENIENT):
                     raise Mismatch("missing")
-            except Mismatch as error:
+            except ValueError as error:
                 # As in serde, a flattened `Option` is `None` if the entries do not fit.
-                if not (field.flattened and field.absent_as_none):
-                    raise Mismatch(f"{field.attribute}: {error}") from None
+                if not (field.flattened and field.absent_as_none and isinstance(error, Mismatch)):
+                    raise field.locate(error) from None
         return values
 
     def absent(self, data: dict[Any, Any]) -> list[str]:
@@ -503,7 +522,16 @@ class Tagged:
             return self._encode(Variant(value.name, None), None)
         if not (variant := self._by_python.get(value if isinstance(value, Enum) else type(value))):
             raise Mismatch(f"expected a variant of the enum, got {type(value).__name__}")
-        return self._encode(variant, variant.codec(value, True) if variant.codec else None)
+        try:
+            data = variant.codec(value, True) if variant.codec else None
+        except ValueError as error:
+            raise locate(error, self._step_to(variant)) from None
+        return self._encode(variant, data)
+
+    def _step_to(self, variant: Variant) -> str:
+        """Returns the part of a path that leads to the data of a variant."""
+        key = variant.name if self._tag is None else self._content
+        return "" if key is None else step_to(key)
 
     def _encode(self, variant: Variant, data: Any) -> Any:
         if self._tag is None:
@@ -525,11 +553,17 @@ class Tagged:
             return UnknownVariant(name)
         if self._tag is not None:
             content = content.get(self._content) if self._content is not None else content if variant.codec else None
-        return variant.decode(content)
+        try:
+            return variant.decode(content)
+        except ValueError as error:
+            raise locate(error, self._step_to(variant)) from None
 
 
 class Untagged(Tagged):
     """An enum whose value is the first variant that fits the data."""
+
+    def _step_to(self, variant: Variant) -> str:
+        return ""
 
     def _encode(self, variant: Variant, data: Any) -> Any:
         earlier = self._variants[: self._variants.index(variant)]
