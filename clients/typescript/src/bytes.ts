@@ -5,7 +5,9 @@ import { Violation } from "./errors.js";
 export const EMPTY: Uint8Array = new Uint8Array(0);
 export const utf8: { encode(text: string): Uint8Array } = new TextEncoder();
 export const lossyUtf8: { decode(bytes?: Uint8Array): string } = new TextDecoder("utf-8", { ignoreBOM: true });
-const KEPT_BYTES_MAX = 64 * 1024; // An empty queue frees a larger buffer.
+const enum Max {
+  keptBytes = 64 * 1024, // An empty queue frees a larger buffer.
+}
 
 /** A queue of bytes. It never overwrites bytes, so the views that it returns stay valid. */
 export class ByteQueue {
@@ -42,14 +44,14 @@ export class ByteQueue {
 
   take(size = this.length): Uint8Array {
     const taken = this.#bytes.subarray(this.#start, (this.#start += size));
-    if ((this.length -= size) === 0 && this.#bytes.length > KEPT_BYTES_MAX) [this.#bytes, this.#start] = [EMPTY, 0];
+    if ((this.length -= size) === 0 && this.#bytes.length > Max.keptBytes) [this.#bytes, this.#start] = [EMPTY, 0];
     return taken;
   }
 
   /** Appends zeros, and returns their position. */
   #grow(size: number): number {
     if (this.#start + this.length + size > this.#bytes.length) {
-      const doubled = Math.min(2 * this.#bytes.length, KEPT_BYTES_MAX);
+      const doubled = Math.min(2 * this.#bytes.length, Max.keptBytes);
       const bytes = new Uint8Array(Math.max(2 * this.length + size, doubled, 64));
       bytes.set(this.#bytes.subarray(this.#start, this.#start + this.length));
       [this.#bytes, this.#start] = [bytes, 0];

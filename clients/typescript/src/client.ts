@@ -1,6 +1,6 @@
 // The client's public interface: its calls, its state, and closing.
 
-import { Connector, type Demand } from "./connector.js";
+import { Connector, Demand } from "./connector.js";
 import type { RpcError } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import type { State } from "./lifecycle/states.js";
@@ -31,12 +31,17 @@ const PUBLIC_STATES: Record<State, ClientStatus> = {
   down: "unreachable",
   closed: "closed",
 };
-const CLOSE_TIMEOUT = 10_000;
+const enum Default {
+  closeTimeout = 10_000,
+}
+
+/** The part of a `Client` that generated clients use. A client in Vue's `ref` has this type, too. */
+export type Channel = Pick<Client, "call" | "stream">;
 
 /** A connection to a server, which is replaced when it is lost. Generated clients share it. */
 export class Client {
   #state: ClientStatus | "idle" = "idle";
-  #demand: Demand = "none";
+  #demand: Demand = Demand.none;
   #reconnects = 0; // The calls of `reconnect` that wait for their result.
   readonly #settings: Settings;
   readonly #calls: Calls;
@@ -44,6 +49,8 @@ export class Client {
   readonly #listeners = new Set<Listener>();
   #closed?: Promise<void>;
   #closeTimer?: Timer;
+  /** In a public member, `this` may be a `Proxy`, such as Vue's `ref`, which lacks the fields with `#`. */
+  private readonly self = () => this;
 
   private constructor(settings: Settings) {
     this.#settings = settings;
@@ -76,10 +83,10 @@ export class Client {
   #start(timeout: number): Promise<boolean> {
     const { waitForReady } = this.#settings;
     this.connect();
-    this.#demand = "urgent";
+    this.#demand = Demand.urgent;
     return new Promise((resolve) => {
       const finish = (isConnected: boolean) => {
-        this.#demand = "background";
+        this.#demand = Demand.background;
         patience.stop();
         stopWatching();
         resolve(isConnected);
@@ -94,10 +101,11 @@ export class Client {
 
   /** Starts to connect without a call, and stays connected until `close`. `watch` reports the result. */
   connect(): void {
-    if (this.#closed) return;
-    this.#demand = "background";
-    this.#onUse();
-    this.#connector.start();
+    const self = this.self();
+    if (self.#closed) return;
+    self.#demand = Demand.background;
+    self.#onUse();
+    self.#connector.start();
   }
 
   /**
@@ -105,23 +113,24 @@ export class Client {
    * has a result, which `status` and `user` show. Never rejects.
    */
   async reconnect(): Promise<void> {
-    if (this.#closed) return;
-    this.#reconnects++;
-    this.#onUse();
-    this.#connector.reconnect();
+    const self = this.self();
+    if (self.#closed) return;
+    self.#reconnects++;
+    self.#onUse();
+    self.#connector.reconnect();
     await new Promise<void>((resolve) => {
       const stopWatching = this.watch(() => {
         stopWatching();
         resolve();
       });
     });
-    this.#reconnects--;
-    this.#onUse();
+    self.#reconnects--;
+    self.#onUse();
   }
 
   #currentDemand(): Demand {
-    if (this.#reconnects > 0) return "urgent";
-    return this.#calls.size > 0 && this.#demand === "none" ? "background" : this.#demand;
+    if (this.#reconnects > 0) return Demand.urgent;
+    return this.#calls.size > 0 && this.#demand === Demand.none ? Demand.background : this.#demand;
   }
 
   /** Reacts to `connect`, and to the start or the end of a call or of `reconnect`. */
@@ -130,10 +139,10 @@ export class Client {
     if (this.#state === "closed") return;
     if (this.#state === "idle") {
       // Only a process that serves nothing is left to exit between its calls.
-      if (routes || !platform.keepAlive) this.#demand = "background";
+      if (routes || !platform.keepAlive) this.#demand = Demand.background;
       this.#state = "connecting";
     }
-    platform.keepAlive?.(this.#currentDemand() !== "none");
+    platform.keepAlive?.(this.#currentDemand() !== Demand.none);
   }
 
   get state(): ConnectionState {
@@ -142,36 +151,40 @@ export class Client {
 
   /** Equals `state`, but is `"unauthenticated"` on a connection whose login the server has refused. */
   get status(): ClientStatus {
-    return this.#state === "idle" ? "connecting" : this.#state;
+    const self = this.self();
+    return self.#state === "idle" ? "connecting" : self.#state;
   }
 
   /** The id of the latest connection's user, who owns new calls. An outage keeps it, and `reconnect` clears it. */
   get user(): string | undefined {
-    return this.#calls.user;
+    return this.self().#calls.user;
   }
 
   /** Calls `listener` when the state changes or an attempt to connect fails. Returns a function that stops this. */
   watch(listener: Listener): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    const self = this.self();
+    self.#listeners.add(listener);
+    return () => self.#listeners.delete(listener);
   }
 
   /** Completes the calls in flight of both directions, and closes. Calls that outlast `timeout` fail. */
-  close(timeout = CLOSE_TIMEOUT): Promise<void> {
-    if (this.#closed) return this.#closed;
-    this.#closed = new Promise((resolve) => this.watch((state) => state === "closed" && resolve()));
+  close(timeout: number = Default.closeTimeout): Promise<void> {
+    const self = this.self();
+    if (self.#closed) return self.#closed;
+    self.#closed = new Promise((resolve) => this.watch((state) => state === "closed" && resolve()));
     const timeLeft = Math.max(1, Math.min(timeout, DELAY_MAX));
-    this.#closeTimer = setTimeout(() => this.#connector.cut(), timeLeft);
-    this.#connector.close(timeLeft);
-    this.#calls.paused.forEach((wake) => wake());
-    return this.#closed;
+    self.#closeTimer = setTimeout(() => self.#connector.cut(), timeLeft);
+    self.#connector.close(timeLeft);
+    self.#calls.paused.forEach((wake) => wake());
+    return self.#closed;
   }
 
   /** Calls a method that returns one value. Generated clients call this. */
   async call<A, R, E, Q>(method: Method<A, R, E, Q>, args: A, options: CallOptions = {}, items?: Items<Q>): Promise<R> {
+    const self = this.self();
     const { definition } = method;
     if (definition.requests) return this.stream(method, args, options, items).started as Promise<R>;
-    const call = new Call(this.#calls, method, options);
+    const call = new Call(self.#calls, method, options);
     let message: Uint8Array;
     try {
       message = encode(definition.args, args, "no");
@@ -180,7 +193,7 @@ export class Client {
           send: (attempt) => attempt.caller.unary(attempt, message),
           accept: (response) => decode(definition.response, call.check(response)),
         };
-        return await intercept(call, args, () => repeat(call, this.#connector, steps));
+        return await intercept(call, args, () => repeat(call, self.#connector, steps));
       }
     } catch (error) {
       call.end(error);
@@ -189,14 +202,15 @@ export class Client {
       call.end();
     }
     // A large request needs a stream of its own.
-    const large = new Call(this.#calls, method, options);
-    return new StreamingCall(large, this.#connector, args, items, message).started as Promise<R>;
+    const large = new Call(self.#calls, method, options);
+    return new StreamingCall(large, self.#connector, args, items, message).started as Promise<R>;
   }
 
   /** Calls a method that returns a stream. Generated clients call this. */
   stream<A, R, E, Q>(method: Method<A, R, E, Q>, args: A, options: CallOptions = {}, items?: Items<Q>) {
-    const call = new Call(this.#calls, method, options);
-    return new StreamingCall<R>(call, this.#connector, args, items) as ResponseStream<R>;
+    const self = this.self();
+    const call = new Call(self.#calls, method, options);
+    return new StreamingCall<R>(call, self.#connector, args, items) as ResponseStream<R>;
   }
 
   #finishClosing(): void {

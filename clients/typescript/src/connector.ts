@@ -1,22 +1,22 @@
 // Keeps a connection for a client. It drives the state machine of lifecycle/states.ts with sockets and timers.
 
 import { RpcError, withExecuted } from "./errors.js";
-import { jitter } from "./lifecycle/backoff.js";
-import { actionOfNewCall, Lifecycle, type Pause, type State } from "./lifecycle/states.js";
 import type { Call, Calls, Waiters } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
 import { Connection, NO_ANSWER } from "./session/connection.js";
 import { NOBODY } from "./session/frames.js";
-import { lost } from "./session/socket.js";
+import { UNUSED } from "./session/socket.js";
 import type { Settings } from "./settings.js";
 import { backgroundTimer, Patience, type Timer } from "./timers.js";
+// These come last, which keeps them beside this file in a bundle, where they compress better.
+import { jitter } from "./lifecycle/backoff.js";
+import { actionOfNewCall, Lifecycle, type Pause, type State } from "./lifecycle/states.js";
 
 const CLOSED = new RpcError("connection", "no", "the client was closed");
 const GONE_AWAY = new RpcError("draining", "no", "the server has asked for a new connection");
 const SILENT = new RpcError("connection", "maybe", "the server is silent: no answer to pings");
 const REFUSED = new RpcError("unauthenticated", "no", "the server does not accept the login");
 export const USER_CHANGED = new RpcError("unauthenticated", "no", "the login has ended, or the user has changed");
-const UNNEEDED = lost("another connection is in use");
 
 const enum Limit {
   tryTime = 1000, // With the time for an answer, the longest wait of a call while the server is down.
@@ -25,8 +25,12 @@ const enum Limit {
   contestTime = 5000, // The server waits 10 s for the hello of the serving half.
 }
 
-/** How much a client needs a connection, apart from its waiting calls. `"urgent"` shortens the pauses. */
-export type Demand = "none" | "background" | "urgent";
+/** How much a client needs a connection, apart from its waiting calls. `urgent` shortens the pauses. */
+export const enum Demand {
+  none,
+  background,
+  urgent,
+}
 
 export interface ConnectorEvents {
   demand(): Demand;
@@ -146,13 +150,13 @@ export class Connector {
   #schedule(): void {
     clearTimeout(this.#pauseTimer);
     if (!this.#lifecycle.needsConnection || this.#challenger) return;
-    const demand = this.#waiters.size > 0 ? "urgent" : this.#events.demand();
-    if (demand === "none") return;
+    const demand = this.#waiters.size > 0 ? Demand.urgent : this.#events.demand();
+    if (demand === Demand.none) return;
     const isFirst = this.#handshake === undefined;
     if (isFirst && this.#attempts.size > 0) return; // Nothing shows yet how long a handshake should take.
     const now = performance.now();
     this.#pause ??= { ...this.#lifecycle.nextPause(now), since: now, factor: jitter() };
-    let pause = this.#pause.factor * (demand === "urgent" ? this.#pause.wanted : this.#pause.idle);
+    let pause = this.#pause.factor * (demand === Demand.urgent ? this.#pause.wanted : this.#pause.idle);
     if (this.#attempts.size > 0) pause = Math.max(pause, Limit.overlapMin, this.#answerTime);
     const left = this.#pause.since + pause - now;
     if (left > 0) this.#pauseTimer = backgroundTimer(() => this.#schedule(), Math.ceil(left));
@@ -172,14 +176,14 @@ export class Connector {
 
   #discard(connection: Connection): void {
     this.#attempts.delete(connection);
-    connection.close(UNNEEDED);
+    connection.close(UNUSED);
   }
 
   #cancelAttempts(): void {
     clearTimeout(this.#pauseTimer);
     this.#pause = undefined;
     for (const connection of this.#attempts.keys()) this.#discard(connection);
-    this.#takeChallenger()?.close(UNNEEDED);
+    this.#takeChallenger()?.close(UNUSED);
   }
 
   #takeChallenger(): Connection | undefined {

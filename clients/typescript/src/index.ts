@@ -8,22 +8,32 @@ import { SUBPROTOCOL } from "./session/socket.js";
 import type { ClientOptions, Platform } from "./settings.js";
 import type { UrlSource } from "./url.js";
 
-export { Client, type ClientStatus, type ConnectionState } from "./client.js";
+export { type Channel, Client, type ClientStatus, type ConnectionState } from "./client.js";
 export { Float, SOME_NULL } from "./codec/msgpack.js";
 export type { Tensor } from "./codec/tensor.js";
-export type { BigIntArray, Codec, NumberArray } from "./codec/values.js";
-export { ApplicationError, type ErrorClass, type ErrorKind, type Executed, RpcError } from "./errors.js";
+export type { BigIntArray, Bytes, Codec, NumberArray, View } from "./codec/values.js";
+export {
+  ApplicationError,
+  type ErrorClass,
+  type ErrorKind,
+  type Executed,
+  type InvalidArgument,
+  RpcError,
+} from "./errors.js";
 export { type Interceptor, logCalls, type Outcome, type OutgoingCall } from "./interceptors.js";
 export { Metadata, type MetadataInit } from "./metadata.js";
 export { Method, type Schema } from "./method.js";
+export type { Chunks } from "./requests.js";
 export { type Context, type Items, route, type Service } from "./session/handler.js";
 export type { CallOptions, ClientOptions } from "./settings.js";
 export type { ResponseStream } from "./streaming.js";
 export type { UrlSource } from "./url.js";
 
-const OPEN_DELAY_MAX = 5000; // Chromium delays new WebSockets by up to this time after many have failed.
+const enum Max {
+  openDelay = 5000, // Chromium delays new WebSockets by up to this time after many have failed.
+}
 
-const PLATFORM: Platform = { open: (url) => new WebSocket(url, SUBPROTOCOL), openDelayMax: OPEN_DELAY_MAX, defer };
+const PLATFORM: Platform = { open: (url) => new WebSocket(url, SUBPROTOCOL), openDelayMax: Max.openDelay, defer };
 
 /** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
 export function createClient(url: UrlSource, options: ClientOptions = {}): Client {

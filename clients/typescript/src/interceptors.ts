@@ -1,10 +1,17 @@
 // The application's code around outgoing calls.
 
-import { type ErrorKind, invalid, RpcError } from "./errors.js";
+import { cancelled, type ErrorKind, invalid, RpcError } from "./errors.js";
 import type { Call } from "./session/call.js";
 import { handled } from "./source.js";
 
-const ABANDONED = new RpcError("cancelled", "no", "the call was cancelled");
+const ABANDONED = cancelled();
+
+const enum State {
+  new,
+  running,
+  failed,
+  succeeded,
+}
 
 /** How a call has ended. An exception of the application's own code counts as `"cancelled"`. */
 export type Outcome = "ok" | ErrorKind;
@@ -44,19 +51,19 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
   const ended = call.outcome();
   call.metadata = new Map();
   const outgoing = { method: name, args, metadata: call.metadata, ended };
-  let state: "new" | "running" | "failed" | "succeeded" = "new";
+  let state: State = State.new;
   let latest: Promise<T>;
 
   async function sendOnce(): Promise<T> {
     if (!call.calls.has(call)) throw call.error ?? ABANDONED;
-    state = "running";
+    state = State.running;
     try {
       const result = await send();
-      state = "succeeded";
+      state = State.succeeded;
       call.noteExecuted("yes");
       return result;
     } catch (error) {
-      state = "failed";
+      state = State.failed;
       if (error instanceof RpcError) call.noteExecuted(error.executed);
       throw error;
     }
@@ -64,19 +71,19 @@ export function intercept<T>(call: Call, args: unknown, send: () => Promise<T>, 
 
   const run = async (index: number): Promise<T> => {
     if (index < interceptors.length) return interceptors[index](outgoing, () => handled(run(index + 1)));
-    if (state === "new" || (state === "failed" && isRepeatable())) latest = sendOnce();
+    if (state === State.new || (state === State.failed && isRepeatable())) latest = sendOnce();
     return latest;
   };
 
   function check(result: T): T {
-    if (streamsResponses && state !== "succeeded") throw invalid("an interceptor must return the result of next()");
+    if (streamsResponses && state !== State.succeeded) throw invalid("an interceptor must return the result of next()");
     return result;
   }
 
   return new Promise((resolve, reject) => {
     const returned = run(0).then(check).then(resolve, reject);
     // The interceptors may have returned without waiting for `next`.
-    void returned.then(() => ended).then(() => state === "running" && call.stop(ABANDONED));
+    void returned.then(() => ended).then(() => state === State.running && call.stop(ABANDONED));
     // The timer lets the error of an interrupted attempt pass through the interceptors first.
     void ended.then(() => call.error && setTimeout(reject, 0, call.error));
   });

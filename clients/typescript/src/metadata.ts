@@ -1,6 +1,7 @@
 // The metadata of requests and responses.
 
 import { ByteQueue, lossyUtf8, Reader, utf8 } from "./bytes.js";
+import type { Bytes } from "./codec/values.js";
 import { invalid } from "./errors.js";
 import { hasType, isBytes, isText } from "./guards.js";
 
@@ -13,7 +14,7 @@ export type Entries<V> = Record<string, V> | Iterable<readonly [string, V] | str
 export type MetadataInit = Entries<Value>;
 
 /** Metadata that has arrived. */
-export class Metadata extends Map<string, Uint8Array> {
+export class Metadata extends Map<string, Bytes> {
   text(name: string): string | undefined {
     return this.has(name) ? lossyUtf8.decode(this.get(name)) : undefined;
   }
@@ -24,7 +25,9 @@ const enum Max {
   entries = 64,
   bytes = 8 * 1024,
 }
-const NAME_LENGTH_MASK = 0x7f; // Bit 7 marks a propagated entry.
+const enum Mask {
+  nameLength = 0x7f, // Bit 7 marks a propagated entry.
+}
 const WRONG_FORM = "metadata and headers must be an object, Headers or an array of pairs";
 
 /** Reads `Entries` as `fetch` does: names are in lower case, and the texts of a repeated name are joined. */
@@ -69,7 +72,7 @@ export function decodeMetadata(bytes: Uint8Array): Metadata | undefined {
   const metadata = new Metadata();
   let previous = "";
   while (reader.left > 0) {
-    const length = reader.uint(1) & NAME_LENGTH_MASK;
+    const length = reader.uint(1) & Mask.nameLength;
     if (length + 2 > reader.left) return undefined;
     const name = lossyUtf8.decode(reader.take(length));
     const size = reader.uint(2);

@@ -1,6 +1,7 @@
 // The description of a method, and the encoding of its messages.
 
 import { type Lists, pack, unpack } from "./codec/msgpack.js";
+import type { Mismatch } from "./codec/paths.js";
 import type { Codec } from "./codec/values.js";
 import { ApplicationError, type ErrorClass, type Executed, messageOf, RpcError } from "./errors.js";
 
@@ -49,7 +50,9 @@ export function encode<T>(codec: Codec<T>, value: T, executed: Executed): Uint8A
   try {
     return pack(value, codec);
   } catch (error) {
-    throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`);
+    const { path, reason = "" }: Mismatch = Object(error);
+    const argument = path && executed === "no" ? { field: path.replace(/^\./, ""), reason } : undefined;
+    throw new RpcError("serialization", executed, `cannot encode a message: ${messageOf(error)}`, undefined, argument);
   }
 }
 

@@ -95,6 +95,8 @@ export function stableKey(value: unknown): Json {
   switch (tag) {
     case "Object":
       return objectKey(value);
+    case "ArrayBuffer":
+      return stableKey(new Uint8Array(value as ArrayBuffer));
     case "Map":
       return { $map: sortedText(value as Map<unknown, unknown>) };
     case "Set":

@@ -1,12 +1,12 @@
 // Makes the attempts of a call. This is the only place that retries.
 
 import { type Connector, USER_CHANGED } from "./connector.js";
-import { RpcError } from "./errors.js";
+import { cancelled, RpcError } from "./errors.js";
 import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
 import { Attempt, type Call } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
 
-const OVERTAKEN = new RpcError("cancelled", "maybe", "another attempt was faster");
+const OVERTAKEN = cancelled(); // Stops the slower attempt, whose error is discarded.
 
 /** The steps of an attempt. */
 export interface Steps<Reply, Result> {

@@ -5,19 +5,30 @@ import { messageOf, RpcError, tooLarge } from "./errors.js";
 import { encode } from "./method.js";
 import type { Call } from "./session/call.js";
 import type { Exchange } from "./session/caller.js";
-import { putMessage } from "./session/frames.js";
-import { iteratorOf } from "./session/handler.js";
+import { PART_BYTES_MAX, putMessage } from "./session/frames.js";
+import { type Items, iteratorOf } from "./session/handler.js";
 
+/** The parts of a `Blob` or `File` that a call uses. */
+type BlobLike = { size: number; slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> } };
+/** A stream of requests that are bytes. A `Blob` or `File` is sent in chunks of 64 KiB. */
+export type Chunks = Items<Uint8Array | ArrayBuffer> | BlobLike;
+
+async function* chunksOf(blob: BlobLike): AsyncGenerator<ArrayBuffer> {
+  for (let start = 0; start < blob.size; start += PART_BYTES_MAX)
+    yield blob.slice(start, start + PART_BYTES_MAX).arrayBuffer();
+}
+
+/** @internal */
 export class Requests {
   /** Whether an attempt has taken a request, so that no other attempt can follow. */
-  isTouched = false;
+  hasStarted = false;
   readonly #codec: Codec<unknown>;
   #source?: AsyncIterator<unknown> | Iterator<unknown>;
   #next?: Promise<IteratorResult<unknown>> | IteratorResult<unknown>; // It passes to the next attempt.
 
   constructor(codec: Codec<unknown>, items: unknown) {
     this.#codec = codec;
-    this.#source = iteratorOf(items);
+    this.#source = iteratorOf(items instanceof Blob ? chunksOf(items) : items);
   }
 
   /** Writes requests until there are no more, or the stream has ended. Aborts the call if the source fails. */
@@ -28,9 +39,9 @@ export class Requests {
         const { done, value } = await this.#next;
         if (done || stream.end) return;
         this.#next = undefined;
-        this.isTouched = true;
+        this.hasStarted = true;
         const message = encode(this.#codec, value, "no");
-        if (message.length > caller.peer.messageBytesMax) throw tooLarge(caller.peer.messageBytesMax, "no");
+        if (message.length > caller.peer.maxMessageSize) throw tooLarge(caller.peer.maxMessageSize, "no");
         putMessage(stream, message);
       }
     } catch (error) {

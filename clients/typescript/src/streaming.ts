@@ -1,7 +1,7 @@
 // Outgoing calls on streams of their own: streaming calls, and unary calls with a large request.
 
 import type { Connector } from "./connector.js";
-import { RpcError, withExecuted } from "./errors.js";
+import { cancelled, RpcError, withExecuted } from "./errors.js";
 import { intercept } from "./interceptors.js";
 import { Backoff, jitter } from "./lifecycle/backoff.js";
 import { resumesAfter, RESUMPTION_PAUSE_MAX, RESUMPTION_PAUSE_MIN } from "./lifecycle/retries.js";
@@ -39,7 +39,7 @@ export interface ResponseStream<T> extends AsyncIterableIterator<T> {
 type Reply = { response: Response } | { exchange: Exchange; fields: Fields };
 
 const DONE = { done: true, value: undefined } as const;
-const RETURNED = new RpcError("cancelled", "no", "the caller closed the stream");
+const RETURNED = cancelled();
 const MOVED = new RpcError("draining", "no", "the stream moves to a new connection");
 
 /** A call that starts at once, and reads items only when the caller asks for them. @internal */
@@ -69,7 +69,8 @@ export class StreamingCall<T> implements ResponseStream<T> {
     return this;
   }
 
-  next(): Promise<IteratorResult<T>> {
+  // As arrow functions, `next` and `return` also reach the private fields when they are called on a `Proxy`.
+  readonly next = (): Promise<IteratorResult<T>> => {
     const reading = this.#turn.then(() => this.#next().catch(this.#fail));
     const next = reading.catch((error) => {
       if (this.#call.error === RETURNED) return DONE;
@@ -77,13 +78,13 @@ export class StreamingCall<T> implements ResponseStream<T> {
     });
     this.#turn = handled(next);
     return next;
-  }
+  };
 
-  async return(): Promise<IteratorResult<T>> {
+  readonly return = async (): Promise<IteratorResult<T>> => {
     this.#isReturned = true;
     this.#call.abort(RETURNED);
     return DONE;
-  }
+  };
 
   async #start(args: unknown, requests: unknown, message?: Uint8Array): Promise<unknown> {
     const { definition } = this.#call.method;
@@ -102,7 +103,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
       send: (attempt) => this.#send(attempt, message),
       accept: (reply) =>
         "response" in reply ? this.#finish(reply.response) : this.#begin(reply.exchange, reply.fields),
-      isRepeatable: () => !this.#requests?.isTouched,
+      isRepeatable: () => !this.#requests?.hasStarted,
     };
     return intercept(call, args, () => repeat(call, this.#connector, steps), steps.isRepeatable);
   }

@@ -2,7 +2,7 @@
 
 import { Client } from "./client.js";
 import type { RpcError } from "./errors.js";
-import { Mux, type MuxEvents, SERVER } from "./qmux/mux.js";
+import { Mux, type MuxEvents, Side } from "./qmux/mux.js";
 import type { Stream } from "./qmux/stream.js";
 import type { Service } from "./session/handler.js";
 import { Server, type ServedConnection } from "./session/server.js";
@@ -51,7 +51,11 @@ class MemorySocket implements MuxEvents, ServedConnection {
   #isFlushDue = false;
 
   constructor(readonly settings: Settings) {
-    this.mux = new Mux(this, { idleTimeout: 0, bidirectionalStreams: STREAMS_MAX, unidirectionalStreams: 0 }, SERVER);
+    this.mux = new Mux(
+      this,
+      { idleTimeout: 0, bidirectionalStreams: STREAMS_MAX, unidirectionalStreams: 0 },
+      Side.server,
+    );
     this.#server = new Server(this);
     defer(() => this.onopen?.());
   }

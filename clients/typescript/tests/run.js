@@ -13,6 +13,7 @@ import { chromium } from "playwright-core";
 
 import { startRelays } from "./relay.js";
 import { startPeer } from "./scripted-peer.js";
+import { testTwoUsers } from "./two-users.js";
 
 const { BINARIES, CONFORMANCE } = process.env;
 const filters = process.argv.slice(2);
@@ -60,6 +61,9 @@ const modules = names.map((name) => `generated/${name}.ts`);
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
 run("tsc", ...strict, "--erasableSyntaxOnly", ...target, ...modules, "types.ts", "array-types.ts");
 run("tsc", "--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "query-types.ts");
+const ofPage = ["--strict", "--noEmit", "--skipLibCheck", "--target", "es2022", "--module", "nodenext", "page-types.ts"];
+run("tsc", ...ofPage);
+run("node", "old/node_modules/typescript/bin/tsc", ...ofPage);
 console.log("generated code passes tsc --strict");
 
 const list = (role) =>
@@ -125,6 +129,7 @@ try {
   await page.goto(origin);
   const call = async ([name, argument]) => (await import("/suites.js"))[name](argument);
   await test("Chromium", (...args) => page.evaluate(call, args));
+  if (process.env.TWO_USERS) await testTwoUsers(browser);
 } finally {
   await browser.close();
 }

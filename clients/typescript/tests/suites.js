@@ -5,6 +5,7 @@ import * as arrays from "./arrays.js";
 import * as behaviour from "./behaviour.js";
 import * as conformance from "./conformance.js";
 import * as faults from "./faults.js";
+import * as forms from "./forms.js";
 import * as lifecycle from "./lifecycle.js";
 import * as links from "./links.js";
 import * as msgpack from "./msgpack.js";
@@ -38,6 +39,7 @@ export async function runSuites(settings) {
     behaviour,
     application,
     faults,
+    forms,
     links,
     ...platform.suites,
   };

@@ -6,20 +6,12 @@ import { type ChangeEvent, useState } from "react";
 import { Failure } from "./notices.js";
 import { room } from "./rpc.js";
 
-const CHUNK_BYTES = 64 * 1024;
-
-async function* chunksOf(file: File): AsyncGenerator<Uint8Array> {
-  for (let start = 0; start < file.size; start += CHUNK_BYTES) {
-    yield new Uint8Array(await file.slice(start, start + CHUNK_BYTES).arrayBuffer());
-  }
-}
-
 export function Upload() {
   const [received, setReceived] = useState(0);
   const upload = useMutation({
     async mutationFn(file: File) {
       setReceived(0);
-      for await (const bytes of room.upload({}, chunksOf(file))) setReceived(Number(bytes));
+      for await (const bytes of room.upload({}, file)) setReceived(Number(bytes));
     },
   });
   const file = upload.variables;

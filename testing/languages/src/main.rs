@@ -4,6 +4,7 @@ mod arrays;
 mod behaviour;
 mod gateway;
 mod libraries;
+mod login;
 mod patterns;
 mod relay;
 mod values;
@@ -30,6 +31,9 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 #[tokio::main]
 async fn main() -> Outcome {
+    if env::args().nth(1).as_deref() == Some("login") {
+        return login::serve().await;
+    }
     let directory = tempfile::tempdir()?;
     let (ca, socket) = (directory.path().join("ca.pem"), directory.path().join("socket"));
     let identity = Identity::self_signed(["localhost", "127.0.0.1"])?;
@@ -54,7 +58,7 @@ async fn main() -> Outcome {
             .service(CallbackServer::new(Shouter)),
         Some("values") => server.service(ValuesServer::new(Random)),
         Some("arrays") => server.service(ArraysServer::new(Echo)),
-        Some(_) => return Err("usage: languages [values | arrays]".into()),
+        Some(_) => return Err("usage: languages [values | arrays | login]".into()),
     };
     let server = server.reflection().start().await?;
 

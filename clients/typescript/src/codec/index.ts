@@ -1,6 +1,7 @@
 // The codecs from which generated code builds those of its types. This file has the structs and enums.
 
 import { type Entries, pack, type Wire } from "./msgpack.js";
+import { encodeAt, locate } from "./paths.js";
 import { attempt, type Codec, entriesOf, expected, reading, unit, within } from "./values.js";
 
 export * from "./native.js";
@@ -100,6 +101,7 @@ export const struct = <T>(fields: Field[], unknown?: "denied" | "arguments"): Co
         if (flattened) merge(entries, codec.encode(item), fields);
         else entries.set(name, codec.encode(item));
       } catch (error) {
+        if (flattened) locate(error, "", `${name}: `);
         within(name, error);
       }
     }
@@ -154,7 +156,7 @@ export function external<T>(variants: Member[], acceptsOther?: boolean): Codec<T
   return {
     encode(value) {
       const { name, codec } = byTag(hasData ? get(value, "tag") : value);
-      return codec ? new Map([[name, codec.encode(get(value, "value"))]]) : name;
+      return codec ? new Map([[name, encodeAt(name, codec, get(value, "value"))]]) : name;
     },
     decode(wire, taken) {
       const entries: Wire[][] = wire instanceof Map ? [...wire] : [[wire]];
@@ -185,7 +187,7 @@ export function withTag<T>([tag, content]: string[], variants: Member[], accepts
       if (!codec) return entries;
       return content === undefined
         ? merge(entries, codec.encode(value))
-        : entries.set(content, codec.encode(get(value, content)));
+        : entries.set(content, encodeAt(content, codec, get(value, content)));
     },
     decode(wire, taken) {
       const [entries, variant] = [entriesOf(wire), byName(entriesOf(wire).get(tag))];

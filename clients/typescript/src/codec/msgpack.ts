@@ -2,6 +2,7 @@
 // JavaScript's values lose.
 
 import { ByteQueue, utf8 } from "../bytes.js";
+import { locate } from "./paths.js";
 import type { Codec } from "./values.js";
 
 /** A float. In values of type `unknown`, it distinguishes a whole float, such as 1.0, from an integer. */
@@ -77,14 +78,16 @@ const enum Max {
   encodedNameBytes = 2 + 64,
   keptListBytes = 8 * 1024,
 }
-const FIX_INTEGER_MIN = -32;
+const enum Min {
+  fixInteger = -32,
+  bufferBytes = 2048,
+}
 const LIST_START = [Type.row, Max.lists];
 const START_OVER = new Error(); // It never leaves `Unpacker`.
-const FIRST_BUFFER_BYTES = 2048;
 
 /** Writes values with their shortest encoding. It reuses its buffer. */
 export class Packer {
-  #bytes = new Uint8Array(FIRST_BUFFER_BYTES);
+  #bytes = new Uint8Array(Min.bufferBytes);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
 
@@ -157,7 +160,7 @@ export class Packer {
     if (!Number.isSafeInteger(value)) this.float(value, 8);
     else if (value < -(2 ** 31) || value >= 2 ** 32) this.#bigint(BigInt(value));
     else if (value >= Type.fixMap) this.#unsigned(Type.uint8, value);
-    else if (value >= FIX_INTEGER_MIN) this.#head(value);
+    else if (value >= Min.fixInteger) this.#head(value);
     else if (value >= -(2 ** 7)) this.#head(Type.int8, 1, value);
     else if (value >= -(2 ** 15)) this.#head(Type.int16, 2, value);
     else this.#head(Type.int32, 4, value);
@@ -196,7 +199,11 @@ export class Packer {
     this.mapHead(entries.size);
     for (const [key, value] of entries) {
       this.write(wire, key, depth + 1);
-      this.write(values, value, depth + 1);
+      try {
+        this.write(values, value, depth + 1);
+      } catch (error) {
+        locate(error, `.${String(key)}`);
+      }
     }
     return true;
   }

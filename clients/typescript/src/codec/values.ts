@@ -1,8 +1,18 @@
 // The codecs of Rust's primitive types and collections. They check every value, and never change one.
 
-import { isBytes, isText } from "../guards.js";
+import { hasType, isBytes, isText } from "../guards.js";
 import { Float, Float32, SOME_NULL, strictUtf8 } from "./msgpack.js";
 import type { Entries, Packer, Unpacker, Wire } from "./msgpack.js";
+import { encodeAt, locate } from "./paths.js";
+
+/**
+ * A typed array of a message. It can be sent with any buffer, and is received with an `ArrayBuffer`, as `Blob` and
+ * `fetch` require. It stands for `Uint8Array<any>`, which TypeScript before 5.7 refuses.
+ */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- No other type is assignable in both directions.
+export type View<A> = { readonly buffer: any; subarray(begin?: number, end?: number): View<A> } & A;
+/** The `Uint8Array` for Rust's `Bytes` and `Vec<u8>`. */
+export type Bytes = View<Uint8Array>;
 
 /** A typed array that can be sent in place of a `number[]`. */
 export type NumberArray =
@@ -36,7 +46,7 @@ export function expected(what: string): never {
 
 /** Adds a field, a variant or an index to the error that has occurred in it. */
 export function within(place: string | number, error: unknown): never {
-  throw error instanceof TypeError ? new TypeError(`${place}: ${error.message}`) : error;
+  locate(error, typeof place === "number" ? `[${place}]` : `.${place}`, `${place}: `);
 }
 
 /** How data is read. `strict` requires the fields that Rust requires. `rust` also makes Rust's conversions. */
@@ -117,8 +127,13 @@ export const stringOrNumber: Codec<string | number> = {
   encode: (value) => (typeof value === "string" ? string.encode(value) : opaque.encode(value)),
   decode: string.decode,
 };
-export const bytes: Codec<Uint8Array> = {
-  encode: (value) => (isBytes(value) ? value : expected("a Uint8Array")),
+export const bytes: Codec<Bytes> = {
+  encode(value) {
+    if (hasType(value, "ArrayBuffer")) return new Uint8Array(value);
+    return isBytes(value)
+      ? value
+      : expected("a Uint8Array: for a Blob or File, use new Uint8Array(await file.arrayBuffer())");
+  },
   decode: (wire) => new Uint8Array(isBytes(wire) ? wire : list(u8).decode(wire)), // Frees the record.
 };
 
@@ -210,7 +225,7 @@ export function map<K, V>(keys: Codec<K>, values: Codec<V>): Codec<Map<K, V>> {
     return entries.size === value.size ? entries : expected("a Map without equal keys");
   }
   return {
-    encode: (value) => new Map(Array.from(withEncodedKeys(value), ([key, item]) => [key, values.encode(item)])),
+    encode: (value) => new Map(Array.from(withEncodedKeys(value), ([key, item]) => [key, encodeAt(key, values, item)])),
     decode: (wire) => new Map(Array.from(entriesOf(wire), ([key, item]) => [keys.decode(key), values.decode(item)])),
     write: (packer, value, depth) => packer.map(values, withEncodedKeys(value), depth),
     read(unpacker, depth) {

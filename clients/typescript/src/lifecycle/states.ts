@@ -23,18 +23,9 @@ const enum WantedPause {
 }
 
 export function actionOfNewCall(state: State, waitForReady: boolean): Action {
-  switch (state) {
-    case "ready":
-    case "unauthenticated":
-      return "send";
-    case "connecting":
-    case "silent":
-      return "wait";
-    case "down":
-      return waitForReady ? "wait" : "try";
-    case "closed":
-      return "fail";
-  }
+  if (state === "closed") return "fail";
+  if (state === "ready" || state === "unauthenticated") return "send";
+  return state === "down" && !waitForReady ? "try" : "wait";
 }
 
 export class Lifecycle {

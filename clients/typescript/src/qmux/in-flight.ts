@@ -17,8 +17,8 @@ const PINGS_MAX = 64; // The number of unanswered pings that are recorded. Furth
 /** An amount of stream data, and the time at which it was reached. */
 type Mark = { bytes: number; at: number };
 
-/** The state when a ping was sent. */
-type Ping = { number: number; sent: Mark; confirmed: Mark; peersBulk: number };
+/** The state when a ping was sent. `received` counts only large records. */
+type Ping = { number: number; sent: Mark; confirmed: Mark; received: number };
 
 export class InFlight {
   #window = FIRST_WINDOW;
@@ -31,7 +31,7 @@ export class InFlight {
 
   /** Returns the stream data that the next record may contain. */
   get budget(): number {
-    const aheadOfAnswer = this.#peersBulk - (this.#unanswered[0]?.peersBulk ?? this.#peersBulk);
+    const aheadOfAnswer = this.#peersBulk - (this.#unanswered[0]?.received ?? this.#peersBulk);
     const window = Math.max(this.#window, ASYMMETRY_MAX * aheadOfAnswer);
     const left = window - (this.#sent.bytes - this.#confirmed.bytes);
     return Math.max(0, Math.min(left, this.#step));
@@ -59,7 +59,7 @@ export class InFlight {
     const sent = { bytes: this.#sent.bytes, at: now };
     this.#pingedBytes = sent.bytes;
     if (this.#unanswered.length === PINGS_MAX) this.#unanswered.pop();
-    this.#unanswered.push({ number, sent, confirmed: this.#confirmed, peersBulk: this.#peersBulk });
+    this.#unanswered.push({ number, sent, confirmed: this.#confirmed, received: this.#peersBulk });
   }
 
   /** Records the answer to a ping and all earlier ones. Returns the round trip, unless the answer is no news. */

@@ -4,8 +4,18 @@
 import { ByteQueue, EMPTY, lossyUtf8, Reader } from "../bytes.js";
 import { RpcError } from "../errors.js";
 import { InFlight } from "./in-flight.js";
-import { Stream, STREAM_WINDOW, Window } from "./stream.js";
-import { ErrorCode, FrameType, PARAMETERS, PING, PONG, putParameters, readParameters } from "./wire.js";
+import { End, Stream, STREAM_WINDOW, Window } from "./stream.js";
+import {
+  ErrorCode,
+  FrameType,
+  Parameter,
+  PARAMETERS,
+  parametersOf,
+  PING,
+  PONG,
+  putParameters,
+  readParameters,
+} from "./wire.js";
 import { RECORD_BYTES_MAX, StreamFlag, StreamType, type TransportParameters, TransportViolation } from "./wire.js";
 
 const enum Size {
@@ -13,9 +23,16 @@ const enum Size {
   connectionWindow = 2 ** 52, // The streams' windows bound the memory, so an unread stream blocks no other.
 }
 
+const enum Direction {
+  sending,
+  receiving,
+}
+
 // The parts of a stream's id (RFC 9000, section 2.1).
-const CLIENT = 0;
-export const SERVER = 1;
+export const enum Side {
+  client = 0,
+  server = 1,
+}
 const kindOf = (id: number) => Math.floor(id / 2) % 2;
 const numberOf = (id: number) => Math.floor(id / 4);
 const idOf = (number: number, kind: number, side: number) => 4 * number + 2 * kind + side;
@@ -28,7 +45,7 @@ export interface MuxEvents {
   onClose(code: number, isApplication: boolean, reason: string): void;
 }
 
-export type MuxSettings = Pick<TransportParameters, "idleTimeout" | "bidirectionalStreams" | "unidirectionalStreams">;
+export type MuxSettings = { idleTimeout: number; bidirectionalStreams: number; unidirectionalStreams: number };
 
 export class Mux {
   error?: RpcError; // Why the connection has ended.
@@ -48,20 +65,21 @@ export class Mux {
   #peersPing = -1n; // The number of the peer's latest ping.
   #pongDue?: Uint8Array;
 
-  constructor(events: MuxEvents, settings: MuxSettings, side = CLIENT) {
+  constructor(
+    events: MuxEvents,
+    { idleTimeout, bidirectionalStreams, unidirectionalStreams }: MuxSettings,
+    side = Side.client,
+  ) {
     this.#side = side;
     this.#events = events;
     this.#accepted = [
-      new Window(settings.bidirectionalStreams, ErrorCode.streamLimit),
-      new Window(settings.unidirectionalStreams, ErrorCode.streamLimit),
+      new Window(bidirectionalStreams, ErrorCode.streamLimit),
+      new Window(unidirectionalStreams, ErrorCode.streamLimit),
     ];
-    putParameters(this.#out, {
-      ...settings,
-      data: Size.connectionWindow,
-      ownStreamData: STREAM_WINDOW,
-      peerStreamData: STREAM_WINDOW,
-      unidirectionalStreamData: STREAM_WINDOW,
-    });
+    putParameters(
+      this.#out,
+      parametersOf(idleTimeout, bidirectionalStreams, unidirectionalStreams, Size.connectionWindow, STREAM_WINDOW),
+    );
   }
 
   /** Opens a stream. Its data waits until the peer permits the stream. */
@@ -141,11 +159,14 @@ export class Mux {
   /** Writes the due frames of a stream, with up to `budget` bytes of data. Returns their number. */
   #takeTurn(stream: Stream, peer: TransportParameters, budget: number): number {
     const { id, outgoing } = stream;
-    const streamsMax = kindOf(id) === StreamType.bidirectional ? peer.bidirectionalStreams : peer.unidirectionalStreams;
+    const streamsMax =
+      kindOf(id) === StreamType.bidirectional
+        ? peer[Parameter.bidirectionalStreams]
+        : peer[Parameter.unidirectionalStreams];
     if (this.#isOwn(id) && numberOf(id) >= streamsMax) return 0;
     this.#putReceivingFrames(stream);
     const limit = Math.max(stream.limit, firstWindowOf(id, this.#isOwn(id), peer));
-    const credit = Math.min(limit - stream.sent, peer.data - this.#sent);
+    const credit = Math.min(limit - stream.sent, peer[Parameter.data] - this.#sent);
     const room = RECORD_BYTES_MAX - Size.heads - this.#out.length;
     const size = Math.min(outgoing.length, credit, room, budget);
     this.#putSendingFrames(stream, size);
@@ -171,7 +192,7 @@ export class Mux {
   #putSendingFrames(stream: Stream, size: number): void {
     const isLast = stream.end !== undefined && !stream.isEndSent && size === stream.outgoing.length;
     if (!isLast && size === 0) return;
-    if (stream.end === "reset") {
+    if (stream.end === End.reset) {
       this.#out.varints(FrameType.reset, stream.id, 0, stream.sent);
     } else {
       const type = FrameType.stream | StreamFlag.hasOffset | StreamFlag.hasLength | (isLast ? StreamFlag.isLast : 0);
@@ -239,11 +260,11 @@ export class Mux {
       case FrameType.maxStreamData:
         return this.#onMaxStreamData(reader);
       case FrameType.maxData:
-        return this.#raise(peer, "data", reader.varint());
+        return this.#raise(peer, Parameter.data, reader.varint());
       case FrameType.maxStreams + StreamType.bidirectional:
-        return this.#raise(peer, "bidirectionalStreams", reader.varint());
+        return this.#raise(peer, Parameter.bidirectionalStreams, reader.varint());
       case FrameType.maxStreams + StreamType.unidirectional:
-        return this.#raise(peer, "unidirectionalStreams", reader.varint());
+        return this.#raise(peer, Parameter.unidirectionalStreams, reader.varint());
       case FrameType.streamDataBlocked:
         reader.varint();
         reader.varint();
@@ -265,7 +286,7 @@ export class Mux {
     const id = reader.varint();
     const offset = type & StreamFlag.hasOffset ? reader.varint() : 0;
     const size = type & StreamFlag.hasLength ? reader.varint() : reader.left;
-    this.#extend(id, offset, reader.take(size), type & StreamFlag.isLast ? "finish" : undefined);
+    this.#extend(id, offset, reader.take(size), type & StreamFlag.isLast ? End.finish : undefined);
   }
 
   #onClose(reader: Reader, isApplication: boolean): void {
@@ -278,33 +299,33 @@ export class Mux {
   #onReset(reader: Reader): void {
     const id = reader.varint();
     reader.varint(); // The code.
-    this.#extend(id, reader.varint(), EMPTY, "reset");
+    this.#extend(id, reader.varint(), EMPTY, End.reset);
   }
 
   #onStop(reader: Reader): void {
-    const stream = this.#find(reader.varint(), "sending");
+    const stream = this.#find(reader.varint(), Direction.sending);
     reader.varint(); // The code.
     stream?.reset();
     stream?.onEnd?.();
   }
 
   #onMaxStreamData(reader: Reader): void {
-    const stream = this.#find(reader.varint(), "sending");
+    const stream = this.#find(reader.varint(), Direction.sending);
     const limit = reader.varint();
     if (!stream) return;
     stream.limit = Math.max(stream.limit, limit);
     this.#schedule(stream);
   }
 
-  #raise(peer: TransportParameters, name: keyof TransportParameters, limit: number): void {
-    peer[name] = Math.max(peer[name], limit);
+  #raise(peer: TransportParameters, id: Parameter, limit: number): void {
+    peer[id] = Math.max(peer[id], limit);
     this.#streams.forEach(this.#schedule);
   }
 
   /** Returns the stream of a frame about one of this end's directions, unless the stream is over. */
-  #find(id: number, direction: "sending" | "receiving"): Stream | undefined {
+  #find(id: number, direction: Direction): Stream | undefined {
     const kind = kindOf(id);
-    const lacksDirection = kind === StreamType.unidirectional && (direction === "sending") !== this.#isOwn(id);
+    const lacksDirection = kind === StreamType.unidirectional && (direction === Direction.sending) !== this.#isOwn(id);
     const isUnopened = this.#isOwn(id) && numberOf(id) >= this.#opened[kind];
     if (lacksDirection || isUnopened) {
       throw new TransportViolation(ErrorCode.streamState, "a frame belongs to a stream that does not exist");
@@ -322,12 +343,12 @@ export class Mux {
 
   /** Adds `data` at `offset` to a stream. For a reset, `offset` is the final size, which may include unsent data. */
   #extend(id: number, offset: number, data: Uint8Array, end: Stream["end"]): void {
-    const stream = this.#find(id, "receiving");
+    const stream = this.#find(id, Direction.receiving);
     if (!stream || stream.hasEnded) {
       if (data.length > 0) throw new TransportViolation(ErrorCode.finalSize, "it sent data after the end of a stream");
       return;
     }
-    if (offset !== stream.window.used && end !== "reset") {
+    if (offset !== stream.window.used && end !== End.reset) {
       throw new TransportViolation(ErrorCode.protocol, "it sent stream data out of order");
     }
     stream.window.take(data.length);
@@ -335,7 +356,7 @@ export class Mux {
     stream.notify();
     if (!end) return;
     stream.hasEnded = true;
-    if (end === "reset") stream.error ??= new RpcError("truncated", "maybe", "the peer aborted the stream");
+    if (end === End.reset) stream.error ??= new RpcError("truncated", "maybe", "the peer aborted the stream");
     this.#schedule(stream);
     stream.onEnd?.();
   }
@@ -343,6 +364,8 @@ export class Mux {
 
 /** Returns the window that the peer's parameters grant to a stream. */
 function firstWindowOf(id: number, isOwn: boolean, peer: TransportParameters): number {
-  if (!isOwn) return peer.ownStreamData;
-  return kindOf(id) === StreamType.bidirectional ? peer.peerStreamData : peer.unidirectionalStreamData;
+  if (!isOwn) return peer[Parameter.ownStreamData];
+  return kindOf(id) === StreamType.bidirectional
+    ? peer[Parameter.peerStreamData]
+    : peer[Parameter.unidirectionalStreamData];
 }

@@ -5,8 +5,15 @@ import { RpcError } from "../errors.js";
 import { ErrorCode, TransportViolation } from "./wire.js";
 
 export const STREAM_WINDOW = 1024 * 1024;
-const QUEUED_BYTES_MAX = 128 * 1024; // The number of unsent bytes at which a writer waits.
+const enum Max {
+  queuedBytes = 128 * 1024, // The number of unsent bytes at which a writer waits.
+}
 const CLOSED = new RpcError("cancelled", "maybe", "the call has ended");
+
+export const enum End {
+  finish = 1,
+  reset,
+}
 
 /** A limit of bytes or of streams that this end grants. */
 export class Window {
@@ -51,7 +58,7 @@ export class Stream {
   readonly outgoing = new ByteQueue();
   sent = 0; // The number of bytes that the socket has taken.
   limit = 0; // The offset up to which the peer has raised its window.
-  end?: "finish" | "reset"; // How this end's direction ends.
+  end?: End; // How this end's direction ends.
   isEndSent = false;
   readonly #waiting: (() => void)[] = [];
   readonly #schedule: (stream: Stream) => void;
@@ -66,7 +73,7 @@ export class Stream {
     if (isOwn) {
       this.hasEnded = true;
     } else {
-      this.end = "finish";
+      this.end = End.finish;
       this.isEndSent = true;
     }
   }
@@ -97,7 +104,7 @@ export class Stream {
   }
 
   get isFull(): boolean {
-    return this.outgoing.length >= QUEUED_BYTES_MAX;
+    return this.outgoing.length >= Max.queuedBytes;
   }
 
   /** Waits until the stream has room for more data. Returns `false` if this direction has ended. */
@@ -108,13 +115,13 @@ export class Stream {
 
   /** Ends this direction after the data that was written. */
   finish(): void {
-    this.end ??= "finish";
+    this.end ??= End.finish;
     this.#schedule(this);
   }
 
   /** Aborts this direction, and discards the unsent data. */
   reset(): void {
-    if (!this.isEndSent) this.end = "reset";
+    if (!this.isEndSent) this.end = End.reset;
     this.outgoing.take();
     this.#schedule(this);
     this.notify();

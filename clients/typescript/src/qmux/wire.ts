@@ -56,27 +56,47 @@ export class TransportViolation extends Violation {
   }
 }
 
-const PARAMETER_IDS = {
-  idleTimeout: 0x01, // In milliseconds; 0 means none.
-  data: 0x04,
-  ownStreamData: 0x05, // For the bidirectional streams that the sender opens.
-  peerStreamData: 0x06,
-  unidirectionalStreamData: 0x07,
-  bidirectionalStreams: 0x08,
-  unidirectionalStreams: 0x09,
-};
-const LAST_QUIC_PARAMETER = 0x10; // QMux prohibits the other parameters of RFC 9000.
+export const enum Parameter {
+  idleTimeout = 0x01, // In milliseconds; 0 means none.
+  data = 0x04,
+  ownStreamData = 0x05, // For the bidirectional streams that the sender opens.
+  peerStreamData = 0x06,
+  unidirectionalStreamData = 0x07,
+  bidirectionalStreams = 0x08,
+  unidirectionalStreams = 0x09,
+}
+const enum Max {
+  quicParameter = 0x10, // QMux prohibits the other parameters of RFC 9000.
+}
 const MAX_RECORD_SIZE = Uint8Array.of(0xc5, 0x71, 0xc5, 0x94, 0x29, 0xcd, 0x08, 0x45);
 
-export type TransportParameters = Record<keyof typeof PARAMETER_IDS, number>;
-const PARAMETER_NAMES = Object.keys(PARAMETER_IDS) as (keyof TransportParameters)[];
+export type TransportParameters = Record<Parameter, number>;
+
+/** Returns the parameters of an end whose streams all have the same window. The defaults are those of QUIC. */
+export function parametersOf(
+  idleTimeout = 0,
+  bidirectionalStreams = 0,
+  unidirectionalStreams = 0,
+  window = 0,
+  streamWindow = 0,
+): TransportParameters {
+  return {
+    [Parameter.idleTimeout]: idleTimeout,
+    [Parameter.data]: window,
+    [Parameter.ownStreamData]: streamWindow,
+    [Parameter.peerStreamData]: streamWindow,
+    [Parameter.unidirectionalStreamData]: streamWindow,
+    [Parameter.bidirectionalStreams]: bidirectionalStreams,
+    [Parameter.unidirectionalStreams]: unidirectionalStreams,
+  };
+}
 
 export function putParameters(out: ByteQueue, parameters: TransportParameters): void {
   const list = new ByteQueue();
-  for (const name of PARAMETER_NAMES) {
-    if (parameters[name] === 0) continue;
-    const value = new ByteQueue().varints(parameters[name]).take();
-    list.varints(PARAMETER_IDS[name], value.length).push(value);
+  for (const [id, limit] of Object.entries(parameters)) {
+    if (limit === 0) continue;
+    const value = new ByteQueue().varints(limit).take();
+    list.varints(Number(id), value.length).push(value);
   }
   out.push(PARAMETERS).varints(list.length).push(list.take());
 }
@@ -86,7 +106,7 @@ export function readParameters(reader: Reader): TransportParameters {
   if (!reader.skip(PARAMETERS)) {
     throw new TransportViolation(ErrorCode.protocol, "its first frame has no transport parameters");
   }
-  const parameters = Object.fromEntries(PARAMETER_NAMES.map((name) => [name, 0])) as TransportParameters;
+  const parameters = parametersOf();
   const list = new Reader(reader.take(reader.varint()));
   while (list.left > 0) {
     if (list.skip(MAX_RECORD_SIZE)) {
@@ -94,9 +114,8 @@ export function readParameters(reader: Reader): TransportParameters {
       continue;
     }
     const id = list.varint();
-    const name = PARAMETER_NAMES.find((name) => PARAMETER_IDS[name] === id);
-    if (name) parameters[name] = readValue(list);
-    else if (id <= LAST_QUIC_PARAMETER) throw invalidParameter();
+    if (id in parameters) parameters[id as Parameter] = readValue(list);
+    else if (id <= Max.quicParameter) throw invalidParameter();
     else list.take(list.varint());
   }
   return parameters;

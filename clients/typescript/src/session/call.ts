@@ -1,7 +1,7 @@
 // The state of an outgoing call across its attempts: deadline, cancellation, metadata and owner.
 
 import { lossyUtf8 } from "../bytes.js";
-import { CLASSES, type Executed, invalid, RpcError, statusError, withExecuted } from "../errors.js";
+import { cancelled, CLASSES, type Executed, invalid, RpcError, withExecuted } from "../errors.js";
 import type { Outcome, OutgoingCall } from "../interceptors.js";
 import { decodeMetadata, encodeMetadata } from "../metadata.js";
 import { decode, type Method } from "../method.js";
@@ -10,6 +10,7 @@ import { evaluate, handled, isPromise } from "../source.js";
 import { Alarm } from "../timers.js";
 import type { Caller } from "./caller.js";
 import { encodeFields, type Fields, NO_FIELDS, NOBODY, type Response, Status } from "./frames.js";
+import { statusError } from "./statuses.js";
 
 export type Waiters = Set<(error?: RpcError) => void>;
 type Defaults = { timeout: number } & Pick<ClientOptions, "metadata" | "interceptors">;
@@ -17,7 +18,9 @@ type Defaults = { timeout: number } & Pick<ClientOptions, "metadata" | "intercep
 /** The parts of a request's head that change between attempts. `timeLeft` is 0 without a deadline. */
 export type Head = { timeLeft: number; fields: Uint8Array };
 
-const TIME_LEFT_MAX = 2 ** 32 - 1;
+const enum Max {
+  timeLeft = 2 ** 32 - 1,
+}
 const OWNER_ENTRY = "rpcnet-owner";
 
 /** The calls of a client. They share one timer. */
@@ -183,7 +186,7 @@ export class Call extends Interruptible {
 
   /** Handles the abort of the signal. */
   handleEvent(): void {
-    this.abort(new RpcError("cancelled", "no", "the call was cancelled", this.options.signal?.reason));
+    this.abort(cancelled(this.options.signal?.reason));
   }
 
   abort(error: RpcError): void {
@@ -250,7 +253,7 @@ export class Call extends Interruptible {
     const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");
-    return { timeLeft: left <= TIME_LEFT_MAX ? left : 0, fields: metadata ? encodeFields(metadata) : NO_FIELDS };
+    return { timeLeft: left <= Max.timeLeft ? left : 0, fields: metadata ? encodeFields(metadata) : NO_FIELDS };
   }
 
   /** Handles the fields of a response or of the start of a stream. The protocol ignores invalid metadata. */

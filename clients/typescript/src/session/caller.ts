@@ -10,6 +10,7 @@ import type { Connection } from "./connection.js";
 import {
   eachFrame,
   Failed,
+  Feature,
   FrameKind,
   nextFrame,
   NOBODY,
@@ -125,7 +126,7 @@ export class Caller {
   /** If the server has another version of the service, returns a promise that rejects if the call would lose data. */
   #checkVersion(attempt: Attempt): Promise<void> | undefined {
     const { schema } = attempt.call.method.definition;
-    if (!schema || (this.peer.fingerprints.get(schema.service) ?? schema.fingerprint) === schema.fingerprint) return;
+    if (!schema || (this.peer.schemas.get(schema.service) ?? schema.fingerprint) === schema.fingerprint) return;
     const comparison = this.#comparisons.get(schema.fingerprint) ?? new Comparison(this, schema);
     this.#comparisons.set(schema.fingerprint, comparison);
     // A connection that drains stays open for the call.
@@ -138,7 +139,7 @@ export class Caller {
     this.active++;
     try {
       if (attempt.error) throw attempt.error;
-      if (message.length > this.peer.messageBytesMax) throw tooLarge(this.peer.messageBytesMax, "no");
+      if (message.length > this.peer.maxMessageSize) throw tooLarge(this.peer.maxMessageSize, "no");
       if (this.isDraining) throw DRAINING;
       attempt.call.owner ??= NOBODY; // A connection with a user has assigned the call already.
       return attempt.call.head(attempt.metadata);
@@ -207,7 +208,7 @@ function putRequest(
   out.uint(id, 4).uint(timeLeft, 4).push(call.method.idBytes);
   // Only the response has rows, because the request is encoded before its connection is chosen.
   // A method without a schema may have a raw handler, which refuses the flag.
-  const wantsRows = caller.peer.acceptsRows && call.method.definition.schema;
+  const wantsRows = caller.peer.features & Feature.rows && call.method.definition.schema;
   out.uint(fields[0] | (wantsRows ? ROWS_FLAG : 0), 1);
   if (fields.length > 1) out.push(fields.subarray(1));
   out.push(message);

@@ -5,13 +5,13 @@ import { RpcError, Violation } from "../errors.js";
 import { type Health, Liveness } from "../lifecycle/liveness.js";
 import { Mux, type MuxEvents } from "../qmux/mux.js";
 import type { Stream } from "../qmux/stream.js";
-import { StreamType } from "../qmux/wire.js";
+import { Parameter, StreamType } from "../qmux/wire.js";
 import { livenessSettings, type Settings } from "../settings.js";
 import { Alarm, Patience } from "../timers.js";
 import { Caller } from "./caller.js";
-import { eachFrame, FrameKind, putHello, readHello, StreamKind } from "./frames.js";
+import { eachFrame, Feature, FrameKind, putHello, readHello, StreamKind } from "./frames.js";
 import { Server } from "./server.js";
-import { closeDetail, lost, Socket, type SocketEvents } from "./socket.js";
+import { closeDetail, lost, Socket, type SocketEvents, UNUSED } from "./socket.js";
 
 const enum CloseCode {
   done = 0,
@@ -33,7 +33,6 @@ const enum Max {
   callStreams = 256,
   responseStreams = 1024,
 }
-const NO_TIME_LIMIT = 0;
 
 export class Connection implements MuxEvents, SocketEvents {
   readonly mux: Mux;
@@ -87,14 +86,13 @@ export class Connection implements MuxEvents, SocketEvents {
 
   /** Drains both directions, because another connection has taken over. */
   retire(): void {
-    this.#server?.refuseCalls(); // A push that is on its way may have been sent to both connections.
-    this.#server?.goAway(NO_TIME_LIMIT);
+    this.#server?.retire(); // A push that is on its way may have been sent to both connections.
     this.caller?.drain();
   }
 
   /** Completes the calls in flight of both directions, and then closes. */
   shutDown(timeLeft: number): void {
-    if (!this.#isAdopted) this.close(lost("the client was closed"));
+    if (!this.#isAdopted) this.close(UNUSED);
     else if (this.#server)
       this.#server.goAway(timeLeft); // Handlers can make calls until the peer has all responses.
     else this.caller?.drain();
@@ -120,7 +118,7 @@ export class Connection implements MuxEvents, SocketEvents {
     if (this.#server?.isDone) this.caller?.drain();
     if (this.caller?.isDraining && this.caller.active === 0) {
       if (this.#isAdopted && this.#server && !this.#server.isDone) this.#control.finish();
-      else this.close(lost("the connection was closed"));
+      else this.close(UNUSED);
     }
     this.#onChange();
   }
@@ -128,17 +126,17 @@ export class Connection implements MuxEvents, SocketEvents {
   async #greet(): Promise<void> {
     const { routes, maxMessageSize } = this.settings;
     this.#control.write().uint(StreamKind.control, 1);
-    putHello(this.#control, { callsMax: 0, messageBytesMax: maxMessageSize, isDuplex: routes !== undefined }, true);
+    putHello(this.#control, 0, maxMessageSize, Feature.schemas | Feature.rows | (routes ? Feature.duplex : 0));
     const hello = await readHello(this.#control);
     if (!hello)
       return this.close(new RpcError("protocol", "no", "no common version: update rpcnet"), CloseCode.version);
     const { error, peer } = this.mux;
     if (error || !peer) return;
     this.#helloPatience.stop();
-    this.#liveness = new Liveness(livenessSettings(this.settings, peer.idleTimeout), performance.now());
+    this.#liveness = new Liveness(livenessSettings(this.settings, peer[Parameter.idleTimeout]), performance.now());
     if (this.#firstRoundTrip !== undefined) this.#liveness.measured(this.#firstRoundTrip);
-    if (routes && hello.isDuplex) this.#server = new Server(this);
-    this.caller = new Caller(this, hello, peer.bidirectionalStreams);
+    if (routes && hello.features & Feature.duplex) this.#server = new Server(this);
+    this.caller = new Caller(this, hello, peer[Parameter.bidirectionalStreams]);
     const { drain } = this.caller;
     const reading = eachFrame(this.#control, { [FrameKind.goAway]: drain });
     void reading.catch(this.check).then(drain);

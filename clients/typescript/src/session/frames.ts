@@ -49,14 +49,16 @@ export const enum Failed {
   stopped = 0x24,
 }
 export const PART_BYTES_MAX = 64 * 1024; // The largest message on a lane, and the largest fragment.
-const HEAD_BYTES_MAX = 16 * 1024;
-const PAYLOAD_BYTES_MAX = PART_BYTES_MAX + HEAD_BYTES_MAX;
+const enum Max {
+  headBytes = 16 * 1024,
+  payloadBytes = PART_BYTES_MAX + Max.headBytes,
+}
 const MAGIC = utf8.encode("rpcn");
 const enum HelloField {
   version = 1,
   nodeBytes = 8,
 }
-const enum Feature {
+export const enum Feature {
   schemas = 1 << 1,
   rows = 1 << 3,
   duplex = 1 << 4,
@@ -71,11 +73,16 @@ export const NOBODY = "";
 export const NO_FIELDS = Uint8Array.of(0);
 
 export type Frame = { type: number; payload: Reader };
-export type Hello = { callsMax: number; messageBytesMax: number; isDuplex: boolean };
 /** The result of a connection's login. `user` is `NOBODY` if there is none. */
 export type Login = { isRefused: boolean; user: string };
 /** The hello of a peer, with the fingerprint of each service that it lists. */
-export type PeerHello = Hello & { acceptsRows: boolean; fingerprints: Map<bigint, bigint>; login?: Login };
+export type PeerHello = {
+  callsMax: number;
+  maxMessageSize: number;
+  features: number;
+  schemas: Map<bigint, bigint>;
+  login?: Login;
+};
 export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
@@ -85,7 +92,7 @@ function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
   const type = incoming.peek(0);
   const size = incoming.peek(1) | (incoming.peek(2) << 8) | (incoming.peek(3) << 16);
   const mayContainMessage = isLane || type === FrameKind.fragment || type === FrameKind.message;
-  if (size > (mayContainMessage ? PAYLOAD_BYTES_MAX : HEAD_BYTES_MAX)) throw new Violation("a frame is too long");
+  if (size > (mayContainMessage ? Max.payloadBytes : Max.headBytes)) throw new Violation("a frame is too long");
   if (incoming.length < 4 + size) return undefined;
   return { type, payload: new Reader(stream.read(4 + size).subarray(4)) };
 }
@@ -148,15 +155,14 @@ export function putMessage(stream: Stream, message: Uint8Array): void {
   putFrame(stream, FrameKind.message, message.length).push(message);
 }
 
-export function putHello(stream: Stream, { callsMax, messageBytesMax, isDuplex }: Hello, isClient = false): void {
-  const out = putFrame(stream, FrameKind.hello, 24)
+export function putHello(stream: Stream, callsMax: number, maxMessageSize: number, features: number): void {
+  putFrame(stream, FrameKind.hello, 24)
     .push(MAGIC)
     .uint(HelloField.version, 2)
     .uint(HelloField.version, 2)
-    .uint(callsMax, 4);
-  out
-    .uint(messageBytesMax, 8)
-    .uint((isDuplex ? Feature.duplex : 0) | (isClient ? Feature.schemas | Feature.rows : 0), 4);
+    .uint(callsMax, 4)
+    .uint(maxMessageSize, 8)
+    .uint(features, 4);
 }
 
 /** Reads the peer's hello, and the login that it announces. Returns `undefined` if there is no common version. */
@@ -165,12 +171,10 @@ export async function readHello(stream: Stream): Promise<PeerHello | undefined> 
   if (!payload.skip(MAGIC)) throw new Violation("its hello is not rpcnet's");
   if (payload.uint(2) > HelloField.version || payload.uint(2) < HelloField.version) return undefined;
   const callsMax = payload.uint(4);
-  const messageBytesMax = payload.uint(8);
+  const maxMessageSize = payload.uint(8);
   const features = payload.left >= 4 ? payload.uint(4) : 0;
-  const isDuplex = (features & Feature.duplex) !== 0;
-  const acceptsRows = (features & Feature.rows) !== 0;
   const login = features & Feature.login ? readLogin((await nextFrame(stream, FrameKind.login)).payload) : undefined;
-  return { callsMax, messageBytesMax, isDuplex, acceptsRows, login, fingerprints: readFingerprints(payload) };
+  return { callsMax, maxMessageSize, features, login, schemas: readFingerprints(payload) };
 }
 
 function readLogin(reader: Reader): Login {

@@ -1,11 +1,12 @@
 // An incoming call, and what its handler sees of it.
 
 import { EMPTY, type Reader, utf8 } from "../bytes.js";
-import { statusError, Violation } from "../errors.js";
+import { Violation } from "../errors.js";
 import { decodeMetadata, encodeMetadata, type Metadata, type MetadataInit } from "../metadata.js";
 import type { Method } from "../method.js";
 import { DELAY_MAX } from "../timers.js";
 import { encodeFields, Failed, readFields, readId } from "./frames.js";
+import { statusError } from "./statuses.js";
 
 /** What a handler knows about its call. */
 export interface Context {

@@ -9,6 +9,14 @@ import type { Caller } from "./caller.js";
 
 type Incompatible = { name: string; differences: string; refused: boolean };
 
+const enum State {
+  new,
+  first,
+  failed,
+  repeated,
+  done,
+}
+
 const enum Max {
   /** The time limit for a comparison. Calls wait at most this long, or half of their time. */
   time = 1000,
@@ -29,7 +37,7 @@ const COMPARE = new Method({
 
 /** The comparison of one schema on one connection. If it fails or is slow, calls proceed. */
 export class Comparison {
-  #state: "new" | "first" | "failed" | "repeated" | "done" = "new";
+  #state: State = State.new;
   #calls = 0;
   readonly #refused = new Map<string, string>();
   readonly #waiters: Waiters = new Set();
@@ -46,9 +54,9 @@ export class Comparison {
     const { call } = attempt;
     this.#calls++;
     // After a failure, the second, fourth, eighth call and so on try again, and do not wait.
-    const isDue = this.#state === "failed" && Number.isInteger(Math.log2(this.#calls));
-    if (isDue || this.#state === "new") void this.#compare();
-    if (this.#state === "first") {
+    const isDue = this.#state === State.failed && Number.isInteger(Math.log2(this.#calls));
+    if (isDue || this.#state === State.new) void this.#compare();
+    if (this.#state === State.first) {
       await attempt.wait(this.#waiters, Math.min(Max.time, (call.expiry - performance.now()) / 2));
     }
     const reason = this.#refused.get(call.method.definition.name);
@@ -57,7 +65,7 @@ export class Comparison {
   }
 
   async #compare(): Promise<void> {
-    this.#state = this.#state === "new" ? "first" : "repeated";
+    this.#state = this.#state === State.new ? State.first : State.repeated;
     // The comparison is sent without the client's metadata, and has a timer of its own.
     const calls = new Calls({ timeout: Max.time });
     const call = new Call(calls, COMPARE as Method, {});
@@ -68,9 +76,9 @@ export class Comparison {
         const reason = method.differences.slice(0, Max.reasonLength);
         if (method.refused) this.#refused.set(`${description.name}.${method.name}`, reason);
       }
-      this.#state = "done";
+      this.#state = State.done;
     } catch {
-      this.#state = "failed";
+      this.#state = State.failed;
     } finally {
       call.end();
       calls.alarm.stop();

@@ -3,12 +3,13 @@
 import { EMPTY, type Reader } from "../bytes.js";
 import { CLASSES, messageOf, RpcError, Violation } from "../errors.js";
 import { decode, encode, type Method } from "../method.js";
-import type { Stream } from "../qmux/stream.js";
+import { End, type Stream } from "../qmux/stream.js";
 import { StreamType } from "../qmux/wire.js";
 import type { Connection } from "./connection.js";
 import {
   eachFrame,
   Failed,
+  Feature,
   FrameKind,
   nextFrame,
   NO_FIELDS,
@@ -25,7 +26,12 @@ import {
 } from "./frames.js";
 import { Invocation, iteratorOf } from "./handler.js";
 
-const CALLS_MAX = 4096;
+const enum TimeLeft {
+  unlimited = 0,
+}
+const enum Max {
+  calls = 4096,
+}
 
 /** The parts of a connection that its serving half uses. */
 export type ServedConnection = Pick<Connection, "mux" | "settings" | "check" | "update">;
@@ -50,9 +56,10 @@ export class Server {
     if (this.#control && this.#responseBytesMax !== undefined) putGoAway(this.#control, timeLeft);
   }
 
-  /** Refuses the calls that have not started. The peer learns that they never ran. */
-  refuseCalls(): void {
+  /** Goes away, and refuses the calls that have not started. The peer learns that they never ran. */
+  retire(): void {
     this.#isRefusing = true;
+    this.goAway(TimeLeft.unlimited);
   }
 
   /** Serves a bidirectional stream that the peer has opened. */
@@ -61,7 +68,8 @@ export class Server {
     if (kind === StreamKind.control && !this.#control) return this.#serveControl(stream);
     if (this.#responseBytesMax === undefined) throw new Violation("it opened a stream before the hellos");
     if (kind === StreamKind.lane) return this.#serveLane(stream);
-    if (kind !== StreamKind.call && kind !== StreamKind.streaming) throw new Violation("unexpected kind of stream");
+    if (kind !== StreamKind.call && kind !== StreamKind.streaming)
+      throw new Violation("it opened a stream of an unknown kind");
     const call = new Invocation((await nextFrame(stream, FrameKind.request)).payload, (...reply) =>
       replyOn(stream, 0, ...reply),
     );
@@ -82,10 +90,10 @@ export class Server {
   async #serveControl(control: Stream): Promise<void> {
     this.#control = control;
     const hello = await readHello(control);
-    const messageBytesMax = this.#connection.settings.maxMessageSize;
+    const { maxMessageSize } = this.#connection.settings;
     if (!hello) throw new Violation("its second hello has another version");
-    this.#responseBytesMax = hello.messageBytesMax;
-    putHello(control, { callsMax: CALLS_MAX, messageBytesMax, isDuplex: true });
+    this.#responseBytesMax = hello.maxMessageSize;
+    putHello(control, Max.calls, maxMessageSize, Feature.duplex);
     if (this.#goAway !== undefined) putGoAway(control, this.#goAway);
     const onPing = ({ bytes }: Reader) => putFrame(control, FrameKind.pong, bytes.length).push(bytes);
     await eachFrame(control, { [FrameKind.ping]: onPing }, { replies: true });
@@ -102,7 +110,7 @@ export class Server {
         if (message.length <= PART_BYTES_MAX) putResponse(lane, call.id, status, fields, message);
         else void this.#replyLarge(lane, call.id, (stream) => replyOn(stream, call.id, status, fields, message));
       });
-      if (call.id >= CALLS_MAX || calls.has(call.id)) throw new Violation("it used an invalid call id");
+      if (call.id >= Max.calls || calls.has(call.id)) throw new Violation("it used an invalid call id");
       calls.set(call.id, call);
       void this.#run(call, payload.take());
     };
@@ -127,7 +135,7 @@ export class Server {
     this.#running.unary++;
     while (stream.outgoing.length > 0) await stream.changed();
     this.#running.unary--;
-    if (stream.end === "reset") putResponse(lane, id, Failed.cancelled, NO_FIELDS, EMPTY); // The peer has stopped it.
+    if (stream.end === End.reset) putResponse(lane, id, Failed.cancelled, NO_FIELDS, EMPTY); // The peer has stopped it.
   }
 
   /** Runs the handler, and replies. `stream` is the stream of a streaming call. */
@@ -138,7 +146,7 @@ export class Server {
     if (this.#isRefusing) return call.reply(Refused.draining);
     if (call.isUnsupported || !route) return call.reply(route ? Refused.field : Refused.unknown);
     if (message.length > maxMessageSize) return call.reply(Refused.size);
-    if (call.hasReplied || this.#running[shape] >= CALLS_MAX) return call.reply(Refused.overloaded);
+    if (call.hasReplied || this.#running[shape] >= Max.calls) return call.reply(Refused.overloaded);
     const { method } = route;
     const { name, args, requests, streamsResponses, error: errors } = method.definition;
     if (!(requests || streamsResponses) !== !stream) return call.reply(Refused.malformed, "wrong kind of call");

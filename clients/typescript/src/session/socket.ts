@@ -7,16 +7,29 @@ import type { Timer } from "../timers.js";
 import { resolveUrl } from "../url.js";
 
 export const SUBPROTOCOL = "qmux-02.rpcnet-1";
-const NORMAL_CLOSURE = 1000;
+const enum CloseCode {
+  normal = 1000,
+}
 const enum Max {
   reasonLength = 200,
   bufferedBytes = 256 * 1024, // Further data waits in its stream, where small calls can overtake it.
 }
-const BUFFER_POLL_INTERVAL = 1; // No event reports that the buffer has drained.
+const enum Interval {
+  bufferPoll = 1, // No event reports that the buffer has drained.
+}
+
+const enum State {
+  opening,
+  open,
+  closed,
+}
 
 export function lost(why: string): RpcError {
   return new RpcError("connection", "maybe", `connection lost: ${why}`);
 }
+
+/** Ends a connection that has no calls. */
+export const UNUSED = lost("the connection was closed");
 
 /** Describes how the peer has closed. Its reason is quoted, so that it cannot forge lines of a log. */
 export function closeDetail(code: number, reason: string): string {
@@ -36,7 +49,7 @@ export class Socket {
   readonly #platform: Platform;
   readonly #events: SocketEvents;
   #socket?: WebSocket; // Set once the URL and the headers are known.
-  #state: "opening" | "open" | "closed" = "opening";
+  #state: State = State.opening;
   #isFlushDue = false;
   #pollTimer?: Timer;
 
@@ -52,7 +65,7 @@ export class Socket {
 
   async #open(settings: Settings): Promise<void> {
     const url = await resolveUrl(settings.url);
-    if (this.#state === "closed") return;
+    if (this.#state === State.closed) return;
     settings.server = url.host;
     this.#attach(await this.#platform.open(url.href, () => this.#events.onRecord(EMPTY)));
   }
@@ -61,7 +74,7 @@ export class Socket {
     this.#socket = socket;
     socket.binaryType = "arraybuffer";
     socket.onopen = () => {
-      this.#state = "open";
+      this.#state = State.open;
       this.#flush();
     };
     socket.onmessage = ({ data }) => this.#receive(data);
@@ -72,7 +85,7 @@ export class Socket {
     socket.onclose = ({ code, reason }) => {
       this.#events.close(this.#explain(`the WebSocket was closed with the ${closeDetail(code, reason)}`));
     };
-    if (this.#state === "closed") socket.close(NORMAL_CLOSURE);
+    if (this.#state === State.closed) socket.close(CloseCode.normal);
   }
 
   /** Sends the due records, after the callbacks that may add to them. */
@@ -85,12 +98,12 @@ export class Socket {
   close(lastRecord: Uint8Array): void {
     clearTimeout(this.#pollTimer);
     if (this.#isOpen) this.#send(lastRecord);
-    this.#state = "closed";
-    this.#socket?.close(NORMAL_CLOSURE);
+    this.#state = State.closed;
+    this.#socket?.close(CloseCode.normal);
   }
 
   get #isOpen(): boolean {
-    return this.#state === "open" && this.#socket?.readyState === this.#socket?.OPEN;
+    return this.#state === State.open && this.#socket?.readyState === this.#socket?.OPEN;
   }
 
   #send(record: Uint8Array): void {
@@ -103,7 +116,7 @@ export class Socket {
     this.#pollTimer = undefined;
     while (this.#socket && this.#isOpen) {
       if (this.#socket.bufferedAmount > Max.bufferedBytes) {
-        this.#pollTimer = setTimeout(this.#flush, BUFFER_POLL_INTERVAL);
+        this.#pollTimer = setTimeout(this.#flush, Interval.bufferPoll);
         return;
       }
       const record = this.#events.nextRecord();
@@ -120,7 +133,7 @@ export class Socket {
 
   /** Explains the failure of the socket. Only Node reports a `cause`. */
   #explain(detail: string, cause?: object): RpcError {
-    const isOpen = this.#state === "open";
+    const isOpen = this.#state === State.open;
     const explained = this.#platform.explain?.(detail, cause, isOpen);
     if (explained) return explained;
     if (isOpen) return lost(detail);

@@ -121,9 +121,9 @@ impl<'a> Types<'a> {
             Type::TensorOf(element) => {
                 let big = if is_bigint(*element) { "Big" } else { "" };
                 let array = format!("globalThis.{big}{}Array", element_name(*element).ok_or(UNSUPPORTED)?);
-                Typed::new(format!("rpcnet.Tensor<{array}>"), format!("_tensor(\"{element}\")"))
+                Typed::new(format!("rpcnet.Tensor<rpcnet.View<{array}>>"), format!("_tensor(\"{element}\")"))
             }
-            Type::Binary => Typed::new("Uint8Array", "codec.bytes"),
+            Type::Binary => Typed::new("rpcnet.Bytes", "codec.bytes"),
             Type::List(element) if **element == BYTE => self.of(&Type::Binary)?,
             Type::Set(element) => {
                 let plain = if **element == BYTE { self.of(&Type::Binary)? } else { list(element, String::new())? };
@@ -195,25 +195,42 @@ impl<'a> Types<'a> {
         Ok(Typed::new(ty, format!("codec.struct({members}{unknown})")))
     }
 
-    /// Returns the type of a client's arguments, if typed arrays can stand for some of them.
-    pub(super) fn arguments_with_arrays(&self, arguments: &'a [Field]) -> Result<Option<String>, String> {
-        if arguments.iter().all(|argument| self.typed_arrays(&argument.ty).is_none()) {
+    /// Returns the type of a client's arguments, if `alternative` has a further type for some of them.
+    pub(super) fn widened(
+        &self,
+        arguments: &'a [Field],
+        alternative: fn(&Self, &'a Type) -> Option<String>,
+    ) -> Result<Option<String>, String> {
+        if arguments.iter().all(|argument| alternative(self, &argument.ty).is_none()) {
             return Ok(None);
         }
         let mut properties = Vec::new();
         for argument in arguments {
             let mut alternatives = vec![self.of(&argument.ty)?.ty];
-            alternatives.extend(self.typed_arrays(&argument.ty));
+            alternatives.extend(alternative(self, &argument.ty));
             properties.push(declaration(argument, &alternatives.join(" | ")));
         }
         Ok(Some(block("{", properties, "}")))
     }
 
     /// Returns the type of the typed arrays that can be sent as a list of numbers.
-    fn typed_arrays(&self, ty: &Type) -> Option<String> {
+    pub(super) fn typed_arrays(&self, ty: &Type) -> Option<String> {
         let NumberLists { element, rank } = NumberLists::of(&self.input.types, ty)?;
         let array = if is_bigint(element) { "BigIntArray" } else { "NumberArray" };
         Some(format!("rpcnet.{array}{}", "[]".repeat(rank - 1)))
+    }
+
+    /// Returns the type that can also be sent as bytes or as a list of numbers.
+    pub(super) fn arrays_or_buffer(&self, ty: &'a Type) -> Option<String> {
+        let content = if let Type::Optional(content) = ty { content } else { ty };
+        self.typed_arrays(ty).or_else(|| self.is_bytes(content).then(|| "globalThis.ArrayBuffer".into()))
+    }
+
+    pub(super) fn is_bytes(&self, ty: &'a Type) -> bool {
+        match self.resolve(ty) {
+            Type::List(element) => **element == BYTE,
+            other => *other == Type::Binary,
+        }
     }
 
     /// Returns `None` if there are no fields.

@@ -50,8 +50,9 @@ pub(super) fn generate<'a>(
     }
 
     let each = |part: fn(&Parts) -> &String| methods.iter().map(part).cloned();
-    let constructor =
-        "readonly #client: rpcnet.Client;\n\nconstructor(client: rpcnet.Client) {\n  this.#client = client;\n}";
+    // A `Proxy`, such as Vue's `ref`, cannot reach a field with `#`. No method has a `$` in its name.
+    let constructor = "private readonly $client: rpcnet.Channel;\n\n\
+        constructor(client: rpcnet.Channel) {\n  this.$client = client;\n}";
     let descriptions = block("{", each(|parts| &parts.description), "}");
     // Query keys start with this name. That of the class does not survive a minifier.
     let service_name = format!("static readonly serviceName: string = {};", literal(&service.name));
@@ -129,14 +130,20 @@ fn parts<'a>(
     let default = if is_optional { " = {}" } else { "" };
     let documentation = comment(&method.documentation);
     // The codec also accepts typed arrays, although it has the type of the arguments that a handler receives.
-    let (accepted, cast) = match types.arguments_with_arrays(&method.arguments)? {
-        Some(accepted) => (accepted, " as never"),
+    let accepted = types.widened(&method.arguments, Types::typed_arrays)?.unwrap_or_else(|| arguments.clone());
+    // Only the class accepts buffers and files, so that a mock of the interface needs to handle just one type.
+    let (sent, cast) = match types.widened(&method.arguments, Types::arrays_or_buffer)? {
+        Some(sent) => (sent, " as never"),
         None => (arguments.clone(), ""),
     };
     let items = if_requests(format!(", requests: rpcnet.Items<{request}>"));
+    let (sent_items, items_cast) = match &method.requests {
+        Some(ty) if types.is_bytes(ty) => (", requests: rpcnet.Chunks", " as never"),
+        _ => (items.as_str(), ""),
+    };
     let client = format!(
-        "\n{documentation}{name}(args: {accepted}{default}{items}, options?: rpcnet.CallOptions): {returned} {{\n  \
-         return this.#client.{function}({methods}.{name}, args{cast}, options{passed});\n}}",
+        "\n{documentation}{name}(args: {sent}{default}{sent_items}, options?: rpcnet.CallOptions): {returned} {{\n  \
+         return this.$client.{function}({methods}.{name}, args{cast}, options{passed}{items_cast});\n}}",
     );
     // Without quotes, `new` would declare a constructor.
     let key = if name == "new" { literal(name) } else { name.to_owned() };

@@ -32,7 +32,7 @@ fn documentation_cannot_end_its_comment() {
 #[test]
 fn methods_get_distinct_names_in_camel_case_and_their_ids() {
     let code = module(&json!({"name": "constructor"}), &json!({"struct": "unit"})).expect("a module");
-    assert!(code.contains("this.#client.call(Shop.constructor_, args, options)"), "{code}");
+    assert!(code.contains("this.$client.call(Shop.constructor_, args, options)"), "{code}");
     let id = rpcnet::__internal::encoding::method_id("Shop.constructor");
     assert!(code.contains(&format!("id: {id:#018x}n")), "{code}");
     assert_eq!(["samples_größe", "_", "a__b"].map(syntax::camel_case), ["samplesGröße", "_", "aB"]);
