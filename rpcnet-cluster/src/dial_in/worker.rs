@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rpcnet::{
     __internal::timing::{Backoff, LogLimit},
-    CallError, Client, ClientConfig, Metadata, Server, ServerMonitor, Target,
+    CallError, Client, ClientConfig, ErrorKind, Metadata, RpcError, Server, ServerMonitor, Target,
 };
 use tokio::{
     task::JoinSet,
@@ -173,6 +173,7 @@ impl Worker {
     }
 
     async fn register_on_each_connection(&self, target: &Target, client: &Client) {
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         while let Some(connection) = client.wait_for_connection(|error| self.on_failure(target, error)).await {
             let drained = connection.drained();
             // A draining connection closes when its last reference is dropped.
@@ -180,15 +181,14 @@ impl Worker {
             tokio::select! {
                 biased;
                 reason = drained => *self.status.last_failure.lock() = Some(format!("{target}: {reason}")),
-                () = self.stay_registered(target, client) => {}
+                () = self.stay_registered(target, client, &mut backoff) => {}
             }
         }
     }
 
     /// Registers on the current connection, and renews the registration if the director needs that. Never returns.
-    async fn stay_registered(&self, target: &Target, client: &Client) {
+    async fn stay_registered(&self, target: &Target, client: &Client, backoff: &mut Backoff) {
         let number = self.status.connections.fetch_add(1, Ordering::Relaxed);
-        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         let mut lease = None::<Lease>;
         loop {
             let metadata = (self.metadata)();
@@ -211,6 +211,10 @@ impl Worker {
                     lease.take_if(|lease| is_refused || lease.ends_at.is_some_and(|end| Instant::now() >= end));
                     self.on_failure(target, &error);
                     sleep(backoff.next(Duration::ZERO, unit()).idle).await;
+                    if lease.is_none() && error.rpc_error().is_some_and(is_refused_login) {
+                        // The director decides once on the login of a connection. The caller reports a failure.
+                        let _ = client.reconnect().await;
+                    }
                 }
             }
         }
@@ -235,6 +239,10 @@ impl Worker {
         *self.status.last_failure.lock() = Some(format!("{target}: {error}"));
         self.status.source.request_refresh();
     }
+}
+
+fn is_refused_login(error: &RpcError) -> bool {
+    matches!(error.kind(), ErrorKind::Unauthenticated | ErrorKind::PermissionDenied)
 }
 
 /// A registration that a director has accepted.

@@ -8,6 +8,7 @@ use rpcnet::{
     CallError, Channel, Client, ConnectionState, Context, Credentials, ErrorKind, RpcError, Server, ServerBuilder,
     User, health::HealthClient, interceptors::Call, reflection::ReflectionClient,
 };
+use rpcnet_cluster::{DialIn, DialInWorkers};
 use rpcnet_grpc::{GrpcGateway, Proto};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -208,6 +209,22 @@ async fn refused_client_is_no_peer() {
     hook.log_in("ada");
     client.reconnect().await.expect("a connection");
     until(|| hub.peers().iter().any(|peer| peer.user_id() == Some("ada"))).await;
+}
+
+#[tokio::test]
+async fn refused_worker_registers_once_its_login_is_accepted() {
+    for scheme in ["", "tcp://", "wss://"] {
+        let hook = Hook::default();
+        let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
+        let director = hook.builder().service(workers.service()).start().await.expect("a director");
+        let worker = builder().service(InboxServer::new(MyInbox)).start().await.expect("a worker");
+        let target = format!("{scheme}{}", director.local_addr());
+        DialIn::new("gpu", settings::client()).with_director(target).start(&worker).expect("valid settings");
+        hook.lookups.until_len(1).await;
+        hook.log_in("gpu");
+        let registered = tokio::time::timeout(settings::PATIENCE, until(|| worker.readiness().is_ok()));
+        registered.await.expect(scheme);
+    }
 }
 
 #[tokio::test]
