@@ -447,10 +447,11 @@ async def test_resumptions_repeat_the_first_owner_entry(tmp_path, interceptors):
         assert client.is_connected
 
 
-async def test_worker_renews_a_refused_connection(tmp_path):
+@pytest.mark.parametrize("login", [REFUSED, GUEST], ids=["websocket", "other carriers"])
+async def test_worker_renews_a_refused_connection(tmp_path, login):
     services = [rpcnet.Service([(PLAIN, lambda: VALUE)])]
     async with listening(tmp_path) as server, rpcnet.Worker("gpu-1", server.target, services) as worker:
-        first = await server.accept(REFUSED, holds_requests=True)
+        first = await server.accept(login, holds_requests=True)
         await server.respond(Status.UNAUTHENTICATED)
         await server.accept(ADA)
         await worker.ready()

@@ -32,8 +32,9 @@ _RENEWALS_PER_LEASE = 3
 _RENEWAL_INTERVAL_MIN = 0.1
 # A lease of at least this duration lasts as long as its connection.
 _LEASE_UNLIMITED = 24 * 60 * 60
+_REFUSED_LOGINS = (ErrorKind.UNAUTHENTICATED, ErrorKind.PERMISSION_DENIED)
 # These errors end a registration. After others, it lasts until the end of its lease.
-_REFUSALS = (ErrorKind.APPLICATION, ErrorKind.UNAUTHENTICATED, ErrorKind.PERMISSION_DENIED)
+_REFUSALS = (ErrorKind.APPLICATION, *_REFUSED_LOGINS)
 
 
 @dataclass(frozen=True)
@@ -145,7 +146,8 @@ class Worker:
                 lease = await self._register(connection, number)
             except Exception as error:  # noqa: BLE001 - the function for the metadata can raise anything.
                 pause = self._on_failure(director, error)
-                if isinstance(error, RpcError) and connection.lacks_login(error):
+                if isinstance(error, RpcError) and error.kind in _REFUSED_LOGINS and connection.login.is_required:
+                    # The director decides once on the login of a connection.
                     await wait(connection.retired.wait(), pause)
                     connection.renew()
                     return
