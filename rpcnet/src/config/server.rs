@@ -251,6 +251,9 @@ impl ServerConfigBuilder {
         /// Their [`Context::peer_identity`](crate::Context::peer_identity) is `None`, and methods with `allow` refuse
         /// them. Invalid certificates are rejected regardless. Requires
         /// [`with_client_ca_cert`](Self::with_client_ca_cert).
+        ///
+        /// Chromium ends a WebSocket's handshake when the server asks for a certificate, even an optional one. Give
+        /// pages a listener of their own, behind a proxy that ends TLS.
         pub fn with_client_auth_optional(optional: bool) => client_auth.optional = optional;
 
         /// Sets whether the server can call clients that [serve](crate::Server::connect) (default: `false`).

@@ -11,6 +11,7 @@ pub(super) struct WebDraft {
     plaintext_addr: Option<IpAndPort>,
     proxies: Vec<String>,
     origins: Vec<String>,
+    development_origins: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -45,10 +46,19 @@ impl ServerConfigBuilder {
         /// without this header are not affected. Requires the feature `websocket`.
         pub fn with_allowed_origins(origins: impl IntoIterator<Item = impl Into<String>>)
             => listeners.web_draft.origins = origins.into_iter().map(Into::into).collect();
+
+        /// Sets the origins that a server in development mode allows if it has no
+        /// [allowed origins](Self::with_allowed_origins) (default: none).
+        ///
+        /// They do not replace loaded settings, and have no effect on a deployed server. Requires the feature
+        /// `websocket`.
+        pub fn with_development_origins(origins: impl IntoIterator<Item = impl Into<String>>)
+            => listeners.web_draft.development_origins = origins.into_iter().map(Into::into).collect();
     }
 
     pub(super) fn check_web(&self) -> Result<WebSettings, ConfigError> {
-        let WebDraft { plaintext_addr, proxies, origins } = &self.listeners.web_draft;
+        let WebDraft { plaintext_addr, proxies, origins, development_origins } = &self.listeners.web_draft;
+        let origins = if self.development && origins.is_empty() { development_origins } else { origins };
         let invalid = |reason| ConfigError::setting("with_plaintext_websocket", reason);
         let plaintext_addr = plaintext_addr.as_ref().map(IpAndPort::parsed).transpose();
         let plaintext_addr = plaintext_addr

@@ -8,9 +8,12 @@ use crate::{CipherSuite, ConfigError, CongestionController, Pem};
 macro_rules! section {
     ($name:literal, $config:ty, $builder:ty, [$($own:expr),* $(,)?]) => {
         pub(super) fn load(input: &Input) -> Result<$builder, ConfigError> {
-            let settings = SECTION.read(input)?;
-            let mut builder = SECTION.apply(&settings, <$config>::builder())?;
-            if let Some((certificate, key)) = super::connection::cert_and_key(&settings)? {
+            apply(&SECTION.read(input)?, <$config>::builder())
+        }
+
+        pub(super) fn apply(settings: &super::Settings, defaults: $builder) -> Result<$builder, ConfigError> {
+            let mut builder = SECTION.apply(settings, defaults)?;
+            if let Some((certificate, key)) = super::connection::cert_and_key(settings)? {
                 builder = builder.with_cert_and_key(certificate, key);
             }
             builder.places = settings.places();

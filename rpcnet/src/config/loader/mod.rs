@@ -9,6 +9,8 @@
 
 mod client;
 mod connection;
+#[cfg(feature = "development")]
+mod development;
 mod document;
 mod input;
 mod server;
