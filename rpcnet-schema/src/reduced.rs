@@ -10,13 +10,11 @@ impl ServiceDescription {
     #[doc(hidden)]
     #[must_use]
     pub fn for_lock_file(&self) -> Self {
-        let mut description = self.clone();
+        let mut description = self.for_documented_lock_file();
         description.documentation.clear();
         description.type_documentation.clear();
         for method in &mut description.methods {
             method.documentation.clear();
-            method.allowed_callers.clear();
-            method.no_cancel = false;
         }
         for definition in description.types.values_mut() {
             if let TypeDefinition::Enum { variants, .. } = definition {
@@ -25,6 +23,18 @@ impl ServiceDescription {
             for field in definition.data_mut().into_iter().flat_map(Fields::named_mut) {
                 field.documentation.clear();
             }
+        }
+        description
+    }
+
+    /// Returns the description of [`for_lock_file`](Self::for_lock_file) with its documentation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_documented_lock_file(&self) -> Self {
+        let mut description = self.clone();
+        for method in &mut description.methods {
+            method.allowed_callers.clear();
+            method.no_cancel = false;
         }
         description.type_details.retain(|_, details| {
             details.written_only.clear();

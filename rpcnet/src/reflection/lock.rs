@@ -40,7 +40,7 @@ pub fn check_lock<S: Described>(path: &str, conditional: &[&str]) -> Result<(), 
     let complete = S::schema().complete().ok_or_else(undescribed)?;
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false");
     complete.warnings().iter().for_each(|warning| warn(warning));
-    update(&complete.for_lock_file(), conditional, path.as_ref(), accept, in_ci).map_err(LockError)
+    update(&complete.for_documented_lock_file(), conditional, path.as_ref(), accept, in_ci).map_err(LockError)
 }
 
 /// Compares `current` with the lock file, and updates the file if they differ. Fails if the changes break clients,
@@ -96,6 +96,9 @@ struct Entry {
     /// 0 if a version of rpcnet that describes types in less detail may have written the entry.
     #[serde(default)]
     revision: u32,
+    /// Whether the file keeps doc comments, for generated clients. One such entry turns this on for all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    documented: bool,
     #[serde(flatten)]
     service: ServiceDescription,
 }
@@ -125,18 +128,20 @@ fn changed(
         text => serde_json::from_str(text)
             .map_err(|error| format!("not a valid lock file: {error}; remove the file and run the test again"))?,
     };
+    let documented = entries.iter().any(|entry| entry.documented);
+    let current = if documented { current } else { &current.for_lock_file() };
     let (uncertain, adds_only_details) = match entries.iter_mut().find(|entry| entry.service.name == current.name) {
         Some(locked) => {
             let current = with_missing(current, &locked.service, conditional);
             if locked.service == current {
                 return Ok(None);
             }
-            let judged = judge(locked, &current, accept)?;
-            *locked = Entry { revision: REVISION, service: current };
+            let judged = judge(locked, &current.for_lock_file(), accept)?;
+            *locked = Entry { revision: REVISION, documented, service: current };
             judged
         }
         None => {
-            entries.push(Entry { revision: REVISION, service: current.clone() });
+            entries.push(Entry { revision: REVISION, documented, service: current.clone() });
             (Vec::new(), false)
         }
     };
@@ -147,7 +152,7 @@ fn changed(
 
 /// Returns the uncertain changes, and whether `current` only has more details. Fails if a change breaks clients.
 fn judge(entry: &Entry, current: &ServiceDescription, accept: bool) -> Result<(Vec<String>, bool), String> {
-    let locked = &entry.service;
+    let locked = &entry.service.for_lock_file();
     let is_refined_by = |current: &ServiceDescription| entry.revision < REVISION && locked.is_refined_by(current);
     let breaking = locked.breaking_changes(current);
     let mut uncertain = locked.uncertain_changes(current);
@@ -173,6 +178,9 @@ fn with_missing(current: &ServiceDescription, locked: &ServiceDescription, condi
             all.methods.extend(missing.methods);
             for (name, definition) in missing.types {
                 all.types.entry(name).or_insert(definition);
+            }
+            for (name, text) in missing.type_documentation {
+                all.type_documentation.entry(name).or_insert(text);
             }
             for (name, details) in missing.type_details {
                 all.type_details.entry(name).or_insert(details);
@@ -292,7 +300,7 @@ mod tests {
         update(&complete, &[], &path, false, false)?;
         assert_eq!(
             std::fs::read_to_string(&path)?,
-            format(&[Entry { revision: REVISION, service: complete.clone() }])?
+            format(&[Entry { revision: REVISION, documented: false, service: complete.clone() }])?
         );
         update(&complete, &[], &path, false, true)?;
 
@@ -322,6 +330,22 @@ mod tests {
         let current_lock = changed("", &account(""), &[], false)?.expect("a new file").text;
         let omitted = changed(&current_lock, &account(r#", "omitted": true"#), &[], false);
         assert!(omitted.is_err_and(|error| error.contains("the sender may omit it")));
+        Ok(())
+    }
+
+    #[test]
+    fn only_a_documented_file_keeps_doc_comments() -> Result<(), String> {
+        let mut current = service("");
+        let plain = changed("", &current, &[], false)?.expect("a new file").text;
+        current.methods[0].documentation = "Greets.".into();
+        assert_eq!(changed(&plain, &current, &[], false)?, None);
+
+        let marked = plain.replacen('{', r#"{"documented": true,"#, 1);
+        let lock = changed(&marked, &current, &[], false)?.expect("a comment").text;
+        assert_eq!(changed(&lock, &current, &[], false)?, None);
+        current.name = "Other".into();
+        let lock = changed(&lock, &current, &[], false)?.expect("a service").text;
+        assert_eq!(lock.matches("Greets.").count(), 2, "{lock}");
         Ok(())
     }
 
