@@ -36,7 +36,7 @@ pub(crate) struct New {
     #[arg(long)]
     python: bool,
 
-    /// Add a page with a TypeScript client in the folder `web`
+    /// Add a page with a TypeScript client in the folder `web`, and its HTTP port and login
     #[arg(long)]
     web: bool,
 
@@ -75,7 +75,8 @@ impl New {
         let clients = self.clients();
         let mut files = Vec::new();
         for &(path, template) in templates::RUST.iter().chain(clients.iter().flat_map(|client| client.files)) {
-            let mut text = templates::fill(template, &name);
+            let template = if self.web { templates::with_web(path, template) } else { template.to_owned() };
+            let mut text = templates::fill(&template, &name);
             match path {
                 "Cargo.toml" => {
                     let outputs: String = clients.iter().map(Client::manifest_line).collect();
@@ -88,7 +89,6 @@ impl New {
                     }
                 }
                 "README.md" => text.extend(clients.iter().map(|client| client.readme)),
-                "src/bin/server.rs" if self.web => text = templates::with_websocket(&text),
                 _ => {}
             }
             let file = folder.join(path);

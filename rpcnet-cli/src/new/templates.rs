@@ -34,6 +34,7 @@ pub(super) const PYTHON: Client = Client {
     runtime: "python/rpcnet",
     readme: include_str!("../../templates/python/README.md"),
     files: &[
+        ("python/.gitattributes", include_str!("../../templates/python/gitattributes")),
         ("python/.gitignore", include_str!("../../templates/python/gitignore")),
         ("python/client.py", include_str!("../../templates/python/client.py")),
         ("python/requirements.txt", include_str!("../../templates/python/requirements.txt")),
@@ -47,12 +48,16 @@ pub(super) const WEB: Client = Client {
     runtime: "web/rpcnet",
     readme: include_str!("../../templates/web/README.md"),
     files: &[
+        ("nginx.conf", include_str!("../../templates/nginx.conf")),
+        ("src/login.rs", include_str!("../../templates/src/login.rs")),
+        ("src/web.rs", include_str!("../../templates/src/web.rs")),
         ("web/.gitignore", include_str!("../../templates/web/gitignore")),
         ("web/index.html", include_str!("../../templates/web/index.html")),
         ("web/main.ts", include_str!("../../templates/web/main.ts")),
         ("web/package.json", include_str!("../../templates/web/package.json")),
         ("web/style.css", include_str!("../../templates/web/style.css")),
         ("web/tsconfig.json", include_str!("../../templates/web/tsconfig.json")),
+        ("web/vite.config.ts", include_str!("../../templates/web/vite.config.ts")),
     ],
 };
 
@@ -82,11 +87,56 @@ pub(super) fn fill(template: &str, name: &str) -> String {
     template.replace("\r\n", "\n").replace("hello_rpc", &name.replace('-', "_")).replace("hello-rpc", name)
 }
 
-/// Adds the listener for the page to the server's code.
-pub(super) fn with_websocket(server: &str) -> String {
-    let builder = r#"ServerConfig::development()
-            // For the page in `web`, because browsers do not trust a development certificate.
-            .with_plaintext_websocket("127.0.0.1:7480")
-            .with_allowed_origins(["http://127.0.0.1:5173", "http://localhost:5173"])"#;
-    server.replace("ServerConfig::development()", builder)
+/// Adds the HTTP port and the login to a template of [`RUST`].
+pub(super) fn with_web(path: &str, template: &str) -> String {
+    let edits = WEB_EDITS.iter().filter(|(file, ..)| *file == path);
+    edits.fold(template.to_owned(), |text, (_, old, new)| text.replacen(old, new, 1))
+}
+
+const SERVER: &str = "src/bin/server.rs";
+
+/// Each entry has a file, a text in it, and its replacement.
+const WEB_EDITS: &[(&str, &str, &str)] = &[
+    ("Cargo.toml", r#""rt-multi-thread", "signal","#, r#""net", "rt-multi-thread", "signal", "sync","#),
+    (
+        "Cargo.toml",
+        "{dependencies}",
+        r#"axum = { version = "0.8", default-features = false, features = ["form", "http1", "tokio"] }
+rand = "0.10"
+{dependencies}"#,
+    ),
+    (
+        "Cargo.toml",
+        "tracing-subscriber",
+        r#"tower-http = { version = "0.6", features = ["fs"] }
+tracing-subscriber"#,
+    ),
+    ("src/lib.rs", "use serde", "pub mod login;\npub mod web;\n\nuse serde"),
+    (SERVER, "use rpcnet", "use hello_rpc::{login, web};\nuse rpcnet"),
+    (
+        SERVER,
+        "let server = Server::builder(config.build()?)",
+        "let config = config.with_development_origins(web::DEVELOPMENT_ORIGINS);
+    let server = Server::builder(config.build()?)
+        .authenticate(login::authenticate)
+        .public(login::PUBLIC.iter().copied())",
+    ),
+    (SERVER, "match server.", "let site = web::start(&server).await?;\n    match server."),
+    (
+        SERVER,
+        "server.shutdown(DRAIN_TIMEOUT).await",
+        "tokio::join!(server.shutdown(DRAIN_TIMEOUT), site.shutdown(DRAIN_TIMEOUT))",
+    ),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_edit_for_the_web_finds_its_text() {
+        for (file, old, _) in WEB_EDITS {
+            assert!(RUST.iter().any(|(path, template)| path == file && template.contains(old)), "{file}: {old}");
+        }
+    }
 }

@@ -29,6 +29,10 @@ pub(crate) struct Synchronize {
     /// Also accept changes that break existing clients
     #[arg(long, conflicts_with = "check")]
     accept_breaking: bool,
+
+    /// Write only the runtimes, without compiling the project, as in a new clone
+    #[arg(long, conflicts_with_all = ["check", "accept_breaking"])]
+    runtimes: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,7 +60,7 @@ impl Synchronize {
         let here = env::current_dir()?;
         let mut paths = Vec::new();
         for project in project::find(&here)? {
-            paths.extend(synchronize(&project, mode)?);
+            paths.extend(if self.runtimes { write_runtimes(&project)? } else { synchronize(&project, mode)? });
         }
         let paths = paths.iter().map(|path| path.strip_prefix(&here).unwrap_or(path)).map(Path::to_owned).collect();
         Ok(if mode == Mode::Check { Report::Outdated(paths) } else { Report::Updated(paths) })
@@ -77,6 +81,13 @@ fn synchronize(project: &Project, mode: Mode) -> Result<Vec<PathBuf>, Box<dyn Er
     }
     paths.extend(plan.into_keys());
     Ok(paths)
+}
+
+/// Updates the runtimes of one package. Returns those that were missing or outdated.
+fn write_runtimes(project: &Project) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+    let plan = outputs::plan_runtimes(&project.folder, &project.outputs)?;
+    plan.values().flatten().try_for_each(Change::apply)?;
+    Ok(plan.into_keys().collect())
 }
 
 impl Report {

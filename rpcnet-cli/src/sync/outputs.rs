@@ -53,7 +53,16 @@ pub(crate) fn plan(
         if plan.insert(path, changes).is_some() {
             return Err(output.invalid("it is listed twice; choose another `file`").into());
         }
+    }
+    plan.retain(|_, changes| !changes.is_empty());
+    plan.extend(plan_runtimes(root, outputs)?);
+    Ok(plan)
+}
 
+/// Returns the changes for each outdated runtime of the project in `root`.
+pub(super) fn plan_runtimes(root: &Path, outputs: &[Output]) -> Result<BTreeMap<PathBuf, Vec<Change>>, Box<dyn Error>> {
+    let mut plan = BTreeMap::new();
+    for output in outputs {
         let Some(folder) = &output.runtime else { continue };
         let files = match output.language {
             Language::Python if folder.ends_with("rpcnet") => runtime::python()?,

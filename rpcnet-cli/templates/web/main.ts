@@ -1,8 +1,8 @@
-import { createClient } from "rpcnet";
+import { createClient, RpcError } from "rpcnet";
 
 import { Greeting, GreetingClient } from "./api.js";
 
-const greeting = new GreetingClient(createClient("ws://127.0.0.1:7480"));
+const greeting = new GreetingClient(createClient("/rpc"));
 
 const form = document.querySelector("form")!;
 const input = document.querySelector("input")!;
@@ -15,7 +15,8 @@ async function greet(): Promise<void> {
   } catch (error) {
     // The handler's error arrives with its own type.
     if (Greeting.greet.isError(error) && error.value === "EmptyName") show("Please enter a name.", "error");
-    else show(`The call failed. Is the server running?\n${String(error)}`, "error");
+    else if (error instanceof RpcError && error.kind === "unauthenticated") show("Please log in.", "error");
+    else show(`The call failed. If the server is running, see its log.\n${String(error)}`, "error");
   }
 }
 

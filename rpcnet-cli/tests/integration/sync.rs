@@ -30,7 +30,35 @@ fn a_new_project_has_every_file_of_both_runtimes() -> TestResult {
     }
     assert!(project.read("python/rpcnet/requirements.txt")?.starts_with("msgpack"));
     assert!(project.read("web/rpcnet/package.json")?.contains("\"prepare\""));
-    assert!(project.read("src/bin/server.rs")?.contains("with_plaintext_websocket"));
+    assert!(project.read("src/bin/server.rs")?.contains(".authenticate("));
+    let package: serde_json::Value = serde_json::from_str(&project.read("web/rpcnet/package.json")?)?;
+    assert!(package["dependencies"]["typescript"].is_string(), "{package}");
+    Ok(())
+}
+
+#[test]
+fn a_checkout_with_crlf_keeps_its_script_and_gets_the_runtimes_without_a_build() -> TestResult {
+    let project = Project::new()?;
+    for arguments in ["init --quiet", "add .", "-c core.autocrlf=true checkout-index --all --prefix=../clone/"] {
+        assert!(Command::new("git").args(arguments.split(' ')).current_dir(&project.folder).status()?.success());
+    }
+    let clone = Project { folder: project.folder.with_file_name("clone"), ..project };
+    assert!(clone.read("python/client.py")?.contains('\r') && !clone.read("python/run")?.contains('\r'));
+    assert!(!clone.path("python/rpcnet").exists() && !clone.path("web/rpcnet").exists());
+
+    clone.sync(&["--runtimes"], 0, "web/rpcnet")?;
+    assert!(!clone.parent.path().join("target/debug").exists());
+    clone.sync(&["--check"], 0, r#"{"outdated":[]}"#)
+}
+
+#[test]
+fn clients_have_the_doc_comments_of_the_lock_file() -> TestResult {
+    let project = Project::new()?;
+    project.replace("schema.lock", "Greets one person.", "Says hello.")?;
+    project.sync(&[], 0, "api.ts")?;
+    for file in ["python/api.py", "web/api.ts"] {
+        assert!(project.read(file)?.contains("Says hello."), "{file}");
+    }
     Ok(())
 }
 

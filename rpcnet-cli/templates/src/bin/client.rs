@@ -1,12 +1,21 @@
-use std::env;
+use std::{env, error::Error, process::ExitCode};
 
 use hello_rpc::{GreetRequest, GreetingClient, GreetingError};
-use rpcnet::{CallError, ClientConfig, ConfigError};
+use rpcnet::{CallError, ClientConfig};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn Error>> {
     let addr = env::args().nth(1).unwrap_or("127.0.0.1:7443".into());
-    let client = GreetingClient::connect(addr, config()?).await?;
+    let config = ClientConfig::from_env_or_development()?.build()?;
+    let client = GreetingClient::connect(addr, config).await?;
 
     let request = GreetRequest { name: "Ada".into() };
     let response = client.greet(request).await?;
@@ -19,15 +28,4 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         other => println!("unexpected: {other:?}"),
     }
     Ok(())
-}
-
-/// Uses development mode, unless the environment has settings.
-fn config() -> Result<ClientConfig, ConfigError> {
-    let has_settings = env::vars_os().any(|(name, _)| {
-        name == "RPCNET_CONFIG" || name.to_string_lossy().starts_with("RPCNET_CLIENT_")
-    });
-    if has_settings {
-        return ClientConfig::from_env()?.build();
-    }
-    ClientConfig::development().build()
 }

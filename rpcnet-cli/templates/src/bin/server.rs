@@ -1,7 +1,11 @@
-use std::{env, time::Duration};
+use std::{error::Error, process::ExitCode, time::Duration};
 
 use hello_rpc::{GreetRequest, GreetResponse, Greeting, GreetingError, GreetingServer};
-use rpcnet::{ConfigError, Server, ServerConfig};
+use rpcnet::{Server, ServerConfig};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// How long calls in flight may continue after SIGTERM or Ctrl-C.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct MyGreeting;
 
@@ -16,35 +20,38 @@ impl Greeting for MyGreeting {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let server = Server::builder(config()?)
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn Error>> {
+    tracing_subscriber::fmt::init();
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+
+    let config = ServerConfig::from_env_or_development("127.0.0.1:7443")?;
+    let server = Server::builder(config.build()?)
         .service(GreetingServer::new(MyGreeting))
         .health(env!("CARGO_PKG_VERSION"))
         .reflection()
         .start()
         .await?;
-    println!("listening on {}", server.local_addr());
-
-    tokio::signal::ctrl_c().await?;
-    server.shutdown(Duration::from_secs(10)).await;
-    Ok(())
-}
-
-/// Uses development mode, unless the environment has settings other than the address.
-fn config() -> Result<ServerConfig, ConfigError> {
-    if env::var_os("RPCNET_CONFIG").is_some() {
-        return ServerConfig::from_env()?.build();
+    match server.plaintext_websocket_addr() {
+        Some(addr) => println!("listening on ws://{addr}"),
+        None => println!("listening on {}", server.local_addr()),
     }
-    let has_settings = env::vars_os().any(|(name, _)| {
-        name.to_string_lossy().starts_with("RPCNET_SERVER_") && name != "RPCNET_SERVER_BIND_ADDR"
-    });
-    let builder = if has_settings {
-        ServerConfig::from_env()?
-    } else {
-        ServerConfig::development()
-    };
-    let addr = env::var("RPCNET_SERVER_BIND_ADDR").unwrap_or("127.0.0.1:7443".into());
-    builder.with_bind_addr(addr).with_tcp_fallback(true).build()
+
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+    }
+    println!("shutting down");
+    server.shutdown(DRAIN_TIMEOUT).await;
+    Ok(())
 }
 
 #[cfg(test)]
