@@ -44,8 +44,8 @@ macro_rules! chapters {
 // The chapter "clusters/platforms.md" is missing here, because its snippets need many dependencies. `rpcnet-discovery`
 // compiles it.
 //
-// "tutorials/streaming.md", "tutorials/cluster.md" and "tutorials/page-and-worker.md" consist of complete files, which
-// import their project's library. `testing/tutorials` compiles and runs them.
+// The code of "tutorials/streaming.md", "tutorials/cluster.md", "tutorials/page-and-worker.md" and "tutorials/login.md"
+// belongs to projects of their own. `testing/tutorials` compiles and runs it.
 chapters! {
     introduction: "introduction.md",
     getting_started: "getting-started.md",

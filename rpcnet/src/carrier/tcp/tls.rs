@@ -100,15 +100,20 @@ async fn handshake(
                 accounts.log(peer.addr, "client refused: ", reason);
                 let _ = timeout(LINGER_TIME, linger(&mut stream)).await;
             } else {
-                log_failure(accounts, peer, &error);
+                log_failure(config, accounts, peer, &error);
             }
             None
         }
     }
 }
 
-fn log_failure(accounts: &Accounts, peer: &Peer, error: &io::Error) {
+fn log_failure(config: &ServerConfig, accounts: &Accounts, peer: &Peer, error: &io::Error) {
     let reason = match cause(error) {
+        None if config.settings().verifies_clients() => {
+            let cause = "the client closed the connection during TLS; a browser does so when it is asked for a \
+                         certificate, so give pages a listener of their own";
+            return accounts.log_abandoned_handshake(peer.addr, cause);
+        }
         None => return accounts.log_abandoned_handshake(peer.addr, "the client closed the connection during TLS"),
         Some(rustls::Error::AlertReceived(alert)) => tls::describe_client_alert((*alert).into()),
         Some(rustls::Error::InvalidMessage(_)) => "the client does not use TLS; check its port and scheme".to_owned(),
