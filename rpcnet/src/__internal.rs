@@ -29,7 +29,7 @@ pub mod connection {
 
 /// A caller's wait for permits and slots.
 pub mod queue {
-    pub use crate::session::calling::{CallPermit, CallQueue, Line, Need, Place, Room, StreamPermit, Supplier};
+    pub use crate::session::calling::{CallPermit, Permit, Queue, StreamPermit, Supplier, Waiter};
 }
 
 /// The encoded forms of messages, method names and schemas.

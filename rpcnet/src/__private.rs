@@ -32,7 +32,7 @@ pub use crate::{
         resume::{ResumeCursor, ResumePosition},
     },
     codec::{Wire, advice},
-    forward::{Forward, ForwardedCall, ForwardedReply, forward_to},
+    forward::{Forward, ForwardedCall, ForwardedReply, Route, forward_to, forward_with},
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},
 };

@@ -120,6 +120,7 @@ pub use config::{
 #[doc(hidden)]
 pub use deprecated::*;
 pub use error::{ErrorKind, Executed, RpcError};
+pub use forward::RoutedCall;
 pub use in_process::InProcess;
 pub use invalid_argument::InvalidArgument;
 pub use proto::ErrorClass;
@@ -131,7 +132,8 @@ pub use proto::ErrorClass;
 ///   alias.
 /// - `GreetingServer`, which dispatches calls to an implementation. Pass it to [`ServerBuilder::service`] or to
 ///   [`InProcess::new`], or call its `serve(config)` to run a server with this service only.
-///   `GreetingServer::forward(channel)` passes all calls on to a [`Channel`] instead.
+///   `GreetingServer::forward(channel)` passes all calls on to a [`Channel`] instead, and `forward_with` chooses
+///   one for each [`RoutedCall`].
 /// - `GreetingClient`, the typed client. `GreetingClient::connect(target, config)` opens a connection, and
 ///   `GreetingClient::new(channel)` uses an existing [`Client`] or an [`InProcess`] channel. It can be cloned, and its
 ///   futures are `'static`.

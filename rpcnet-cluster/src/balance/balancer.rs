@@ -2,10 +2,13 @@
 
 use std::fmt;
 
-use super::{breaker::BreakerState, candidates::Candidates, tried_workers::TriedWorkers, worker::Worker};
+use super::{
+    breaker::BreakerState, candidates::Candidates, strategy::LoadBalancingStrategy, tried_workers::TriedWorkers,
+    worker::Worker,
+};
 use crate::membership::Time;
 
-/// Chooses the worker for each call. [`LoadBalancingStrategy`](super::LoadBalancingStrategy) provides the built-in
+/// Chooses the worker for each call. [`LoadBalancingStrategy`] provides the built-in
 /// implementations.
 ///
 /// `pick` runs for every call, on any thread, so it should neither block nor allocate.
@@ -29,7 +32,16 @@ pub trait Balancer: Send + Sync + fmt::Debug {
     /// [`Candidates::pick_or_fallback`] uses this method, except for calls that probe a worker whose circuit breaker is
     /// open. If this method returns `None`, `Candidates::pick_or_fallback` takes the best remaining worker. Choose
     /// among the [eligible](Candidates::eligible) workers, because the others may be unavailable.
+    ///
+    /// If the chosen worker is busy, this method runs again with fewer eligible workers. The call waits instead of
+    /// going to a worker that the method does not choose even then.
     fn pick<'a>(&self, candidates: &'a Candidates, request: &PickRequest<'_>) -> Option<&'a Worker>;
+
+    /// Returns the built-in strategy that this balancer is.
+    #[doc(hidden)]
+    fn as_built_in(&self) -> Option<LoadBalancingStrategy> {
+        None
+    }
 }
 
 /// The properties of a call that influence which worker it goes to.

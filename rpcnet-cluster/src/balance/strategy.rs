@@ -81,6 +81,10 @@ impl Balancer for LoadBalancingStrategy {
         };
         index.map(|index| &candidates.all_workers()[index])
     }
+
+    fn as_built_in(&self) -> Option<LoadBalancingStrategy> {
+        Some(*self)
+    }
 }
 
 fn round_robin(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usize> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rpcnet::{
     __internal::{
         channel::{Response, StreamingCall},
-        queue::Room,
+        queue::Permit,
     },
     ErrorClass, ErrorKind, RpcError,
 };
@@ -35,8 +35,8 @@ pub(super) struct Attempts<'a> {
     /// Whether the call is safe to retry even if its handler may already have run.
     pub(super) may_repeat: bool,
     pub(super) state: RetryState,
-    /// The worker for the next attempt, if the call has reserved room at one.
-    pub(super) next: Option<(Picked, Room)>,
+    /// The worker for the next attempt, if the call has a permit of one.
+    pub(super) next: Option<(Picked, Permit)>,
     /// The last time read from the clock, as a [`Time`] for load balancing and as an [`Instant`].
     pub(super) now: Time,
     pub(super) instant: Instant,

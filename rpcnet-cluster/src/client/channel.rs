@@ -8,7 +8,7 @@ use rpcnet::{
         channel::{
             Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
         },
-        queue::Room,
+        queue::Permit,
     },
     ErrorKind, Executed, RpcError,
 };
@@ -61,11 +61,21 @@ impl ClusterChannel {
 
     /// Returns a channel that sends all its calls to one worker, which [`LoadBalancingStrategy::Affinity`] chooses by
     /// `key`. Channels with equal keys use the same worker, as long as it is not overloaded. Use this for workers that
-    /// cache data.
+    /// cache data. If the worker has no free slot, a call waits for it for a limited time.
     #[must_use]
     pub fn with_affinity(&self, key: impl AsRef<[u8]>) -> Self {
         let (key, balancer) = (Some(affinity_key(key.as_ref())), Arc::new(LoadBalancingStrategy::Affinity));
         Self { inner: Arc::new(Inner { key, balancer, ..Inner::clone(&self.inner) }) }
+    }
+
+    /// Returns a channel to those of this channel's workers whose tag `name` is `value`.
+    ///
+    /// Unlike the text of a [`Filter`], `value` is not parsed, so it may come from a request.
+    #[must_use]
+    pub fn with_tag(&self, name: &str, value: impl AsRef<str>) -> Self {
+        let narrow = |group: Arc<Group>| self.shared().group_for_call(group.filter.with_tag(name, value.as_ref()));
+        let group = self.inner.group.clone().map(narrow);
+        Self { inner: Arc::new(Inner { group, ..Inner::clone(&self.inner) }) }
     }
 
     /// Returns a channel to the same workers that chooses among them with a different [`LoadBalancingStrategy`] or a
@@ -178,10 +188,10 @@ impl ClusterChannel {
         self.inner.group.as_ref().map_err(unusable)
     }
 
-    /// Returns the worker at which the call has reserved room, or picks one that it has not tried yet.
-    pub(super) fn pick(&self, attempts: &mut Attempts<'_>) -> Option<(Picked, Option<Room>)> {
-        if let Some((next, room)) = attempts.next.take() {
-            return Some((next, Some(room)));
+    /// Returns the worker of which the call has a permit, or picks one that it has not tried yet.
+    pub(super) fn pick(&self, attempts: &mut Attempts<'_>) -> Option<(Picked, Option<Permit>)> {
+        if let Some((next, admitted)) = attempts.next.take() {
+            return Some((next, Some(admitted)));
         }
         let snapshot = attempts.group.snapshot();
         Some((self.pick_from(&snapshot, attempts.request(&snapshot))?, None))
@@ -193,6 +203,14 @@ impl ClusterChannel {
             request = request.with_affinity_key(key);
         }
         snapshot.pick(&*self.inner.balancer, &request)
+    }
+
+    pub(super) fn balancer(&self) -> &dyn Balancer {
+        &*self.inner.balancer
+    }
+
+    pub(super) fn affinity_key(&self) -> Option<u64> {
+        self.inner.key
     }
 
     pub(super) fn wait_for_ready(&self) -> bool {

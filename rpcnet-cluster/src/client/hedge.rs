@@ -8,7 +8,7 @@ use rpcnet::{
     __internal::{
         channel::{Encode, Response, UnaryCall},
         connection::ResponseFuture,
-        queue::{Need, Room},
+        queue::{Permit, Waiter},
         timing::timeout,
     },
     ErrorKind, Executed, RpcError,
@@ -65,7 +65,7 @@ pub(super) async fn call<'a>(
         attempts.refresh_clock();
         let mut found_busy_worker = false;
         while attempts.has_attempts_left()
-            && let Some((second, room)) = channel.pick(attempts).or_else(|| Some((replacement.take()?, None)))
+            && let Some((second, admitted)) = channel.pick(attempts).or_else(|| Some((replacement.take()?, None)))
         {
             // The only further attempt must not go to a worker that was lost together with the first one.
             if is_overdue {
@@ -89,7 +89,7 @@ pub(super) async fn call<'a>(
             };
             let refund = || permit.map(|(hedging, permit)| hedging.refund(permit));
             // The first response may arrive while the second attempt's interceptors wait, for example for a token.
-            let begun = match unless_ready(begin(attempts, call, request, &second, room), &mut sent).await {
+            let begun = match unless_ready(begin(attempts, call, request, &second, admitted), &mut sent).await {
                 Ok(Ok((other, other_sent))) => (&second, other, other_sent),
                 Err(answer) => {
                     refund();
@@ -113,8 +113,8 @@ pub(super) async fn call<'a>(
         // Other workers may have capacity later, while the first attempt is still in progress.
         attempts.state.reset_skipped_except(&first.worker);
         if is_overdue && found_busy_worker {
-            // While other calls wait, only a call in their line gets room.
-            let waited = unless_ready(channel.wait_in_line(attempts, &Need::unary(call)), &mut sent).await;
+            // While other calls wait, only a call in their line gets a permit.
+            let waited = unless_ready(channel.wait_in_line(attempts, &Waiter::unary(call)), &mut sent).await;
             match waited {
                 Err(answer) => return (None, attempt.finish(answer, IDEMPOTENT)),
                 Ok(_) if attempts.next.is_some() => continue,
@@ -170,20 +170,20 @@ async fn begin<'a, 'p>(
     call: &'p UnaryCall,
     request: &mut (impl Encode + Send),
     picked: &'p Picked,
-    room: Option<Room>,
+    admitted: Option<Permit>,
 ) -> Result<(Attempt<'p>, ResponseFuture<'p>), RpcError>
 where
     'a: 'p,
 {
     let connection = &picked.connection;
     let refusal = || connection.rejection().unwrap_or_else(|| super::at_capacity(picked.worker.id()));
-    let mut room = room.or_else(|| connection.try_room(&Need::unary(call))).ok_or_else(refusal)?;
-    let permit = room.take_permit(connection).ok_or_else(refusal)?;
+    let mut admitted = admitted.or_else(|| connection.try_admit(&Waiter::unary(call))).ok_or_else(refusal)?;
+    let permit = admitted.take_for_call(connection).ok_or_else(refusal)?;
     let attempt = attempts.begin(picked, true);
     call.timeline().end_attempt();
     match connection.send(permit, call, request, attempts.instant, None).await {
         Ok(mut sent) => {
-            room.keep_for(&mut sent);
+            admitted.keep_for(&mut sent);
             Ok((attempt, sent))
         }
         Err(error) => {

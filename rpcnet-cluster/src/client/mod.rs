@@ -4,6 +4,7 @@ mod attempts;
 mod broadcast;
 mod builder;
 mod channel;
+mod choice;
 mod connection;
 mod connections;
 mod hedge;

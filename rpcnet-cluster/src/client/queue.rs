@@ -1,37 +1,85 @@
-//! Finds room for a call whose worker is busy: at another worker, or by waiting for the first one that has some.
+//! Lets a call wait for a worker, or for a permit of one that its strategy accepts.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-};
+use std::sync::Arc;
 
 use futures::FutureExt;
-use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
-        connection::Connection,
-        queue::{Line, Need, Supplier},
+        queue::{Permit, Supplier, Waiter},
+        timing::timeout_at,
     },
-    Executed, RpcError,
+    ErrorKind, Executed, RpcError,
 };
 use tokio::task::{unconstrained, yield_now};
 
 use super::{
     attempts::Attempts,
     channel::ClusterChannel,
+    choice::Preference,
     shared::Clock,
-    worker_group::{Group, Picked, Snapshot},
+    worker_group::{Availability, Group, Picked},
 };
 use crate::balance::{PickRequest, TriedWorkers};
 
+/// A worker and its permit, or `None` if the call must pick again.
+type Found = Result<Option<(Picked, Permit)>, RpcError>;
+
 impl ClusterChannel {
-    /// Reserves room at `picked` or another worker, and makes it the call's next worker. If it sets none, the call must
-    /// pick again. `size` returns the size of the request.
-    pub(super) async fn find_room(
+    /// Waits until a worker is available for a call that has found no worker. Its request has `bytes`.
+    pub(super) async fn wait_for_worker(
+        &self,
+        attempts: &mut Attempts<'_>,
+        waiter: Waiter,
+        bytes: usize,
+    ) -> Result<(), RpcError> {
+        let group = attempts.group;
+        let mut changes = group.changes();
+        if self.has_worker(attempts)? {
+            return Ok(());
+        }
+        let wait = async {
+            // The channel can't be closed, since the sender lives as long as the client.
+            while timeout_at(waiter.starts_by, changes.changed()).await.is_ok() {
+                if self.has_worker(attempts)? {
+                    return Ok(());
+                }
+            }
+            let reason = group.snapshot().unconnected.reason(&group.filter, self.shared().source.problem());
+            Err(attempts.state.with_last_peer(super::deadline_exceeded(&reason)))
+        };
+        let waited = group.queue.hold(&waiter, bytes, false, wait).await;
+        waited.map_err(|error| attempts.state.with_executed(error))
+    }
+
+    /// Returns whether a worker is available now. Fails if the call should not wait for one.
+    fn has_worker(&self, attempts: &mut Attempts<'_>) -> Result<bool, RpcError> {
+        attempts.reset_skipped();
+        let group = attempts.group;
+        let snapshot = group.snapshot();
+        if snapshot.unconnected.is_closed {
+            return Err(attempts.state.with_executed(super::closed()));
+        }
+        let is_unknown = !snapshot.workers_without(attempts.version_id).is_empty();
+        let waits_for_new_workers = self.wait_for_ready() && !attempts.state.has_failed_worker() && !is_unknown;
+        match snapshot.availability(attempts.version_id, attempts.state.tried()) {
+            Availability::Available => Ok(true),
+            Availability::Pending => Ok(false),
+            Availability::Exhausted if waits_for_new_workers => Ok(false),
+            Availability::Exhausted => Err(match attempts.state.take_failure() {
+                Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
+                None if !is_unknown => snapshot.unconnected.error(&group.filter, self.shared().source.problem()),
+                _ => attempts.state.with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
+            }),
+        }
+    }
+
+    /// Gets a permit of `picked` or another worker, and makes that the call's next worker. If it sets none, the call
+    /// must pick again. `size` returns the size of the request.
+    pub(super) async fn find_permit(
         &self,
         picked: Picked,
         attempts: &mut Attempts<'_>,
-        need: Need,
+        waiter: Waiter,
         size: &mut (dyn FnMut() -> usize + Send),
     ) -> Result<(), RpcError> {
         if let Some(refusal) = picked.connection.rejection() {
@@ -41,23 +89,33 @@ impl ClusterChannel {
             }
             return Ok(());
         }
-        let reserve = |picked: Picked| picked.connection.try_room(&need).map(|room| (picked, room));
-        attempts.next = reserve(Arc::clone(&picked)).or_else(|| reserve(self.pick_with_room(attempts, &need)?));
-        if attempts.next.is_some() {
+        if let Some(permit) = picked.connection.try_admit(&waiter) {
+            attempts.next = Some((picked, permit));
+            return Ok(());
+        }
+        let preference = self.preference(&picked, attempts, &waiter);
+        if preference.is_none()
+            && let Some(other) = self.pick_free(attempts, &waiter)
+            && let Some(permit) = other.connection.try_admit(&waiter)
+        {
+            attempts.next = Some((other, permit));
             return Ok(());
         }
         attempts.reset_skipped();
-        if let Err(refusal) = picked.connection.check_wait(&need) {
+        if let Err(refusal) = picked.connection.check_wait(&waiter) {
             attempts.on_not_sent(&picked, refusal);
             return Ok(());
         }
-        let place = self.shared().queue.enter(&need, size(), picked.connection.needs_slot(&need));
-        let _place = place.map_err(|error| attempts.state.with_executed(error))?;
+        let waits_for_slot = picked.connection.slot_interval(&waiter).is_some();
         // A waiting call must not keep the connection of a draining worker open.
         let worker = picked.worker.clone();
         let drained = picked.connection.drained();
         drop(picked);
-        self.wait_in_line(attempts, &need).await.map_err(|error| attempts.state.named(error, &worker))?;
+        let wait = self.wait_with(preference, attempts, &waiter);
+        let wait = wait.map(|found| found.map_err(|error| attempts.state.named(error, &worker)));
+        let found = attempts.group.queue.hold(&waiter, size(), waits_for_slot, wait).await;
+        attempts.next = found.map_err(|error| attempts.state.with_executed(error))?;
+        attempts.refresh_clock();
         if attempts.next.is_none()
             && let Some(reason) = unconstrained(drained).now_or_never()
         {
@@ -67,54 +125,85 @@ impl ClusterChannel {
         Ok(())
     }
 
-    /// Lets the strategy choose among the workers that have room.
-    fn pick_with_room(&self, attempts: &Attempts<'_>, need: &Need) -> Option<Picked> {
-        let snapshot = attempts.group.snapshot();
-        let request = attempts.request(&snapshot);
-        let is_free = |member: &Picked| snapshot.is_eligible(member, &request) && member.connection.has_room(need);
-        let busy = snapshot.members().iter().filter(|member| !is_free(member));
-        let busy: Vec<_> = busy.map(|member| member.worker.key()).collect();
-        if busy.len() == snapshot.members().len() {
-            return None;
-        }
-        self.pick_from(&snapshot, request.with_excluded(&busy))
-    }
-
-    /// Waits until a worker that the call has not tried has room, and makes it the call's next worker. Also returns if
-    /// no such worker is left.
-    pub(super) async fn wait_in_line(&self, attempts: &mut Attempts<'_>, need: &Need) -> Result<(), RpcError> {
-        let group = attempts.group;
-        let avoided = attempts.state.tried().keys().to_vec();
-        let key = LineKey { version_id: attempts.version_id, is_stream: need.is_stream, avoided };
-        let line = Line::get_or_create(group.lines.0.lock().entry(key.clone()).or_default(), need);
-        let found = line.wait(need, || key.suppliers(group, self.shared().clock)).await?;
-        attempts.next = found.map(|(supplier, room)| (supplier.member, room));
+    /// Waits until a worker that the call has not tried has a permit, and makes it the call's next worker. Also returns
+    /// if no such worker is left.
+    pub(super) async fn wait_in_line(&self, attempts: &mut Attempts<'_>, waiter: &Waiter) -> Result<(), RpcError> {
+        attempts.next = self.wait_for_accepted(attempts, waiter).await?;
         attempts.refresh_clock();
         Ok(())
     }
-}
 
-/// The lines of a group's waiting calls.
-#[derive(Default)]
-pub(super) struct Lines(Mutex<BTreeMap<LineKey, Weak<Line<LineWorker>>>>);
+    /// For all but its preferred workers, the call arrives when its preference ends. So even in a long queue, a worker
+    /// takes its own calls first.
+    async fn wait_with(&self, preference: Option<Preference>, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+        let Some(Preference { workers, until }) = preference else {
+            return self.wait_for_accepted(attempts, waiter).await;
+        };
+        let mut preferred = std::pin::pin!(self.wait_for(Some(workers), attempts, waiter));
+        if let Ok(found) = timeout_at(until, &mut preferred).await {
+            return found;
+        }
+        let latecomer = waiter.ranked_from(until);
+        tokio::select! {
+            biased;
+            found = preferred => found,
+            found = self.wait_for_accepted(attempts, &latecomer) => found,
+        }
+    }
+
+    async fn wait_for_accepted(&self, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+        let Some((offered, permit)) = self.wait_for(None, attempts, waiter).await? else { return Ok(None) };
+        let mut changes = attempts.group.changes();
+        let Err(accepted) = self.check_accepted(&offered, attempts) else { return Ok(Some((offered, permit))) };
+        drop((offered, permit));
+        tokio::select! {
+            biased;
+            found = self.wait_for(Some(accepted), attempts, waiter) => found,
+            // The balancer may accept a new worker.
+            _ = changes.changed() => Ok(None),
+        }
+    }
+
+    /// Waits for a permit of one of these `workers`, or of any.
+    async fn wait_for(&self, workers: Option<Vec<u64>>, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
+        let group = attempts.group;
+        let avoided = attempts.state.tried().keys().to_vec();
+        let key = LineKey { version_id: attempts.version_id, is_stream: waiter.is_stream, avoided, workers };
+        let found = group.queue.acquire(key, waiter, |key| key.suppliers(group, self.shared().clock)).await?;
+        let Some((connection, permit)) = found else { return Ok(None) };
+        let snapshot = group.snapshot();
+        let member = snapshot.members().iter().find(|member| Arc::ptr_eq(&member.connection, &connection));
+        Ok(member.map(|member| (Arc::clone(member), permit)))
+    }
+}
 
 /// The properties of a call that determine which workers of its group it can use.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct LineKey {
+pub(super) struct LineKey {
     version_id: u64,
     is_stream: bool,
     avoided: Vec<u64>,
+    /// The keys of the only workers to use, if the strategy restricts them.
+    workers: Option<Vec<u64>>,
 }
 
 impl LineKey {
-    fn suppliers(&self, group: &Group, clock: Clock) -> Vec<LineWorker> {
+    fn suppliers(&self, group: &Group, clock: Clock) -> Vec<Supplier> {
         let snapshot = Arc::clone(&group.snapshot());
         let tried = TriedWorkers::of_keys(&self.avoided);
         let request = PickRequest::new(clock.now()).with_tried(&tried);
         let request = request.with_excluded(snapshot.workers_without(self.version_id));
-        let able = snapshot.members().iter().filter(|it| it.connection.is_open() && !request.avoids(&it.worker));
+        let is_listed = |it: &&Picked| self.workers.as_ref().is_none_or(|keys| keys.contains(&it.worker.key()));
+        let listed = snapshot.members().iter().filter(is_listed);
+        let able = listed.filter(|it| it.connection.is_open() && !request.avoids(&it.worker));
         let is_last_resort = !able.clone().any(|member| snapshot.is_eligible(member, &request));
-        let supplier = |member| LineWorker { member, snapshot: Arc::clone(&snapshot), clock, is_last_resort };
+        let supplier = |member: Picked| {
+            let snapshot = Arc::clone(&snapshot);
+            Supplier::new(Arc::clone(&member.connection), move || {
+                let is_healthy = snapshot.is_eligible(&member, &PickRequest::new(clock.now()));
+                (is_healthy || is_last_resort) && !member.connection.health().is_silent()
+            })
+        };
         able.cloned().map(supplier).collect()
     }
 }
@@ -122,35 +211,10 @@ impl LineKey {
 impl Group {
     /// Applies the current workers and their health to the waiting calls.
     pub(super) fn update_lines(&self, clock: Clock) {
-        self.lines.0.lock().retain(|key, line| {
-            let Some(line) = line.upgrade() else { return false };
-            line.set_suppliers(|| key.suppliers(self, clock));
-            if self.snapshot().has_probe_due() {
-                // Only a pick probes a worker whose breaker is open.
-                line.release_first();
-            }
-            true
-        });
-    }
-}
-
-/// A worker that takes calls from a line while it is healthy.
-#[derive(Clone)]
-struct LineWorker {
-    member: Picked,
-    snapshot: Arc<Snapshot>,
-    clock: Clock,
-    /// Whether the line has no healthy worker.
-    is_last_resort: bool,
-}
-
-impl Supplier for LineWorker {
-    fn connection(&self) -> &Arc<Connection> {
-        &self.member.connection
-    }
-
-    fn is_usable(&self) -> bool {
-        let is_healthy = self.snapshot.is_eligible(&self.member, &PickRequest::new(self.clock.now()));
-        (is_healthy || self.is_last_resort) && !self.member.connection.health().is_silent()
+        self.queue.set_suppliers(|key| key.suppliers(self, clock));
+        if self.snapshot().has_probe_due() {
+            // Only a pick probes a worker whose breaker is open.
+            self.queue.release_first();
+        }
     }
 }

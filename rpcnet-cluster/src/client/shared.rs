@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
         connection::HedgePermits,
-        queue::CallQueue,
+        queue::Queue,
         timing::{Latch, timeout},
     },
     ClientConfig,
@@ -19,6 +19,7 @@ use super::{
     hedging_by_method::HedgingByMethod,
     missing_methods::MissingMethods,
     observer::{ClientObserver, WorkerEvent},
+    queue::LineKey,
     resilience::Resilience,
     worker_group::Group,
 };
@@ -38,7 +39,8 @@ pub(super) struct Shared {
     /// The hedging state of each method, or `None` if hedging is disabled.
     pub(super) hedging: Option<HedgingByMethod>,
     pub(super) clock: Clock,
-    pub(super) queue: CallQueue,
+    /// The queue whose limits the groups share.
+    queue: Queue<LineKey>,
     /// Limits the additional attempts to connect, for all workers together.
     pub(super) hedge_permits: HedgePermits,
     /// All workers, as last reported by the source.
@@ -75,7 +77,7 @@ impl Shared {
     pub(super) fn new(config: ClientConfig, settings: Settings) -> Self {
         Self {
             hedging: settings.hedging.then(|| HedgingByMethod::new(settings.hedge_share)),
-            queue: CallQueue::of(&config),
+            queue: Queue::of(&config),
             hedge_permits: HedgePermits::default(),
             config,
             settings,
@@ -141,7 +143,7 @@ impl Shared {
         let kept = groups.iter().filter(|(_, group)| !forget || Arc::strong_count(group) > 1);
         let mut edited: HashMap<_, _> = kept.map(|(filter, group)| (filter.clone(), Arc::clone(group))).collect();
         let resilience = Resilience::new(&self.settings.resilience, super::random());
-        let group = Arc::new(Group::new(filter.clone(), resilience));
+        let group = Arc::new(Group::new(filter.clone(), resilience, self.queue.for_route(filter.to_string())));
         if self.closing.is_set() {
             group.close();
         }

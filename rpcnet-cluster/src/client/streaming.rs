@@ -6,7 +6,7 @@ use rpcnet::{
     __internal::{
         channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
         connection::silent_error,
-        queue::Need,
+        queue::Waiter,
     },
     ErrorClass, ErrorKind, Executed, RpcError,
 };
@@ -45,9 +45,9 @@ impl ClusterChannel {
             if attempts.are_many() {
                 yield_now().await;
             }
-            let Some((picked, room)) = self.pick(&mut attempts) else {
+            let Some((picked, admitted)) = self.pick(&mut attempts) else {
                 call.timeline().enter(Phase::Connection);
-                Box::pin(self.wait_for_worker(&mut attempts, Need::streaming(call), bytes)).await?;
+                Box::pin(self.wait_for_worker(&mut attempts, Waiter::streaming(call), bytes)).await?;
                 continue;
             };
             // The only attempt beside a silent worker must not go to one that was lost together with it.
@@ -59,14 +59,14 @@ impl ClusterChannel {
                 yield_now().await;
                 continue;
             }
-            let permit = match room {
-                Some(room) => room.into_stream_permit(),
+            let permit = match admitted {
+                Some(admitted) => admitted.into_stream_permit(),
                 None if picked.connection.has_slots_for(call.method_id()) => None,
                 None => picked.connection.try_acquire_stream(),
             };
             let Some(permit) = permit else {
                 call.timeline().enter(Phase::Permit);
-                Box::pin(self.find_room(picked, &mut attempts, Need::streaming(call), &mut || bytes)).await?;
+                Box::pin(self.find_permit(picked, &mut attempts, Waiter::streaming(call), &mut || bytes)).await?;
                 continue;
             };
             let watch = StreamTracker::new(handle, group, &picked, call);

@@ -6,8 +6,7 @@
 use rpcnet::{
     __internal::{
         channel::{Encode, Phase, Response, UnaryCall, Verdict},
-        queue::{CallPermit, Need, Room},
-        timing::timeout_at,
+        queue::{CallPermit, Permit, Waiter},
     },
     ErrorKind, RpcError,
 };
@@ -18,7 +17,7 @@ use super::{
     channel::ClusterChannel,
     hedge::{self, HedgeTimer},
     retry_policy::Decision,
-    worker_group::{Availability, Member, Picked},
+    worker_group::{Member, Picked},
 };
 
 impl ClusterChannel {
@@ -36,17 +35,17 @@ impl ClusterChannel {
             if attempts.are_many() {
                 yield_now().await;
             }
-            let Some((picked, mut room)) = self.pick(&mut attempts) else {
+            let Some((picked, mut admitted)) = self.pick(&mut attempts) else {
                 call.timeline().enter(Phase::Connection);
                 let bytes = request.size();
-                Box::pin(self.wait_for_worker(&mut attempts, Need::unary(call), bytes)).await?;
+                Box::pin(self.wait_for_worker(&mut attempts, Waiter::unary(call), bytes)).await?;
                 continue;
             };
-            let Some(permit) = picked.permit(call, room.as_mut()) else {
+            let Some(permit) = picked.permit(call, admitted.as_mut()) else {
                 call.timeline().enter(Phase::Permit);
                 let request = &mut request;
                 let size = &mut move || request.size();
-                Box::pin(self.find_room(picked, &mut attempts, Need::unary(call), size)).await?;
+                Box::pin(self.find_permit(picked, &mut attempts, Waiter::unary(call), size)).await?;
                 continue;
             };
             call.timeline().sent();
@@ -66,8 +65,8 @@ impl ClusterChannel {
                     continue;
                 }
             };
-            if let Some(room) = room {
-                room.keep_for(&mut sent);
+            if let Some(admitted) = admitted {
+                admitted.keep_for(&mut sent);
             }
             let began = attempts.now;
             let answer = match call.is_idempotent() {
@@ -91,58 +90,6 @@ impl ClusterChannel {
                 return result.map_err(|error| picked.explain(error, call.timeline()));
             }
             call.timeline().end_attempt();
-        }
-    }
-
-    /// Waits until a worker is available for a call that has found no worker. Its request has `bytes`.
-    pub(super) async fn wait_for_worker(
-        &self,
-        attempts: &mut Attempts<'_>,
-        need: Need,
-        bytes: usize,
-    ) -> Result<(), RpcError> {
-        let mut place = None;
-        let group = attempts.group;
-        let mut changes = group.changes();
-        loop {
-            changes.mark_unchanged();
-            attempts.reset_skipped();
-            {
-                let snapshot = group.snapshot();
-                if snapshot.unconnected.is_closed {
-                    return Err(attempts.state.with_executed(super::closed()));
-                }
-                let is_unknown = !snapshot.workers_without(attempts.version_id).is_empty();
-                match snapshot.availability(attempts.version_id, attempts.state.tried()) {
-                    Availability::Available => return Ok(()),
-                    Availability::Exhausted
-                        if !self.wait_for_ready() || attempts.state.has_failed_worker() || is_unknown =>
-                    {
-                        return Err(match attempts.state.take_failure() {
-                            Some(failure) if failure.kind() != ErrorKind::UnknownMethod => failure,
-                            None if !is_unknown => {
-                                snapshot.unconnected.error(&group.filter, self.shared().source.problem())
-                            }
-                            _ => attempts
-                                .state
-                                .with_executed(snapshot.unknown_method(attempts.version_id, &group.filter)),
-                        });
-                    }
-                    Availability::Exhausted | Availability::Pending => {}
-                }
-            }
-            if place.is_none() {
-                let entered = self.shared().queue.enter(&need, bytes, false);
-                place = Some(entered.map_err(|error| attempts.state.with_executed(error))?);
-            }
-            match timeout_at(need.starts_by, changes.changed()).await {
-                // The channel can't be closed, since the sender lives as long as the client.
-                Ok(Ok(()) | Err(_)) => {}
-                Err(_) => {
-                    let reason = group.snapshot().unconnected.reason(&group.filter, self.shared().source.problem());
-                    return Err(attempts.state.with_last_peer(super::deadline_exceeded(&reason)));
-                }
-            }
         }
     }
 }
@@ -174,11 +121,11 @@ impl Attempts<'_> {
 }
 
 impl Member {
-    /// Returns the permit in the call's `room`, or a free one if the call needs no slot.
+    /// Returns the part of `admitted` that the call is sent with, or a free one if the call needs no slot.
     #[inline]
-    fn permit(&self, call: &UnaryCall, room: Option<&mut Room>) -> Option<CallPermit<'_>> {
-        match room {
-            Some(room) => room.take_permit(&self.connection),
+    fn permit(&self, call: &UnaryCall, admitted: Option<&mut Permit>) -> Option<CallPermit<'_>> {
+        match admitted {
+            Some(admitted) => admitted.take_for_call(&self.connection),
             None if self.connection.has_slots_for(call.method_id()) => None,
             None => self.connection.try_acquire(),
         }

@@ -3,13 +3,16 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arc_swap::ArcSwap;
-use rpcnet::{__internal::channel::Timeline, ErrorKind, Executed, RpcError};
+use rpcnet::{
+    __internal::{channel::Timeline, queue::Queue},
+    ErrorKind, Executed, RpcError,
+};
 use tokio::sync::watch;
 
 use super::{
     connection::{ConnectionState, WorkerConnection},
     missing_methods::MissingMethodIndex,
-    queue::Lines,
+    queue::LineKey,
     resilience::Resilience,
 };
 use crate::{
@@ -23,7 +26,7 @@ pub(super) struct Group {
     /// The retry budget and load shedders of this group. Each group has its own, since the workers of other groups may
     /// be healthy while these are not.
     pub(super) resilience: Resilience,
-    pub(super) lines: Lines,
+    pub(super) queue: Queue<LineKey>,
     snapshot: ArcSwap<Snapshot>,
     /// The version of the snapshot, for calls that wait for a change.
     changed: watch::Sender<u64>,
@@ -72,15 +75,9 @@ impl Member {
 
 impl Group {
     /// Creates a group without workers.
-    pub(super) fn new(filter: Filter, resilience: Resilience) -> Self {
+    pub(super) fn new(filter: Filter, resilience: Resilience, queue: Queue<LineKey>) -> Self {
         let snapshot = Snapshot::without_workers(Unconnected::default());
-        Self {
-            filter,
-            resilience,
-            lines: Lines::default(),
-            snapshot: ArcSwap::from_pointee(snapshot),
-            changed: watch::Sender::new(0),
-        }
+        Self { filter, resilience, queue, snapshot: ArcSwap::from_pointee(snapshot), changed: watch::Sender::new(0) }
     }
 
     /// Makes all waiting and future calls fail.
@@ -237,6 +234,10 @@ impl Snapshot {
             }
         };
         RpcError::of_channel(ErrorKind::UnknownMethod, Executed::No, message)
+    }
+
+    pub(super) fn candidates(&self) -> &Candidates {
+        &self.candidates
     }
 
     pub(super) fn members(&self) -> &[Picked] {

@@ -85,6 +85,14 @@ impl Filter {
         self.terms.iter().all(|term| term.matches(tags.get(&term.name)))
     }
 
+    /// Returns a filter that also requires the tag `name` to be `value`.
+    pub(crate) fn with_tag(&self, name: &str, value: &str) -> Self {
+        // Filters are kept, and `value` may come from a request. A value that is cut is still too long for any tag.
+        let value = &value[..value.ceil_char_boundary(Tags::MAX_BYTES + 1)];
+        let term = Term { name: name.into(), test: Test::OneOf([value.into()].into()) };
+        Self { terms: self.terms.iter().cloned().chain([term]).collect(), worker: self.worker.clone() }
+    }
+
     pub(crate) fn of_worker(worker: NodeId) -> Self {
         Self { worker: Some(worker), ..Self::default() }
     }
@@ -161,8 +169,8 @@ impl fmt::Display for Filter {
             match test {
                 Test::Present => f.write_str(name)?,
                 Test::Absent => write!(f, "!{name}")?,
-                Test::OneOf(values) => write!(f, "{name}={}", values.join("|"))?,
-                Test::NoneOf(values) => write!(f, "{name}!={}", values.join("|"))?,
+                Test::OneOf(values) => write!(f, "{name}={}", values.join("|").replace(char::is_control, " "))?,
+                Test::NoneOf(values) => write!(f, "{name}!={}", values.join("|").replace(char::is_control, " "))?,
             }
         }
         Ok(())

@@ -103,6 +103,15 @@ fn forward(context: &Context<'_>, server: &TokenStream) -> TokenStream {
             #visibility fn forward(channel: impl #private::Channel) -> impl #private::Service {
                 #private::forward_to::<#types>(channel)
             }
+
+            /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+            #[must_use]
+            #visibility fn forward_with<C: #private::Channel, D: #private::Channel>(
+                channel: C,
+                route: impl #private::Route<C, D>,
+            ) -> impl #private::Service {
+                #private::forward_with::<#types, C, D>(channel, route)
+            }
         }
 
         #private::forward!(#names_methods #types, #table: #(#methods),*);

@@ -13,6 +13,9 @@ pub(crate) trait ClientMemory: Send + Sync {
     /// Creates an empty reservation for a decoded request.
     fn reserve(self: Arc<Self>) -> Box<dyn ByteBudget>;
 
+    /// Lets the client use further `bytes` until the guard is dropped, because another limit covers them.
+    fn credit(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync>;
+
     /// Counts a request for whose `bytes` there is no room, and returns its error.
     fn refuse(&self, bytes: usize) -> RpcError;
 }

@@ -15,7 +15,7 @@ use crate::{
     },
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
     proto::{self, Encoding},
-    session::calling::{Connection, Need, ResponseFuture},
+    session::calling::{Connection, ResponseFuture, Waiter},
 };
 
 impl Sealed for Client {}
@@ -40,9 +40,9 @@ impl Channel for Client {
             let started = async {
                 if connection.has_slots_for(call.method_id) {
                     call.timeline.enter(Phase::Permit);
-                    let size = || first.map_or(0, <[u8]>::len);
-                    let room = Box::pin(connection.wait_for_slot(Need::streaming(call), size)).await?;
-                    let permit = room.into_stream_permit().ok_or_else(|| connection.rejection_error())?;
+                    let size = &mut || first.map_or(0, <[u8]>::len);
+                    let permit = Box::pin(connection.admit(Waiter::streaming(call), size)).await?;
+                    let permit = permit.into_stream_permit().ok_or_else(|| connection.rejection_error())?;
                     return connection.start_streaming(permit, call, first).await;
                 }
                 let permit = match connection.try_acquire_stream() {
@@ -244,36 +244,25 @@ async fn send<'a>(
     request: &mut (impl Encode + Send),
     now: Option<Instant>,
 ) -> Result<ResponseFuture<'a>, RpcError> {
-    if connection.has_slots_for(call.method_id) {
-        return send_in_slot(connection, call, request).await;
-    }
-    let (permit, now) = match connection.try_acquire() {
-        Some(permit) => (permit, now),
-        None => {
-            call.timeline.enter(Phase::Permit);
-            (connection.acquire(call.deadline).await?, None)
-        }
-    };
-    let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
-    connection.send(permit, call, request, now, None).await
-}
-
-/// Sends an attempt when the server has a slot for it. The future is boxed, so that other calls stay small.
-fn send_in_slot<'a: 'r, 'r>(
-    connection: &'a Arc<Connection>,
-    call: &'a UnaryCall,
-    request: &'r mut (dyn Encode + Send),
-) -> BoxFuture<'r, Result<ResponseFuture<'a>, RpcError>> {
-    Box::pin(async move {
+    let mut admitted = None;
+    let (permit, now) = if connection.has_slots_for(call.method_id) {
         call.timeline.enter(Phase::Permit);
         let measured = &mut *request;
-        let mut room = connection.wait_for_slot(Need::unary(call), move || measured.size()).await?;
-        let permit = room.take_permit(connection).ok_or_else(|| connection.rejection_error())?;
-        let now = call.timeline.enter(Phase::Response);
-        let mut response = connection.send(permit, call, &mut Borrowed(request), now, None).await?;
-        room.keep_for(&mut response);
-        Ok(response)
-    })
+        // The future is boxed, so that other calls stay small.
+        let permit = Box::pin(connection.admit(Waiter::unary(call), &mut move || measured.size())).await?;
+        (admitted.insert(permit).take_for_call(connection).ok_or_else(|| connection.rejection_error())?, None)
+    } else if let Some(permit) = connection.try_acquire() {
+        (permit, now)
+    } else {
+        call.timeline.enter(Phase::Permit);
+        (connection.acquire(call.deadline).await?, None)
+    };
+    let now = now.unwrap_or_else(|| call.timeline.enter(Phase::Response));
+    let mut sent = connection.send(permit, call, request, now, None).await;
+    if let (Some(admitted), Ok(sent)) = (admitted, &mut sent) {
+        admitted.keep_for(sent);
+    }
+    sent
 }
 
 /// Returns whether the connection of a call that has failed with `error` takes no more calls.

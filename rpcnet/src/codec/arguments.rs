@@ -131,7 +131,7 @@ tuples! {
 
 /// The arguments that the caller has sent, but that the method does not have.
 #[derive(Default)]
-struct Unknown {
+pub(super) struct Unknown {
     /// The name of the last unknown argument.
     last: String,
     /// The name of an unknown argument with a value other than `None`.
@@ -213,7 +213,7 @@ impl Visitor<'_> for Name<'_> {
 ///
 /// A missing `Option` is also an error if the caller has sent a value for an unknown argument. The argument may have
 /// been renamed, and `None` would discard its value.
-fn missing<'de, T: Deserialize<'de>, E: de::Error>(name: &'static str, unknown: &Unknown) -> Result<T, E> {
+pub(super) fn missing<'de, T: Deserialize<'de>, E: de::Error>(name: &'static str, unknown: &Unknown) -> Result<T, E> {
     struct Missing<'a, E>(&'static str, Option<&'a str>, PhantomData<E>);
 
     impl<'de, E: de::Error> Deserializer<'de> for Missing<'_, E> {
@@ -252,7 +252,7 @@ fn argument_not_encoded(name: &str, error: EncodeError) -> RpcError {
 }
 
 #[cold]
-fn not_decoded(error: impl Undecodable) -> RpcError {
+pub(super) fn not_decoded(error: impl Undecodable) -> RpcError {
     if let Some(invalid) = error.invalid_argument() {
         return RpcError::of_invalid_argument(invalid);
     }

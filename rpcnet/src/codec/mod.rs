@@ -22,6 +22,7 @@ mod golden;
 #[cfg(feature = "json")]
 pub(crate) mod json;
 mod marker;
+mod one_argument;
 mod payload;
 mod scratch;
 mod validation;
@@ -33,6 +34,7 @@ pub(crate) use compression::{compress, decompress};
 pub(crate) use cursor::Cursor;
 pub(crate) use decode::ReceivedLists;
 pub(crate) use encode::SentLists;
+pub(crate) use one_argument::decode_argument;
 pub(crate) use payload::Payload;
 pub use payload::Wire;
 pub(crate) use scratch::Scratch;

@@ -5,13 +5,17 @@
 
 mod failure;
 mod relay;
+mod route;
 
-use std::marker::PhantomData;
+use std::{marker::PhantomData, sync::Arc};
 
 use futures::future::BoxFuture;
 
-use crate::{Channel, EncodedCall, Reply, Service, ServiceDescriptor, reflection::internal::Described};
+use crate::{
+    Channel, Context, EncodedCall, Reply, RpcError, Service, ServiceDescriptor, reflection::internal::Described,
+};
 pub use relay::ForwardedCall;
+pub use route::RoutedCall;
 
 /// The future of a forwarded call. With a box, rustc need not check a further future for each method of each service.
 pub type ForwardedReply = BoxFuture<'static, Reply>;
@@ -27,15 +31,26 @@ pub trait Forward: Described + 'static {
 
 /// Returns the service `S`, whose calls go to `channel`.
 pub fn forward_to<S: Forward>(channel: impl Channel) -> impl Service {
-    Forwarder::<S, _> { channel, service: PhantomData }
+    forward_with::<S, _, _>(channel, |channel, _| Ok(channel.clone()))
 }
 
-struct Forwarder<S, C> {
+/// Returns the service `S`, each of whose calls goes to the channel that `route` derives from `channel`.
+pub fn forward_with<S: Forward, C: Channel, D: Channel>(channel: C, route: impl Route<C, D>) -> impl Service {
+    Forwarder::<S, C, D> { channel, route: Arc::new(route), service: PhantomData }
+}
+
+/// A function that chooses the channel of a call.
+pub trait Route<C, D>: Fn(&C, &RoutedCall<'_>) -> Result<D, RpcError> + Send + Sync + 'static {}
+
+impl<C, D, F: Fn(&C, &RoutedCall<'_>) -> Result<D, RpcError> + Send + Sync + 'static> Route<C, D> for F {}
+
+struct Forwarder<S, C, D> {
     channel: C,
+    route: Arc<dyn Route<C, D>>,
     service: PhantomData<fn() -> S>,
 }
 
-impl<S: Forward, C: Channel> Service for Forwarder<S, C> {
+impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
     const DESCRIPTOR: &'static ServiceDescriptor = S::SERVICE;
 
     #[cfg(feature = "reflection")]
@@ -43,14 +58,19 @@ impl<S: Forward, C: Channel> Service for Forwarder<S, C> {
         Some(S::schema())
     }
 
-    fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send {
-        S::forward(ForwardedCall { call, channel: self.channel })
+    async fn call(self, call: EncodedCall) -> Reply {
+        let Some(context) = Context::current() else { return call.unknown_method() };
+        let routed = (self.route)(&self.channel, &RoutedCall { call: &call, context });
+        match routed {
+            Ok(channel) => S::forward(ForwardedCall { call, channel }).await,
+            Err(error) => route::refusal(&error),
+        }
     }
 }
 
-impl<S, C: Clone> Clone for Forwarder<S, C> {
+impl<S, C: Clone, D> Clone for Forwarder<S, C, D> {
     fn clone(&self) -> Self {
-        Self { channel: self.channel.clone(), service: PhantomData }
+        Self { channel: self.channel.clone(), route: Arc::clone(&self.route), service: PhantomData }
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) enum Resource {
     StreamingCalls,
     /// The part of `Memory` that is for responses of streaming calls.
     Streamed,
+    /// The part of `Memory` that the queue of a handler's client limits instead of the server.
+    Credited,
     /// The bytes of the requests on lanes whose handlers have not started.
     Queued,
     /// The bytes of the stream items that wait for memory.
@@ -56,6 +58,12 @@ impl Counters {
     #[inline]
     pub(super) fn get(&self, resource: Resource) -> usize {
         self[resource].load(Ordering::SeqCst)
+    }
+
+    /// Returns the amount that counts towards the limit.
+    pub(super) fn charged(&self, resource: Resource) -> usize {
+        let credit = if resource == Resource::Memory { self.get(Resource::Credited) } else { 0 };
+        self.get(resource).saturating_sub(credit)
     }
 }
 

@@ -68,16 +68,17 @@ impl State {
         let (mut open, mut sites, mut closing) = (Vec::new(), HashMap::new(), 0);
         for share in self.all.iter().filter_map(Weak::upgrade) {
             match share.evicted_at.get() {
-                Some(at) if at.elapsed() < CLOSING_TIMEOUT => closing += share.used.get(resource),
+                Some(at) if at.elapsed() < CLOSING_TIMEOUT => closing += share.used.charged(resource),
                 Some(_) => {}
                 None => {
-                    *sites.entry(share.site()).or_default() += share.used.get(resource);
+                    *sites.entry(share.site()).or_default() += share.used.charged(resource);
                     open.push(share);
                 }
             }
         }
-        let size =
-            |share: &Arc<Share>| (sites[&share.site()], share.account.used.get(resource), share.used.get(resource));
+        let size = |share: &Arc<Share>| {
+            (sites[&share.site()], share.account.used.charged(resource), share.used.charged(resource))
+        };
         let largest = open.into_iter().max_by_key(size)?;
         let found = Search { at: Instant::now(), largest: Arc::downgrade(&largest), sites, closing };
         Some((largest, search.insert(found)))
@@ -100,9 +101,9 @@ impl Share {
         // Compares the totals of the clients' peers or sites, unless these are the same. Otherwise, a client with many
         // small connections could cause the disconnection of unrelated clients.
         let (most, asked) = if largest.account.key == self.account.key {
-            (largest.used.get(resource), usage.connection)
+            (largest.used.charged(resource), usage.connection)
         } else if largest.site() == self.site() {
-            (largest.account.used.get(resource), usage.peer)
+            (largest.account.used.charged(resource), usage.peer)
         } else {
             (of_site(&largest), usage.peer.max(of_site(self)))
         };

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use super::{Purpose, Resource, Share, fair_share::Usage};
+use super::{Charge, Purpose, Resource, Share, fair_share::Usage};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{ByteBudget, ClientMemory},
@@ -186,7 +186,8 @@ impl Drop for MemoryReservation {
 impl Share {
     /// Counts `more` bytes as memory in use, unless `is_allowed` returns `false` for the new usage.
     pub(super) fn add_held(&self, more: usize, is_allowed: impl FnOnce(&Self, Usage) -> bool) -> bool {
-        let is_allowed = is_allowed(self, self.change(Resource::Memory, 0, more));
+        let usage = self.change(Resource::Memory, 0, more);
+        let is_allowed = is_allowed(self, self.without_credit(usage));
         if !is_allowed {
             self.change(Resource::Memory, more, 0);
         }
@@ -257,6 +258,13 @@ pub(crate) fn out_of_memory() -> RpcError {
 impl ClientMemory for Share {
     fn reserve(self: Arc<Self>) -> Box<dyn ByteBudget> {
         Box::new(DecodedRequest(MemoryReservation::of_server(&self, 0)))
+    }
+
+    fn credit(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync> {
+        let credit = Charge::new(&self, Resource::Credited, if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 });
+        self.progress.released.notify_one();
+        self.notify();
+        Box::new(credit)
     }
 
     fn refuse(&self, bytes: usize) -> RpcError {

@@ -100,6 +100,17 @@ impl Share {
         Usage { server, connection, peer }
     }
 
+    /// Returns the memory that counts towards the limits.
+    #[inline]
+    pub(super) fn memory(&self) -> Usage {
+        self.without_credit(self.usage(Resource::Memory))
+    }
+
+    #[inline]
+    pub(super) fn without_credit(&self, memory: Usage) -> Usage {
+        memory.without(self.usage(Resource::Credited))
+    }
+
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.
     #[inline]
     pub(crate) fn has_several_calls(&self) -> bool {
@@ -189,13 +200,13 @@ impl Share {
 
     /// Returns whether the connection's memory is within its share.
     pub(crate) fn has_room(&self) -> bool {
-        self.is_fair(self.usage(Resource::Memory), Purpose::New)
+        self.is_fair(self.memory(), Purpose::New)
     }
 
     /// Like [`has_room`](Self::has_room), but if other clients have exceeded the limit of the server, tries to make
     /// room by disconnecting one of them.
     pub(crate) fn has_room_to_send(&self) -> bool {
-        let usage = self.usage(Resource::Memory);
+        let usage = self.memory();
         match usage.server > self.limits().buffer_bytes_max() {
             true => self.allows(usage, Purpose::New),
             false => self.is_fair(usage, Purpose::New),
@@ -213,7 +224,7 @@ impl Share {
             return true;
         }
         let usage = || {
-            let (held, queued) = (self.usage(Resource::Memory), self.usage(Resource::Queued));
+            let (held, queued) = (self.memory(), self.usage(Resource::Queued));
             let (server, connection) = (held.server.max(2 * queued.server), held.connection.max(2 * queued.connection));
             Usage { server, connection, ..held }.with(bytes)
         };
@@ -228,7 +239,7 @@ impl Share {
     /// requests in progress and their responses.
     pub(crate) fn has_room_for_stream(&self) -> bool {
         self.release_read();
-        let usage = self.usage(Resource::Memory);
+        let usage = self.memory();
         usage.connection <= self.limits().buffer_bytes_per_connection_max() / 2
             && self.allows(Usage { connection: 2 * usage.connection, ..usage }, Purpose::New)
     }

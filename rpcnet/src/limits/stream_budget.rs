@@ -28,7 +28,7 @@ impl StreamBudget {
     /// Returns whether the client's share has room for a response of `bytes`.
     fn has_room_for(&self, bytes: usize) -> bool {
         let share = self.reservation.share();
-        let usage = share.usage(Resource::Memory).with(bytes);
+        let usage = share.memory().with(bytes);
         if usage.connection <= share.limits().message_bytes_max {
             // If the memory is exhausted, this disconnects the largest client.
             return share.allows(usage, Purpose::Existing);
@@ -51,7 +51,7 @@ impl StreamBudget {
     /// responses do not wait again until there has been room, because each one would take the whole timeout.
     fn has_timed_out(&mut self, bytes: usize) -> bool {
         let share = self.reservation.share();
-        if self.is_within_share(share.usage(Resource::Memory).without(share.usage(Resource::Streamed)).with(bytes)) {
+        if self.is_within_share(share.memory().without(share.usage(Resource::Streamed)).with(bytes)) {
             self.blocked_since = None;
             return false;
         }
@@ -97,7 +97,7 @@ impl ByteBudget for StreamBudget {
     /// unknown, and for new calls. A small message that does not fit would end its stream.
     fn has_room(&self) -> bool {
         let share = self.reservation.share();
-        let (limits, usage) = (share.limits(), share.usage(Resource::Memory));
+        let (limits, usage) = (share.limits(), share.memory());
         let free = limits.buffer_bytes_max().saturating_sub(usage.server);
         // If others use most of the memory, this client can still use a small part of the rest.
         let leaves_room = free >= limits.buffer_bytes_max() / 4 || usage.peer <= free / 8;

@@ -40,6 +40,7 @@ mod calls;
 mod certificate_expiry;
 mod durations;
 mod metric;
+mod queued;
 
 pub use calls::CallMetrics;
 pub(crate) use certificate_expiry::CertificateExpiry;
@@ -47,6 +48,7 @@ pub(crate) use certificate_expiry::CertificateExpiry;
 pub use durations::MethodDurations;
 pub(crate) use metric::Counted;
 pub use metric::MetricDefinition;
+pub(crate) use queued::QueuedCall;
 
 /// The upper bounds of the buckets for durations, in seconds, from 10 µs to 100 s. Recorders that need buckets should
 /// use these, because the usual defaults start at 5 ms.
@@ -96,9 +98,9 @@ definitions! {
         "Time until a caller has received the first item of a stream";
     CLIENT_ATTEMPT_DURATION: seconds("rpcnet.client.attempt.duration", call_labels!())
         "Duration of the attempts of calls by clients, including retries and hedged attempts";
-    CLIENT_QUEUED_CALLS: gauge("rpcnet.client.queued_calls", &["rpc.method"])
+    CLIENT_QUEUED_CALLS: gauge("rpcnet.client.queued_calls", &["rpc.method", "route"])
         "Calls that wait in a client for a slot or for a worker";
-    CLIENT_QUEUE_DURATION: seconds("rpcnet.client.queue.duration", &["rpc.method"])
+    CLIENT_QUEUE_DURATION: seconds("rpcnet.client.queue.duration", &["rpc.method", "route"])
         "Time for which such calls have waited";
     CLIENT_SLOTS: gauge("rpcnet.client.slots", &[])
         "Slots of the servers that the clients are connected to";

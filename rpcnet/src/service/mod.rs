@@ -75,7 +75,7 @@ pub trait Service: Clone + Send + Sync + 'static {
 #[derive(Debug)]
 pub struct EncodedCall {
     method_id: u64,
-    message: Body,
+    pub(crate) message: Body,
     /// The encoding of the requests, responses and errors.
     pub(crate) encoding: Encoding,
     /// The queues of a streaming call.

@@ -23,7 +23,7 @@ pub(crate) fn priority_of_stream(call: &StreamingCall, metadata: &Metadata) -> i
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank {
     pub(crate) priority: Reverse<i16>,
-    since: Instant,
+    pub(crate) since: Instant,
 }
 
 impl Rank {

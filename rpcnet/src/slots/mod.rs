@@ -4,11 +4,15 @@
 //! callers, where they can still go to any server. A caller keeps a slot for one call after another, until the
 //! [`Claim`] of another caller ranks higher. `docs/WIRE.md` specifies the frames.
 
+mod borrower;
 mod claim;
 mod ledger;
 mod pool;
+#[cfg(test)]
+mod schedules;
 mod semaphore;
 
+pub(crate) use borrower::Borrower;
 pub(crate) use claim::{Claim, Rank, priority_of, priority_of_stream};
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;

@@ -3,8 +3,9 @@
 //! A call takes one of the [`permits`]. A small [`unary`] call then shares a [`lane`] with others, while [`large`] and
 //! [`streaming`] calls get a stream of their own. The background [`tasks`] receive large [`responses`] and check the
 //! [`liveness`] of the peer, which [`health`] reports. [`duplex`] has the rules for a peer that makes calls, too.
-//! Calls for which the server has no slot wait in the [`queue`].
+//! Calls for which the server has no slot wait for their [`admission`].
 
+mod admission;
 mod duplex;
 mod health;
 mod lane;
@@ -12,7 +13,6 @@ mod large;
 mod liveness;
 mod load_reports;
 mod permits;
-mod queue;
 mod responses;
 mod stream_permits;
 mod streaming;
@@ -25,6 +25,7 @@ use bytes::{BufMut, BytesMut};
 use parking_lot::Mutex;
 use tokio::{runtime, time::Instant};
 
+pub use admission::{Permit, Queue, Supplier, Waiter};
 pub(crate) use duplex::Direction;
 pub use health::{Health, silent_error};
 pub use lane::ResponseFuture;
@@ -33,7 +34,6 @@ pub use load_reports::LoadListener;
 pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
-pub use queue::{CallQueue, Line, Need, Place, Room, Supplier};
 pub use streaming::StreamPermit;
 pub(crate) use tasks::CallingSettings;
 
@@ -49,9 +49,9 @@ use crate::{
         any_executor::{sleep, timeout, timeout_at},
     },
 };
+use admission::Pools;
 use duplex::Duplex;
 use lane::LanePool;
-use queue::Pools;
 use responses::WaitingStreams;
 use stream_permits::StreamPermits;
 

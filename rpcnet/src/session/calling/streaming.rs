@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::{Connection, Health, duplex::ResponseMemory, permits::OpenStream, queue::Lease, stream_head};
+use super::{Connection, Health, admission::Lease, duplex::ResponseMemory, permits::OpenStream, stream_head};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent},

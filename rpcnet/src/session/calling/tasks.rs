@@ -9,10 +9,10 @@ use tokio::{runtime::Handle, time::Instant};
 
 use super::{
     CallPermits, Connection, Health, LoadReports, Shared,
+    admission::Pools,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
     liveness::Liveness,
-    queue::Pools,
     responses::WaitingStreams,
     stream_permits::StreamPermits,
 };

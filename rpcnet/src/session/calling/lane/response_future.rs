@@ -14,7 +14,7 @@ use crate::{
     RpcError,
     call::Response,
     interceptors::Attempt,
-    session::calling::{Health, queue::Lease},
+    session::calling::{Health, admission::Lease},
     sys::any_executor::sleep_until,
 };
 

@@ -1,38 +1,26 @@
 //! The pools of a connection's server, and the frames about them on the control stream.
 
-use std::{
-    collections::BTreeMap,
-    future::pending,
-    sync::{Arc, Weak},
-};
+use std::{collections::BTreeMap, future::pending, sync::Arc};
 
 use bytes::BytesMut;
-use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{CallQueue, Line, borrowed::Borrowed};
+use super::{Queue, lease::BorrowedPool};
 use crate::{
     RpcError,
     carrier::SendStream,
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
-    session::calling::Connection,
     sys::Latch,
 };
 
 /// The pools in which a connection borrows slots.
 pub(in crate::session::calling) struct Pools {
-    pools: Vec<Arc<Borrowed>>,
-    pub(super) methods: BTreeMap<u64, PooledMethod>,
-    /// The queue of a client that has only this connection.
-    pub(super) queue: CallQueue,
+    pools: Vec<Arc<BorrowedPool>>,
+    pub(super) by_method: BTreeMap<u64, Arc<BorrowedPool>>,
+    /// The queue of a client that has only this connection. Its keys are the ids of methods.
+    pub(super) queue: Queue<u64>,
     demand_due: Arc<Notify>,
-}
-
-pub(super) struct PooledMethod {
-    pub(super) pool: Arc<Borrowed>,
-    /// The calls in [`Pools::queue`].
-    pub(super) line: Mutex<Weak<Line<Arc<Connection>>>>,
 }
 
 impl Pools {
@@ -40,15 +28,15 @@ impl Pools {
     pub(in crate::session::calling) fn read(payload: &[u8], limits: QueueLimits) -> Result<Self, ProtocolError> {
         let demand_due = Arc::default();
         let mut pools = Vec::new();
-        let mut methods = BTreeMap::new();
+        let mut by_method = BTreeMap::new();
         for announced in AnnouncedPool::read_all(payload)? {
-            let pool = Arc::new(Borrowed::new(&announced, Arc::clone(&demand_due)));
+            let pool = Arc::new(BorrowedPool::new(&announced, Arc::clone(&demand_due)));
             for id in announced.methods {
-                methods.insert(id, PooledMethod { pool: Arc::clone(&pool), line: Mutex::default() });
+                by_method.insert(id, Arc::clone(&pool));
             }
             pools.push(pool);
         }
-        Ok(Self { pools, methods, queue: CallQueue::new(limits), demand_due })
+        Ok(Self { pools, by_method, queue: Queue::new(limits), demand_due })
     }
 
     pub(in crate::session::calling) fn on_offer(&self, payload: &[u8]) -> Result<(), ProtocolError> {

@@ -1,0 +1,202 @@
+//! Passes the slots that a connection holds to its waiting calls, as its [`Borrower`] decides.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::{sync::Notify, time::Instant};
+
+use super::{Permit, Waiter, line::Supply};
+#[cfg(feature = "metrics")]
+use crate::metrics::{CLIENT_SLOTS, CLIENT_USED_SLOTS, Counted};
+use crate::{
+    proto::{AnnouncedPool, Status, Transfer},
+    slots::{Borrower, Claim},
+};
+
+/// The duration that is assumed for the calls of a method until one has returned.
+const UNKNOWN_DURATION: Duration = Duration::from_millis(250);
+
+/// A connection's part of a pool.
+pub(super) struct BorrowedPool {
+    demand_due: Arc<Notify>,
+    state: Mutex<State>,
+    #[cfg(feature = "metrics")]
+    _counted: Counted,
+}
+
+#[derive(Default)]
+struct State {
+    borrower: Borrower,
+    lines: Vec<Weak<Supply>>,
+    durations: BTreeMap<u64, Estimate>,
+}
+
+impl BorrowedPool {
+    /// `demand_due` is notified when [`BorrowedPool::take_demand`] has a result.
+    pub(super) fn new(pool: &AnnouncedPool, demand_due: Arc<Notify>) -> Self {
+        Self {
+            demand_due,
+            state: Mutex::new(State { borrower: Borrower::new(pool.size, pool.granted), ..State::default() }),
+            #[cfg(feature = "metrics")]
+            _counted: CLIENT_SLOTS.count_by(&[], pool.size),
+        }
+    }
+
+    pub(super) fn has_idle(&self) -> bool {
+        self.state.lock().borrower.has_idle()
+    }
+
+    pub(super) fn is_filled(&self) -> bool {
+        self.state.lock().borrower.is_filled()
+    }
+
+    pub(super) fn slot_interval(&self, method_id: u64) -> Duration {
+        let state = self.state.lock();
+        let duration = state.durations.get(&method_id).map_or(UNKNOWN_DURATION, |estimate| estimate.mean);
+        duration / state.borrower.size().max(1)
+    }
+
+    pub(super) fn try_lease(self: &Arc<Self>, waiter: &Waiter) -> Option<Lease> {
+        let mut state = self.state.lock();
+        let has_slot = state.borrower.try_take(waiter.rank);
+        self.unlock(state);
+        has_slot.then(|| self.lease(waiter.method_id))
+    }
+
+    /// Hands slots to a line until the supply is dropped.
+    pub(super) fn supply(self: &Arc<Self>, line: Weak<Supply>) {
+        let mut state = self.state.lock();
+        state.lines.push(line);
+        self.settle(state);
+    }
+
+    pub(super) fn on_offer(self: &Arc<Self>, offer: &Transfer) {
+        let mut state = self.state.lock();
+        state.borrower.on_offer(offer.slots, Claim::of(offer, Instant::now()));
+        self.settle(state);
+    }
+
+    /// Returns the demand that is due. `number` is the number of this pool.
+    pub(super) fn take_demand(&self, number: u8) -> Option<Transfer> {
+        let (returned, claim) = self.state.lock().borrower.take_demand()?;
+        Some(Claim::transfer(claim, number, returned, Instant::now()))
+    }
+
+    /// Gives each idle slot to the call that ranks first, here or at a rival.
+    fn settle(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+        state.lines.retain(|line| line.strong_count() > 0);
+        let lines: Vec<_> = state.lines.iter().filter_map(Weak::upgrade).filter(|line| line.is_usable()).collect();
+        let mut served = Vec::new();
+        loop {
+            let (first, waiting) = state.waiting_in(&lines).unzip();
+            let has_slot = state.borrower.settle(waiting);
+            let Some(line) = first.filter(|_| has_slot) else { break };
+            match line.take(state.duration_of(line.method_id)) {
+                Some(call) => served.push((line, call)),
+                None => state.borrower.release(),
+            }
+        }
+        // The lease of a call that has just been cancelled is dropped, which takes the lock.
+        self.unlock(state);
+        for (line, call) in served {
+            line.deliver(call, Permit::of_slot(self.lease(line.method_id)));
+        }
+    }
+
+    fn unlock(&self, state: MutexGuard<'_, State>) {
+        if state.borrower.is_demand_due() {
+            self.demand_due.notify_one();
+        }
+    }
+
+    fn lease(self: &Arc<Self>, method_id: u64) -> Lease {
+        Lease {
+            pool: Arc::clone(self),
+            method_id,
+            call: Progress::Unsent,
+            #[cfg(feature = "metrics")]
+            _counted: CLIENT_USED_SLOTS.count(&[]),
+        }
+    }
+}
+
+impl State {
+    /// Returns the line with the first call, and the claim of all lines.
+    fn waiting_in<'a>(&self, lines: &'a [Arc<Supply>]) -> Option<(&'a Supply, Claim)> {
+        let claims = lines.iter().filter_map(|line| Some((&**line, line.claim(self.duration_of(line.method_id))?)));
+        claims.reduce(|(first, all), (line, claim)| {
+            let first = if claim.rank < all.rank { line } else { first };
+            (first, all.merge(claim))
+        })
+    }
+
+    fn duration_of(&self, method_id: u64) -> Duration {
+        self.durations.get(&method_id).map_or(Duration::ZERO, Estimate::upper)
+    }
+}
+
+/// The smoothed duration of a method's calls, with the weights that TCP uses for round trips (RFC 6298).
+struct Estimate {
+    mean: Duration,
+    deviation: Duration,
+}
+
+impl Estimate {
+    fn record(&mut self, duration: Duration) {
+        self.deviation = (self.deviation * 3 + self.mean.abs_diff(duration)) / 4;
+        self.mean = (self.mean * 7 + duration) / 8;
+    }
+
+    /// Returns a duration that few calls exceed. The eighth allows for the server's earlier deadline.
+    fn upper(&self) -> Duration {
+        self.mean + (4 * self.deviation).max(self.mean / 8)
+    }
+}
+
+/// The use of a slot by one call. Dropping it passes the slot on.
+pub(crate) struct Lease {
+    pool: Arc<BorrowedPool>,
+    method_id: u64,
+    call: Progress,
+    #[cfg(feature = "metrics")]
+    _counted: Counted,
+}
+
+enum Progress {
+    Unsent,
+    Sent(Instant),
+    /// The handler has returned after this time.
+    Returned(Duration),
+}
+
+impl Lease {
+    pub(crate) fn on_sent(&mut self) {
+        self.call = Progress::Sent(Instant::now());
+    }
+
+    pub(crate) fn end(mut self, status: Status) {
+        if let (Progress::Sent(at), Status::Ok | Status::Application(_)) = (&self.call, status) {
+            self.call = Progress::Returned(at.elapsed());
+        }
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let mut state = self.pool.state.lock();
+        match self.call {
+            Progress::Unsent => state.borrower.release(),
+            Progress::Sent(_) => state.borrower.abandon(),
+            Progress::Returned(duration) => {
+                let first = Estimate { mean: duration, deviation: Duration::ZERO };
+                state.durations.entry(self.method_id).or_insert(first).record(duration);
+                state.borrower.release();
+            }
+        }
+        self.pool.settle(state);
+    }
+}

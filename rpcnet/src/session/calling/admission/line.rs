@@ -1,0 +1,165 @@
+//! Connects the waiting calls that can use the same connections with these connections.
+
+use std::{
+    collections::BTreeMap,
+    mem,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::{sync::oneshot, task::JoinSet, time::Instant};
+
+use super::{
+    Permit, Waiter,
+    order::{Order, Position},
+};
+use crate::{session::calling::Connection, slots::Claim};
+
+/// A connection that issues permits to waiting calls.
+pub struct Supplier {
+    connection: Arc<Connection>,
+    is_usable: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl Supplier {
+    /// Creates a supplier that gets calls while `is_usable` returns `true`. The function must not block.
+    pub fn new(connection: Arc<Connection>, is_usable: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { connection, is_usable: Box::new(is_usable) }
+    }
+}
+
+/// The waiting calls of one method that can use the same connections.
+pub(super) struct Line {
+    /// Any of the calls.
+    sample: Waiter,
+    calls: Mutex<Order<Recipient>>,
+    /// The suppliers, by the addresses of their connections in memory.
+    subscriptions: Mutex<BTreeMap<usize, Subscription>>,
+}
+
+type Recipient = oneshot::Sender<(Arc<Connection>, Permit)>;
+
+struct Subscription {
+    supply: Arc<Supply>,
+    /// The task that waits for the permits of a connection without slots. Dropping the set aborts it.
+    task: JoinSet<()>,
+}
+
+impl Line {
+    pub(super) fn new(sample: Waiter) -> Self {
+        Self { sample, calls: Mutex::new(Order::new()), subscriptions: Mutex::default() }
+    }
+
+    /// Waits for a permit of one of the `suppliers`. Returns `None` if the call must look for a connection again.
+    pub(super) async fn wait(
+        self: &Arc<Self>,
+        waiter: &Waiter,
+        suppliers: impl FnOnce() -> Vec<Supplier>,
+    ) -> Option<(Arc<Connection>, Permit)> {
+        let (recipient, received) = oneshot::channel();
+        let (_entry, is_first) = self.insert(waiter, recipient);
+        if is_first {
+            // A task that has found the line empty may be about to end.
+            self.subscriptions.lock().clear();
+            self.set_suppliers(suppliers);
+        }
+        let (connection, permit) = received.await.ok()?;
+        let permit = connection.complete(permit, waiter).await?;
+        Some((connection, permit))
+    }
+
+    /// Adds a call, and returns whether it is the first one.
+    fn insert(&self, waiter: &Waiter, recipient: Recipient) -> (Entry<'_>, bool) {
+        let mut calls = self.calls.lock();
+        let position = calls.insert(waiter.rank, waiter.ends_by, recipient);
+        (Entry { line: self, position }, calls.first() == Some(position))
+    }
+
+    /// Replaces the connections that issue permits to the line. If there are none, all calls leave it.
+    pub(super) fn set_suppliers(self: &Arc<Self>, suppliers: impl FnOnce() -> Vec<Supplier>) {
+        let mut subscriptions = self.subscriptions.lock();
+        // A task that continues keeps its place among the other lines that wait for the connection's permits.
+        let previous = mem::take(&mut *subscriptions);
+        let mut tasks: BTreeMap<_, _> = previous.into_iter().map(|(id, old)| (id, old.task)).collect();
+        for supplier in suppliers() {
+            let connection = Arc::clone(&supplier.connection);
+            let method_id = self.sample.method_id;
+            let supply = Arc::new(Supply { line: Arc::downgrade(self), method_id, supplier });
+            let id = Arc::as_ptr(&connection).addr();
+            let mut task = tasks.remove(&id).unwrap_or_default();
+            if let Some(pool) = connection.pool_of(method_id) {
+                pool.supply(Arc::downgrade(&supply));
+            } else if task.is_empty() || task.try_join_next().is_some() {
+                let runtime = connection.runtime.clone();
+                task.spawn_on(supply_permits(connection, self.sample, Arc::downgrade(self)), &runtime);
+            }
+            subscriptions.insert(id, Subscription { supply, task });
+        }
+        if subscriptions.is_empty() {
+            self.calls.lock().clear();
+        }
+    }
+
+    /// Makes the first call look for a connection again. It keeps its rank.
+    pub(super) fn release_first(&self) {
+        let mut calls = self.calls.lock();
+        if let Some(first) = calls.first() {
+            calls.remove(first);
+        }
+    }
+}
+
+/// Hands the permits of a connection to a line until it is empty.
+async fn supply_permits(connection: Arc<Connection>, sample: Waiter, line: Weak<Line>) {
+    let id = Arc::as_ptr(&connection).addr();
+    let current_supply = || Some(Arc::clone(&line.upgrade()?.subscriptions.lock().get(&id)?.supply));
+    while let Some(permit) = connection.complete(Permit::default(), &sample).await
+        && let Some(supply) = current_supply().filter(|supply| supply.is_usable())
+        && let Some(call) = supply.take(Duration::ZERO)
+    {
+        supply.deliver(call, permit);
+    }
+}
+
+/// Removes a call from its line when it is dropped.
+struct Entry<'a> {
+    line: &'a Line,
+    position: Position,
+}
+
+impl Drop for Entry<'_> {
+    fn drop(&mut self) {
+        self.line.calls.lock().remove(self.position);
+    }
+}
+
+/// A line as one of its connections sees it. `duration` is the time that a call probably needs there.
+pub(super) struct Supply {
+    line: Weak<Line>,
+    pub(super) method_id: u64,
+    supplier: Supplier,
+}
+
+impl Supply {
+    pub(super) fn is_usable(&self) -> bool {
+        self.supplier.connection.is_open() && (self.supplier.is_usable)()
+    }
+
+    pub(super) fn claim(&self, duration: Duration) -> Option<Claim> {
+        self.line.upgrade()?.calls.lock().claim(Instant::now(), duration)
+    }
+
+    /// Removes the next call.
+    pub(super) fn take(&self, duration: Duration) -> Option<Recipient> {
+        let line = self.line.upgrade()?;
+        let mut calls = line.calls.lock();
+        let next = calls.next(Instant::now(), duration)?;
+        calls.remove(next)
+    }
+
+    pub(super) fn deliver(&self, call: Recipient, permit: Permit) {
+        // If the call was cancelled meanwhile, dropping the permit passes it on.
+        drop(call.send((Arc::clone(&self.supplier.connection), permit)));
+    }
+}

@@ -1,0 +1,188 @@
+//! Holds, limits and measures the waiting calls of a client.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::{
+    Permit, Supplier, Waiter,
+    line::Line,
+    occupancy::{Occupancy, RouteId},
+    order::Position,
+};
+#[cfg(feature = "metrics")]
+use crate::metrics::QueuedCall;
+use crate::{
+    ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, session::calling::Connection,
+    sys::any_executor::timeout_at,
+};
+
+const DEFAULT_CALLS_MAX: usize = 10_000;
+const DEFAULT_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// The waiting calls of one route. Calls with equal keys `K` have the same method, and can use the same connections.
+pub struct Queue<K> {
+    limits: Arc<Limits>,
+    /// The name of the route in metrics.
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
+    name: String,
+    lines: Mutex<BTreeMap<K, Weak<Line>>>,
+}
+
+/// The limits that all routes of a client share.
+struct Limits {
+    calls: Limit,
+    bytes: Limit,
+    /// Whether the user has set one of them.
+    are_set: bool,
+    arrivals: AtomicU64,
+}
+
+struct Limit {
+    unit: &'static str,
+    occupancy: Mutex<Occupancy<oneshot::Sender<()>>>,
+}
+
+impl<K: Ord + Clone> Queue<K> {
+    /// Creates the queue of a client.
+    pub fn of(config: &ClientConfig) -> Self {
+        Self::new(config.settings().queue)
+    }
+
+    pub(super) fn new(QueueLimits { calls_max, bytes_max }: QueueLimits) -> Self {
+        let limit = |unit, max| Limit { unit, occupancy: Mutex::new(Occupancy::new(max)) };
+        let limits = Limits {
+            calls: limit("calls", calls_max.unwrap_or(DEFAULT_CALLS_MAX)),
+            bytes: limit("bytes", bytes_max.unwrap_or(DEFAULT_BYTES_MAX)),
+            are_set: calls_max.is_some() || bytes_max.is_some(),
+            arrivals: AtomicU64::new(0),
+        };
+        Self { limits: Arc::new(limits), name: String::new(), lines: Mutex::default() }
+    }
+
+    /// Creates the queue of a further route, which shares the limits of this one.
+    #[must_use]
+    pub fn for_route(&self, name: String) -> Self {
+        Self { limits: Arc::clone(&self.limits), name, lines: Mutex::default() }
+    }
+
+    /// Counts a call whose request has `bytes` as waiting, until `wait` completes.
+    ///
+    /// Unless the user has set a limit, only waits for a slot are limited, and the bytes of a handler's calls. These
+    /// bytes count here instead of towards the memory of the handler's client, which is too small for a queue.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of `wait`, or `Overloaded` if the queue is full or another route displaces the call.
+    pub async fn hold<T>(
+        &self,
+        waiter: &Waiter,
+        bytes: usize,
+        waits_for_slot: bool,
+        wait: impl Future<Output = Result<T, RpcError>>,
+    ) -> Result<T, RpcError> {
+        let limits = &*self.limits;
+        let route = std::ptr::from_ref(self).addr();
+        let position = (waiter.rank, limits.arrivals.fetch_add(1, Ordering::Relaxed));
+        let client = Context::client_memory().and_then(|client| client.upgrade());
+        let limits_calls = waits_for_slot || limits.are_set;
+        let limits_bytes = limits_calls || client.is_some();
+        let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose()?;
+        let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose()?;
+        let _credit = client.map(|client| client.credit(bytes));
+        #[cfg(feature = "metrics")]
+        let _measured = QueuedCall::begin(waiter.method, &self.name, waits_for_slot);
+        tokio::select! {
+            biased;
+            result = wait => result,
+            error = displacement(in_calls) => Err(error),
+            error = displacement(in_bytes) => Err(error),
+        }
+    }
+
+    /// Waits for a permit of one of the `suppliers`. Returns `None` if the call must look for a connection again.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the deadline passes.
+    pub async fn acquire(
+        &self,
+        key: K,
+        waiter: &Waiter,
+        suppliers: impl FnOnce(&K) -> Vec<Supplier>,
+    ) -> Result<Option<(Arc<Connection>, Permit)>, RpcError> {
+        let line = self.line(&key, waiter);
+        timeout_at(waiter.starts_by, line.wait(waiter, || suppliers(&key))).await.map_err(|_| waiter.expired())
+    }
+
+    fn line(&self, key: &K, waiter: &Waiter) -> Arc<Line> {
+        let mut lines = self.lines.lock();
+        lines.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let line = Arc::new(Line::new(*waiter));
+            lines.insert(key.clone(), Arc::downgrade(&line));
+            line
+        })
+    }
+
+    /// Replaces the suppliers of the waiting calls. Calls without any look for a connection again.
+    pub fn set_suppliers(&self, suppliers: impl Fn(&K) -> Vec<Supplier>) {
+        self.lines.lock().retain(|key, line| {
+            let Some(line) = line.upgrade() else { return false };
+            line.set_suppliers(|| suppliers(key));
+            true
+        });
+    }
+
+    /// Makes the first call of each key look for a connection again. It keeps its rank.
+    pub fn release_first(&self) {
+        for line in self.lines.lock().values().filter_map(Weak::upgrade) {
+            line.release_first();
+        }
+    }
+}
+
+impl Limit {
+    fn enter(&self, route: RouteId, position: Position, amount: usize) -> Result<Occupant<'_>, RpcError> {
+        let (kept, displaced) = oneshot::channel();
+        let is_added = self.occupancy.lock().insert(route, position, amount, kept);
+        if is_added { Ok(Occupant { limit: self, route, position, displaced }) } else { Err(self.full()) }
+    }
+
+    fn full(&self) -> RpcError {
+        let count = self.occupancy.lock().used();
+        let unit = self.unit;
+        let message = format!(
+            "the queue is full: {count} {unit} wait for a server; add workers, or increase `with_max_queued_{unit}`"
+        );
+        RpcError::new(ErrorKind::Overloaded, Executed::No, message)
+    }
+}
+
+/// Counts a call towards a limit until it is dropped.
+struct Occupant<'a> {
+    limit: &'a Limit,
+    route: RouteId,
+    position: Position,
+    displaced: oneshot::Receiver<()>,
+}
+
+impl Drop for Occupant<'_> {
+    fn drop(&mut self) {
+        self.limit.occupancy.lock().remove(self.route, self.position);
+    }
+}
+
+/// Waits until another route has displaced a call, and returns the call's error.
+async fn displacement(occupant: Option<Occupant<'_>>) -> RpcError {
+    let Some(mut occupant) = occupant else { return pending().await };
+    let _ = (&mut occupant.displaced).await;
+    occupant.limit.full()
+}

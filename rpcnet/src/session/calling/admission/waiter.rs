@@ -1,0 +1,70 @@
+//! Describes a call for the queue.
+
+use tokio::time::Instant;
+
+use crate::{
+    ErrorKind, Executed, RpcError,
+    call::{StreamingCall, UnaryCall},
+    slots::{Rank, priority_of, priority_of_stream},
+};
+
+/// The properties of a call that matter while it waits.
+#[derive(Clone, Copy, Debug)]
+pub struct Waiter {
+    pub(super) method_id: u64,
+    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
+    pub(super) method: &'static str,
+    /// Whether the call is a streaming one.
+    pub is_stream: bool,
+    pub(super) rank: Rank,
+    /// The deadline for the wait.
+    pub starts_by: Instant,
+    pub(super) ends_by: Option<Instant>,
+}
+
+impl Waiter {
+    /// Describes a unary call.
+    pub fn unary(call: &UnaryCall) -> Self {
+        Self {
+            method_id: call.method_id,
+            method: call.method(),
+            is_stream: false,
+            rank: Rank::new(priority_of(&call.metadata), call.started_at()),
+            starts_by: call.deadline,
+            ends_by: Some(call.deadline),
+        }
+    }
+
+    /// Describes a streaming call.
+    pub fn streaming(call: &StreamingCall) -> Self {
+        let priority = priority_of_stream(call, &call.metadata);
+        Self {
+            method_id: call.method_id,
+            method: call.method(),
+            is_stream: true,
+            rank: Rank::new(priority, call.timeline.started_at()),
+            starts_by: call.start_deadline,
+            ends_by: call.deadline,
+        }
+    }
+
+    /// Returns when the call was made.
+    pub fn since(&self) -> Instant {
+        self.rank.since
+    }
+
+    /// Returns the waiter with the rank of a call that is made at `since`.
+    #[must_use]
+    pub fn ranked_from(self, since: Instant) -> Self {
+        Self { rank: Rank { since, ..self.rank }, ..self }
+    }
+
+    pub(super) fn expired(&self) -> RpcError {
+        let kind = if self.is_stream { "streaming" } else { "unary" };
+        let message = format!(
+            "deadline exceeded in the queue: all servers were at their limit of slots, or at \
+             `with_max_{kind}_calls_per_connection`; add workers, or increase that limit"
+        );
+        RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message)
+    }
+}
