@@ -211,5 +211,16 @@ impl __GreetingServer::GreetingServer<()> {
     ) -> impl ::rpcnet::__private::Service {
         ::rpcnet::__private::forward_to::<__GreetingTypes>(channel)
     }
+    /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+    #[must_use]
+    pub fn forward_with<
+        C: ::rpcnet::__private::Channel,
+        D: ::rpcnet::__private::Channel,
+    >(
+        channel: C,
+        route: impl ::rpcnet::__private::Route<C, D>,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_with::<__GreetingTypes, C, D>(channel, route)
+    }
 }
 ::rpcnet::__private::forward!(__GreetingTypes, GreetingMethods : 0 unary);

@@ -380,6 +380,17 @@ impl __OrdersServer::OrdersServer<()> {
     ) -> impl ::rpcnet::__private::Service {
         ::rpcnet::__private::forward_to::<__OrdersTypes>(channel)
     }
+    /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+    #[must_use]
+    pub(crate) fn forward_with<
+        C: ::rpcnet::__private::Channel,
+        D: ::rpcnet::__private::Channel,
+    >(
+        channel: C,
+        route: impl ::rpcnet::__private::Route<C, D>,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_with::<__OrdersTypes, C, D>(channel, route)
+    }
 }
 ::rpcnet::__private::forward!(
     #[allow(deprecated)] __OrdersTypes, OrdersMethods : 0 unary, 1 unary,

@@ -227,5 +227,20 @@ impl __PingServer::PingServer<()> {
     ) -> impl crate::vendored::network::__private::Service {
         crate::vendored::network::__private::forward_to::<__PingTypes>(channel)
     }
+    /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+    #[must_use]
+    fn forward_with<
+        C: crate::vendored::network::__private::Channel,
+        D: crate::vendored::network::__private::Channel,
+    >(
+        channel: C,
+        route: impl crate::vendored::network::__private::Route<C, D>,
+    ) -> impl crate::vendored::network::__private::Service {
+        crate::vendored::network::__private::forward_with::<
+            __PingTypes,
+            C,
+            D,
+        >(channel, route)
+    }
 }
 crate::vendored::network::__private::forward!(__PingTypes, PingMethods : 0 unary);

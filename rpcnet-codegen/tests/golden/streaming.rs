@@ -355,6 +355,17 @@ impl __ChatServer::ChatServer<()> {
     ) -> impl ::rpcnet::__private::Service {
         ::rpcnet::__private::forward_to::<__ChatTypes>(channel)
     }
+    /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+    #[must_use]
+    pub fn forward_with<
+        C: ::rpcnet::__private::Channel,
+        D: ::rpcnet::__private::Channel,
+    >(
+        channel: C,
+        route: impl ::rpcnet::__private::Route<C, D>,
+    ) -> impl ::rpcnet::__private::Service {
+        ::rpcnet::__private::forward_with::<__ChatTypes, C, D>(channel, route)
+    }
 }
 ::rpcnet::__private::forward!(
     __ChatTypes, ChatMethods : 0 unary, 1 server_streaming, 2 client_streaming, 3
