@@ -94,8 +94,9 @@ impl ClusterChannel {
 const RECALL_TIME: Duration = Duration::from_millis(20);
 const RECALL_ROUND_TRIPS: u32 = 3;
 
-/// A call with an affinity key waits as long as its worker usually needs to start this many calls.
-const SESSION_TURNS: u32 = 6;
+/// A call with an affinity key waits as long as its worker usually needs to start this many calls. More turns keep more
+/// calls with their worker, and leave more slots idle. `slots::strategies` in `simulation-tests` measures both.
+const SESSION_TURNS: u32 = 3;
 const SESSION_PATIENCE_MIN: Duration = Duration::from_millis(100);
 
 /// A preference takes at most the call's timeout divided by this number.

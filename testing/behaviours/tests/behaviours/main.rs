@@ -12,6 +12,7 @@ mod service;
 mod sessions;
 mod settings;
 mod single_logins;
+mod single_routes;
 
 use std::{collections::BTreeMap, env};
 

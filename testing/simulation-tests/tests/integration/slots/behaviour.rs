@@ -190,7 +190,11 @@ fn every_strategy_finds_all_idle_workers() {
     workers(12, 1).0.run(async |cluster| {
         let channel = caller(&cluster, 12, cluster.node().client_config()).await;
         for strategy in [Affinity, LeastRequest, PeakEwma, Random, RoundRobin, ZoneAware] {
-            let client = ModelClient::new(channel.with_affinity("key").with_strategy(strategy));
+            let client = ModelClient::new(match strategy {
+                // With a key, its calls would first wait for their own worker.
+                Affinity => channel.with_strategy(strategy),
+                _ => channel.with_affinity("key").with_strategy(strategy),
+            });
             let start = Instant::now();
             try_join_all((0..12).map(|id| client.work(id, 100))).await?;
             assert!(start.elapsed() < millis(150), "{strategy:?}");

@@ -122,7 +122,7 @@ impl Situation {
 }
 
 #[expect(clippy::print_stdout, reason = "the figures are for people")]
-fn show(report: &str) {
+pub(super) fn show(report: &str) {
     println!("{report}");
 }
 

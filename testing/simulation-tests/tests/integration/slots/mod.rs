@@ -2,6 +2,7 @@
 
 mod behaviour;
 mod ideal_queue;
+mod strategies;
 
 use std::{
     sync::{
