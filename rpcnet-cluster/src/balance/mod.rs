@@ -25,6 +25,7 @@
 //! The caller supplies the time, as in [`membership`](crate::membership). Any monotonic clock is suitable.
 
 mod affinity;
+mod assignments;
 mod balancer;
 mod breaker;
 mod call;

@@ -119,12 +119,14 @@ impl Worker {
     /// Counts a call to the worker as in flight until the returned guard is dropped. Use this for long calls such as
     /// streams and subscriptions.
     pub fn begin_call(&self) -> CallGuard {
+        self.0.stats.assignments.on_call();
         CallGuard::new(Arc::clone(&self.0.stats))
     }
 
     /// Starts to count and time a call to the worker. [`TimedCall::end`] records the outcome. The expected latency of a
     /// worker that does not respond to these calls rises continuously, long before the first one times out.
     pub fn begin_timed_call(&self, now: Time) -> TimedCall {
+        self.0.stats.assignments.on_call();
         TimedCall::new(Arc::clone(&self.0.stats), now)
     }
 

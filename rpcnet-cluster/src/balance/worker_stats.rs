@@ -10,6 +10,7 @@ use std::{
 };
 
 use super::{
+    assignments::Assignments,
     breaker::Breaker,
     call::CallOutcome,
     latency::{LatencyEwma, RISE_MAX, wrapping_age},
@@ -52,6 +53,8 @@ pub(crate) struct WorkerStats {
     draining: AtomicBool,
     /// Whether the client has lost its connection to the worker, or cannot connect.
     unreachable: AtomicBool,
+    /// Only a [`WorkerRegistry`](crate::WorkerRegistry) makes assignments.
+    pub(crate) assignments: Assignments,
     pub(crate) pool: Arc<PoolState>,
     /// The time at which slow start ends, or zero for workers that were present from the beginning.
     pub(crate) warm_at: Time,
@@ -108,6 +111,7 @@ impl WorkerStats {
             refused_ms: AtomicU32::new(0),
             draining: AtomicBool::new(false),
             unreachable: AtomicBool::new(false),
+            assignments: Assignments::default(),
             warm_at: appeared.map_or(Time::ZERO, |appeared| appeared + SLOW_START),
             average_load: AverageLoad::default(),
         }
@@ -345,10 +349,15 @@ impl WorkerStats {
         now.as_micros() < self.ejection.until_us.load(Ordering::Relaxed) || !self.breaker.is_closed()
     }
 
+    /// Returns the calls in flight from this process, plus the clients that it has recently sent to the worker.
+    fn own_load(&self, now: Time) -> f32 {
+        self.in_flight() as f32 + self.assignments.get(now)
+    }
+
     /// Returns the number of calls at the worker: calls from this process, plus the last reported number of calls from
     /// other clients, weighted by the age of the report.
     pub(crate) fn load(&self, now: Time) -> f32 {
-        self.in_flight() as f32 + self.reported.others(now)
+        self.own_load(now) + self.reported.others(now)
     }
 
     /// Returns the [load](Self::load) with the calls that have ended quickly with an error.
@@ -357,7 +366,7 @@ impl WorkerStats {
             let averages = averages();
             (averages.latency_us, averages.others_if_unreported)
         };
-        self.in_flight() as f32 + self.quick_errors.add_to(self.reported.others(now), now, usual)
+        self.own_load(now) + self.quick_errors.add_to(self.reported.others(now), now, usual)
     }
 
     /// Returns the factors of the expected latency of a new call. The first is the peak EWMA or the duration of the
@@ -366,7 +375,7 @@ impl WorkerStats {
         let latency = damp(self.latency.get(now, averages.latency_us), averages.latency_us);
         let others = self.reported.expected_others(now, averages);
         let others = self.quick_errors.add_to(others, now, || (averages.latency_us, averages.others_if_unreported));
-        (latency.max(self.stalled_us(now)).max(1.0), self.in_flight() as f32 + others)
+        (latency.max(self.stalled_us(now)).max(1.0), self.own_load(now) + others)
     }
 }
 
@@ -377,7 +386,7 @@ pub(crate) fn slow_start_share(warm_at: Time, now: Time) -> f32 {
 }
 
 /// Returns the lower bits of the time in milliseconds.
-fn millis(now: Time) -> u32 {
+pub(super) fn millis(now: Time) -> u32 {
     (now.as_micros() / 1_000) as u32
 }
 
@@ -399,7 +408,7 @@ const FAILURE_MEDIANS: f32 = 10.0;
 /// ended.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3);
 /// The maximum difference between the clock readings of two threads, in milliseconds.
-const SKEW_MS: u32 = 1_000;
+pub(super) const SKEW_MS: u32 = 1_000;
 /// The minimum factor by which a refusal reduces a worker's share of the calls. It applies for the first 0.3 s. If all
 /// available workers have refused calls, the factor is ignored.
 const REFUSED_SHARE_MIN: f32 = 0.001;

@@ -120,6 +120,9 @@ impl WorkerRegistry {
 
     /// Selects a worker that matches `filter`, with the registry's strategy.
     ///
+    /// The selection counts as one call to the worker at once, so that a burst of clients is spread. Its weight decays
+    /// with a time constant of 1 s. [`Worker::begin_call`] and [`Worker::begin_timed_call`] replace it with their call.
+    ///
     /// Suspected, degraded and failing workers are avoided as long as at least half of the workers are healthy, and
     /// draining ones as long as there are others. The first selection with a filter after a change in the cluster
     /// prepares the candidates, and later selections reuse them. A filter that is passed as a string is parsed each
@@ -131,11 +134,11 @@ impl WorkerRegistry {
     pub fn select_worker(&self, filter: impl IntoFilter) -> Result<Worker, SelectError> {
         let filter = filter.into_filter()?;
         let workers = self.shared.recent_workers();
-        let picked = workers
-            .prepared(&filter)
-            .pick_or_fallback(&self.shared.strategy, &PickRequest::new(self.shared.now()))
-            .cloned();
-        picked.ok_or_else(|| SelectError::NoMatch { filter, workers: workers.all.len() })
+        let now = self.shared.now();
+        let picked = workers.prepared(&filter).pick_or_fallback(&self.shared.strategy, &PickRequest::new(now)).cloned();
+        let worker = picked.ok_or_else(|| SelectError::NoMatch { filter, workers: workers.all.len() })?;
+        worker.stats().assignments.add(now);
+        Ok(worker)
     }
 
     /// Returns the strategy for selecting workers.
@@ -263,6 +266,45 @@ const PREPARED_MAX: usize = 32;
 mod tests {
     use super::*;
     use crate::ClusterConfig;
+
+    /// Returns a registry with two workers, and stops the clock.
+    async fn two_workers() -> (WorkerRegistry, ClusterMembership) {
+        let start = async |name: &str| {
+            let config = ClusterConfig::builder().with_node_id(name).with_tag("role", "worker").build();
+            ClusterMembership::new(config.expect("valid")).await.expect("a free port")
+        };
+        let one = start("one").await;
+        let other = start("other").await;
+        other.join([one.to_seed()]).await.expect("it runs");
+        one.wait_until(|view| view.members().count() == 2).await.expect("it runs");
+        tokio::time::pause();
+        (WorkerRegistry::new(one), other)
+    }
+
+    #[tokio::test]
+    async fn burst_of_assignments_evens_out_the_load() {
+        use LoadBalancingStrategy::{Affinity, LeastRequest, PeakEwma, ZoneAware};
+        let (registry, _other) = two_workers().await;
+        for strategy in [LeastRequest, PeakEwma, ZoneAware, Affinity] {
+            let registry = registry.with_strategy(strategy);
+            let busy = registry.all_workers().remove(0);
+            let _streams: Vec<_> = (0..8).map(|_| busy.begin_call()).collect();
+            let selected = (0..100).map(|_| registry.select_worker("").expect("two workers"));
+            assert_eq!(selected.filter(|worker| worker.id() == busy.id()).count(), 46, "{strategy:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn counted_call_replaces_its_assignment() {
+        let (registry, _other) = two_workers().await;
+        let busy = registry.all_workers().remove(0);
+        let _stream = busy.begin_call();
+        for _ in 0..100 {
+            let worker = registry.select_worker("").expect("two workers");
+            assert_ne!(worker.id(), busy.id());
+            drop(worker.begin_call());
+        }
+    }
 
     #[tokio::test]
     async fn workers_are_selected_from_the_previous_list_while_it_is_replaced() {
