@@ -3,6 +3,7 @@
 //! A [`worker`] serves on the connections that it opens, and registers on each of them. The [`director`] keeps it in
 //! its [`roster`] for as long as the connection lives.
 
+mod addresses;
 mod director;
 mod roster;
 mod worker;

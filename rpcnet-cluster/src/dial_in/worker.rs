@@ -1,5 +1,8 @@
 //! The worker's side: stays connected to each director, and registered with it.
 
+#[cfg(test)]
+mod tests;
+
 use std::{
     collections::BTreeMap,
     fmt,
@@ -18,11 +21,15 @@ use rpcnet::{
     CallError, Client, ClientConfig, ErrorKind, Metadata, RpcError, Server, ServerMonitor, Target,
 };
 use tokio::{
+    sync::Notify,
     task::JoinSet,
     time::{Instant, sleep},
 };
 
-use super::{DirectorClient, LASTING_LEASE};
+use super::{
+    DirectorClient, LASTING_LEASE,
+    addresses::{Addresses, Tasks},
+};
 use crate::{
     ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, client::unit, discovery::SourceStatus, environment,
 };
@@ -44,6 +51,7 @@ pub struct DialIn {
 }
 
 type CurrentMetadata = Box<dyn Fn() -> Metadata + Send + Sync>;
+type LookUp = Box<dyn Fn(Target, ClientConfig) -> BoxFuture<'static, Result<Vec<Target>, RpcError>> + Send + Sync>;
 
 impl DialIn {
     /// Describes a worker with a `name` that no other worker has. `config` contains the settings for connecting to the
@@ -72,13 +80,17 @@ impl DialIn {
         self
     }
 
-    /// Adds one director. If its name has several addresses, the worker connects to one of them.
+    /// Adds a director, or all directors behind a host name.
+    ///
+    /// The name is resolved every 5 s, and after the loss of a director. The worker joins new addresses, and leaves
+    /// removed ones after their calls. If a lookup fails, it keeps its directors. An HTTP proxy resolves the name of a
+    /// WebSocket itself, so the worker then has one connection.
     pub fn with_director(mut self, target: impl Into<Target>) -> Self {
         self.directors.push(target.into());
         self
     }
 
-    /// Sets a source of further directors, such as [`DnsWorkers`](crate::DnsWorkers) for all addresses of a name.
+    /// Sets a source of further directors, such as a service registry.
     pub fn with_directors(mut self, source: impl WorkerSource) -> Self {
         self.source = Some(Box::new(|sink| Box::pin(source.run(sink))));
         self
@@ -90,6 +102,11 @@ impl DialIn {
     ///
     /// Returns an error if the name, a tag or the address of a director is invalid, or if there is no director.
     pub fn start(self, server: &Server) -> Result<(), ConfigError> {
+        let look_up: LookUp = Box::new(|name, config| Box::pin(async move { name.each_address(&config).await }));
+        self.start_with(server, look_up).map(drop)
+    }
+
+    fn start_with(self, server: &Server, look_up: LookUp) -> Result<Arc<Status>, ConfigError> {
         let Self { name, config, tags, metadata, directors, source } = self;
         let invalid = |place, error: &dyn fmt::Display| ConfigError::setting(place, error.to_string());
         NodeId::new(&name).map_err(|error| invalid("DialIn::new", &error))?;
@@ -101,7 +118,16 @@ impl DialIn {
         let (status, run) = (Arc::<Status>::default(), environment::random());
         let readiness = Arc::clone(&status);
         server.add_readiness_check("directors", move || readiness.check());
-        let worker = Worker { name, run, tags, metadata, config, server: server.monitor(), status };
+        let worker = Worker {
+            name,
+            run,
+            tags,
+            metadata,
+            config,
+            server: server.monitor(),
+            look_up,
+            status: Arc::clone(&status),
+        };
         let (sink, mut known) = WorkerSink::with_status(Arc::clone(&worker.status.source));
         let worker = Arc::new(worker);
         server.monitor().spawn_on_io_thread(async move {
@@ -109,23 +135,17 @@ impl DialIn {
             if let Some(source) = source {
                 source_task.spawn(source(sink));
             }
-            // Dropping a set aborts its task, and so closes the connection after its calls.
-            let mut tasks: Vec<(Target, JoinSet<()>)> = Vec::new();
+            let mut tasks = Tasks::default();
             loop {
                 let mut wanted = directors.clone();
                 wanted.extend(known.borrow_and_update().iter().flatten().map(WorkerInfo::target));
-                tasks.retain(|(target, _)| wanted.contains(target));
-                for target in wanted {
-                    if tasks.iter().all(|(running, _)| *running != target) {
-                        tasks.push((target.clone(), JoinSet::from_iter([Arc::clone(&worker).serve(target)])));
-                    }
-                }
+                tasks.set(&wanted, |target| Arc::clone(&worker).serve_name(target));
                 if known.changed().await.is_err() {
                     return pending().await;
                 }
             }
         });
-        Ok(())
+        Ok(status)
     }
 }
 
@@ -137,6 +157,7 @@ struct Worker {
     metadata: CurrentMetadata,
     config: ClientConfig,
     server: ServerMonitor,
+    look_up: LookUp,
     status: Arc<Status>,
 }
 
@@ -161,20 +182,86 @@ impl Status {
 }
 
 impl Worker {
-    /// Serves one director. Never returns.
-    async fn serve(self: Arc<Self>, target: Target) {
-        let client = self.server.start_client(target.clone(), self.config.clone());
+    /// Serves the directors at all addresses of a target. Never returns.
+    async fn serve_name(self: Arc<Self>, name: Target) {
+        let mut tasks = Tasks::default();
         tokio::select! {
-            () = self.register_on_each_connection(&target, &client) => {}
+            () = self.follow(&name, &mut tasks) => {}
+            () = self.server.draining() => {}
+        }
+        pending().await
+    }
+
+    /// Keeps a task running for each address of `name`. Returns if its address cannot change.
+    async fn follow(self: &Arc<Self>, name: &Target, tasks: &mut Tasks) {
+        let addresses = Arc::<Addresses>::default();
+        loop {
+            match (self.look_up)(name.clone(), self.config.clone()).await {
+                Ok(found) => {
+                    addresses.set(&found);
+                    tasks.set(&found, |target| Arc::clone(self).serve(target, Arc::clone(&addresses)));
+                    if found.contains(name) {
+                        return;
+                    }
+                }
+                Err(error) => self.on_failure(name, &error),
+            }
+            addresses.wait_for_refresh().await;
+        }
+    }
+
+    /// Serves the director at one address. Never returns.
+    async fn serve(self: Arc<Self>, target: Target, addresses: Arc<Addresses>) {
+        let client = tokio::select! {
+            biased;
+            client = self.connect(&target, &addresses) => client,
+            () = self.server.draining() => return pending().await,
+        };
+        tokio::select! {
+            () = self.register_on_each_connection(&target, &client, &addresses) => {}
             () = self.server.draining() => {}
         }
         // The client stays alive for the calls in flight.
         pending().await
     }
 
-    async fn register_on_each_connection(&self, target: &Target, client: &Client) {
+    /// Waits for the first connection to an address.
+    ///
+    /// A name often has an address on which nothing listens, such as `::1` for `localhost`. Unless the other addresses
+    /// fail too, it is tried rarely and without a warning.
+    async fn connect(&self, target: &Target, addresses: &Addresses) -> Client {
         let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
-        while let Some(connection) = client.wait_for_connection(|error| self.on_failure(target, error)).await {
+        loop {
+            let client = self.server.start_client(target.clone(), self.config.clone());
+            let unused = Notify::new();
+            let on_failure = |error: &RpcError| {
+                addresses.on_unreachable(target);
+                if addresses.are_all_unreachable() || matches!(error.kind(), ErrorKind::Tls | ErrorKind::Protocol) {
+                    self.on_failure(target, error);
+                    addresses.request_refresh();
+                } else {
+                    tracing::debug!(director = %target, %error, "an address of a director is unreachable");
+                    unused.notify_one();
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = client.wait_for_connection(on_failure) => return client,
+                () = unused.notified() => drop(client),
+            }
+            sleep(backoff.next(Duration::ZERO, unit()).idle).await;
+        }
+    }
+
+    async fn register_on_each_connection(&self, target: &Target, client: &Client, addresses: &Addresses) {
+        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let on_failure = |error: &RpcError| {
+            addresses.on_unreachable(target);
+            addresses.request_refresh();
+            self.on_failure(target, error);
+        };
+        while let Some(connection) = client.wait_for_connection(on_failure).await {
+            addresses.on_connected(target);
             let drained = connection.drained();
             // A draining connection closes when its last reference is dropped.
             drop(connection);
@@ -183,6 +270,7 @@ impl Worker {
                 reason = drained => *self.status.last_failure.lock() = Some(format!("{target}: {reason}")),
                 () = self.stay_registered(target, client, &mut backoff) => {}
             }
+            addresses.request_refresh();
         }
     }
 

@@ -85,6 +85,8 @@ class Dial:
     async def _routes(self) -> list[_Route]:
         if self._target.is_unix:
             return [_Route(socket.AF_UNIX, self._target.name[len("unix:") :])]
+        if self._target.address:
+            return [_Route(*self._target.address)]
         return await on_thread(lambda: _resolve(self._target, self._config))
 
     async def _open(self, route: _Route) -> None:
@@ -130,6 +132,13 @@ class Dial:
         if self._target.is_websocket:
             return WebSocket(mux, tls, self._target, self._config)
         return Socket(mux, tls)
+
+
+def each_address(target: Target, config: Config) -> list[Target]:
+    """Returns a target for each address of the host, or `target` itself if a proxy resolves it. Blocks."""
+    if proxy_for(target, config.websocket_proxy):
+        return [target]
+    return [target.resolved_to((route.family, route.address)) for route in _resolve(target, config)]
 
 
 def _resolve(target: Target, config: Config) -> list[_Route]:

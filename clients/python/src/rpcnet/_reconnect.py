@@ -93,7 +93,10 @@ class Reconnector:
         finally:
             for connection in connections:
                 connection.mux.close(closed(Executed.MAYBE))
-        for connection in connections:
+        await self.sockets_closed()
+
+    async def sockets_closed(self) -> None:
+        for connection in self._connections:
             if connection.socket:
                 await connection.socket.closed.wait()
 

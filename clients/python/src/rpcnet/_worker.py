@@ -15,6 +15,7 @@ from ._call import MetadataSource, Method, Options, Service
 from ._config import Config
 from ._connection import Connection
 from ._contract import check_options
+from ._dial import each_address
 from ._errors import ErrorKind, RpcError
 from ._forks import on_stop_signal
 from ._host import Host, Slots
@@ -23,11 +24,14 @@ from ._reconnect import Reconnector
 from ._serving import log
 from ._signal import Signal, jitter, wait
 from ._target import Target
+from ._threads import on_thread
 from .codec import STR, U64, Field, Fields, map_of
 
 _ARGUMENTS = {"name": STR, "run": U64, "connection": U64, "tags": map_of(STR, STR)}
 _FIELDS = Fields(*(Field(name, name, codec) for name, codec in _ARGUMENTS.items()))
 _REGISTER = Method[int]("rpcnet.cluster.Director.register", 0x8C593C31B41D27A2, _FIELDS, U64, STR, timeout=5)
+_LOOKUP_INTERVAL = 5.0
+_LOOKUP_INTERVAL_MIN = 0.5
 _RENEWALS_PER_LEASE = 3
 _RENEWAL_INTERVAL_MIN = 0.1
 # A lease of at least this duration lasts as long as its connection.
@@ -46,19 +50,44 @@ class _Lease:
         return not self.connection.refusal and monotonic() < self.ends_at
 
 
+class _Name:
+    """A target that the program has given, and the directors at its addresses, with their tasks."""
+
+    def __init__(self, target: Target) -> None:
+        self.target = target
+        self.directors: dict[_Director, asyncio.Task[None]] = {}
+        self.lost_director = asyncio.Event()
+
+    async def wait_for_refresh(self) -> None:
+        await asyncio.sleep(_LOOKUP_INTERVAL_MIN)
+        if any(it.reconnector.usable() for it in self.directors):
+            await wait(self.lost_director.wait(), _LOOKUP_INTERVAL - _LOOKUP_INTERVAL_MIN)
+        self.lost_director.clear()
+
+
 class _Director:
     """The state of the registration with one director."""
 
-    def __init__(self, reconnector: Reconnector) -> None:
+    def __init__(self, name: _Name, reconnector: Reconnector) -> None:
+        self.name = name
         self.reconnector = reconnector
         self.has_registered = False
         self.lease: _Lease | None = None
         self.backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
         self.reported = ""  # The last error in the log.
 
+    def is_unused_address(self) -> bool:
+        """Returns whether nothing has ever answered here while another address works, as often for `::1`."""
+        failure = self.reconnector.failure
+        if self.reconnector.connection or not failure or failure.kind is not ErrorKind.CONNECTION:
+            return False
+        return any(not it.reconnector.failure for it in self.name.directors)
+
 
 class Worker:
     """Serves the `directors`, which have `DialInWorkers`, under a `name` that no other worker has.
+
+    A host name stands for the directors at all its addresses, and is resolved again every 5 s.
 
     The worker keeps trying if a director is unreachable or refuses it, and logs the reason. `metadata` is sent with the
     registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
@@ -93,16 +122,19 @@ class Worker:
         self._shutdown_timeout = shutdown_timeout
         self._run = 0
         self._connection_numbers = itertools.count()
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks: set[asyncio.Task[None]] = set()
         self._changed = Signal()
 
     async def __aenter__(self) -> Self:
         if not self._tasks:
             # The worker may have been created before a fork, or have run on another loop.
             self._run = secrets.randbits(64)
-            self._directors = [_Director(Reconnector(target, self._config, self._host)) for target in self._targets]
-            for director in self._directors:
-                self._spawn(self._serve(director))
+            self._directors = []
+            for target in self._targets:
+                if target.has_host_name():
+                    self._spawn(self._follow(_Name(target)))
+                else:
+                    self._join(_Name(target), target)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -115,8 +147,11 @@ class Worker:
         if self._host.tasks:
             await asyncio.wait(self._host.tasks, timeout=ends_at - monotonic())
 
-    def _spawn(self, work: Coroutine[None, None, None]) -> None:
-        self._tasks.append(asyncio.create_task(work, context=contextvars.Context()))
+    def _spawn(self, work: Coroutine[None, None, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(work, context=contextvars.Context())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
 
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
@@ -129,6 +164,43 @@ class Worker:
             with on_stop_signal(stop.set):
                 await stop.wait()
 
+    async def _follow(self, name: _Name) -> None:
+        """Serves the directors at all addresses of a name. Keeps them while lookups fail."""
+        reported = ""
+        while True:
+            try:
+                found = await on_thread(each_address, name.target, self._config)
+            except (OSError, ValueError) as error:
+                if str(error) != reported:
+                    reported = str(error)
+                    log.warning("%s cannot resolve the director %s: %s", self._name, name.target.name, error)
+            else:
+                reported = ""
+                self._set_addresses(name, found)
+            await name.wait_for_refresh()
+
+    def _set_addresses(self, name: _Name, found: list[Target]) -> None:
+        wanted = {target.address: target for target in found}
+        known = {director.reconnector.target.address: director for director in name.directors}
+        for address, target in wanted.items():
+            if address not in known:
+                self._join(name, target)
+        for address, director in known.items():
+            if address not in wanted:
+                name.directors.pop(director).cancel()
+                self._spawn(self._leave(director))
+
+    def _join(self, name: _Name, target: Target) -> None:
+        director = _Director(name, Reconnector(target, self._config, self._host))
+        self._directors.append(director)
+        name.directors[director] = self._spawn(self._serve(director))
+
+    async def _leave(self, director: _Director) -> None:
+        """Lets the calls in flight complete. The director stays listed until then, so that a shutdown includes it."""
+        director.reconnector.release()
+        await director.reconnector.sockets_closed()
+        self._directors.remove(director)
+
     async def _serve(self, director: _Director) -> None:
         while True:
             try:
@@ -137,6 +209,7 @@ class Worker:
                 await asyncio.sleep(self._on_failure(director, error))
             else:
                 await self._stay_registered(director, connection)
+                director.name.lost_director.set()
 
     async def _stay_registered(self, director: _Director, connection: Connection) -> None:
         """Returns when the connection takes no more calls. A registration belongs to its connection."""
@@ -179,7 +252,7 @@ class Worker:
         if isinstance(error, RpcError) and error.kind in _REFUSALS:
             director.lease = None
         reason = error.message if isinstance(error, RpcError) else f"its metadata failed: {error!r}"
-        if reason != director.reported:
+        if reason != director.reported and not director.is_unused_address():
             director.reported = reason
             target = director.reconnector.target.name
             log.warning("%s cannot register with the director %s: %s", self._name, target, reason)

@@ -199,6 +199,21 @@ impl Attempt<'_> {
     }
 }
 
+impl Target {
+    /// Returns a target for each address of the host name, or this target if it has no name that the client resolves.
+    #[doc(hidden)]
+    pub async fn each_address(&self, config: &ClientConfig) -> Result<Vec<Self>, RpcError> {
+        #[cfg(feature = "websocket")]
+        if config.proxy_for(self.route()).is_some() {
+            return Ok(vec![self.clone()]);
+        }
+        if self.is_local() || self.socket_addr().is_some() {
+            return Ok(vec![self.clone()]);
+        }
+        Ok(resolve(self, config).await?.into_iter().map(|addr| self.resolved_to(addr)).collect())
+    }
+}
+
 async fn resolve(target: &Target, config: &ClientConfig) -> Result<Vec<SocketAddr>, RpcError> {
     #[cfg(feature = "simulation")]
     if config.settings().connection.simulated_network {

@@ -85,8 +85,10 @@ impl ReconnectTask {
     }
 
     fn on_failed(&self, error: RpcError, state: State, retry_at: Instant) {
+        // A worker that dials in reports its own failures, because it knows the director's other addresses.
+        let dials_in = matches!(self.attempts, Attempts::Few(_));
         // A restarting server refuses connections for a short time, and the loss of a silent one is logged anyway.
-        match if state == State::Down { LOG.next_line("reconnecting failed") } else { None } {
+        match if state == State::Down && !dials_in { LOG.next_line("reconnecting failed") } else { None } {
             Some(suppressed) => tracing::warn!(target = %self.target, %error, suppressed, "reconnecting failed"),
             None => tracing::debug!(target = %self.target, %error, "reconnecting failed"),
         }
