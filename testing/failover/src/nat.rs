@@ -16,14 +16,12 @@ use std::{
 use parking_lot::Mutex;
 use rpcnet_cluster::{ClusterClient, StaticWorkers};
 use rustix::process::Signal;
-use tokio::{
-    process::{Child, Command},
-    task::JoinSet,
-    time::sleep,
-};
+use tokio::{task::JoinSet, time::sleep};
 
 use crate::{
-    Outcome, process,
+    Outcome,
+    namespace::{self, Namespace},
+    process,
     roles::{DirectorClient, trusting},
 };
 
@@ -31,18 +29,11 @@ const WORKERS: u32 = 100;
 const DIRECTORS: [&str; 2] = ["10.1.0.1:7443", "10.1.0.2:7443"];
 const CALLERS: usize = 32;
 
-pub(crate) async fn run_in_namespace() -> Outcome {
-    if !rustix::process::geteuid().is_root() {
-        return Err("cannot create network namespaces: run the scenario as root".into());
-    }
-    let status = process::start(&["unshare", "--net"], &["nat-inside"])?.wait().await?;
-    if status.success() { Ok(()) } else { Err(format!("the scenario ended with {status}").into()) }
-}
-
 /// Runs the scenario. The process must have a network namespace of its own.
 pub(crate) async fn run() -> Outcome {
-    let ((_router, router), (_site, site)) = (namespace().await?, namespace().await?);
-    connect(&router, &site).await?;
+    let router = Namespace::new().await?;
+    let site = Namespace::new().await?;
+    connect(router.id(), site.id()).await?;
     let directory = tempfile::tempdir()?;
     let certificates = directory.path().to_str().ok_or("the temporary directory is not UTF-8")?;
     let directors = DIRECTORS.iter().map(|addr| process::start(&[], &["director", certificates, addr]));
@@ -51,7 +42,7 @@ pub(crate) async fn run() -> Outcome {
         sleep(Duration::from_millis(10)).await;
     }
     let arguments = ["dialing-worker", certificates, DIRECTORS[0], DIRECTORS[1]];
-    let workers = (0..WORKERS).map(|_| process::start(&["nsenter", "--net", "--target", &site], &arguments));
+    let workers = (0..WORKERS).map(|_| process::start(&site.wrapper(), &arguments));
     let workers: Vec<_> = workers.collect::<Outcome<_>>()?;
     let (config, mut controls) = (trusting(certificates)?.build()?, Vec::new());
     for addr in DIRECTORS {
@@ -108,16 +99,6 @@ pub(crate) async fn run() -> Outcome {
     phase("a director killed", WORKERS - 2, 10).await
 }
 
-/// Creates a network namespace. Returns the process that keeps it alive, and its id.
-async fn namespace() -> Outcome<(Child, String)> {
-    let child = Command::new("unshare").args(["--net", "sleep", "600"]).kill_on_drop(true).spawn()?;
-    let id = child.id().ok_or("no process id")?.to_string();
-    while fs::read_link(format!("/proc/{id}/ns/net"))? == fs::read_link("/proc/self/ns/net")? {
-        sleep(Duration::from_millis(10)).await;
-    }
-    Ok((child, id))
-}
-
 /// Connects the namespaces. The directors have no route to the workers.
 async fn connect(router: &str, site: &str) -> Outcome {
     let script = format!(
@@ -136,6 +117,5 @@ async fn connect(router: &str, site: &str) -> Outcome {
            ip address add 192.168.0.2/24 dev site; ip link set site up
            ip route add default via 192.168.0.1'"
     );
-    let status = Command::new("sh").args(["-ec", &script]).status().await?;
-    if status.success() { Ok(()) } else { Err("cannot set up the network: it needs `ip`, `nft` and `nsenter`".into()) }
+    namespace::configure(&script).await
 }

@@ -9,9 +9,15 @@ use crate::Outcome;
 
 /// Starts this program with `arguments`, behind the words of `wrapper`. The process is killed when it is dropped.
 pub(crate) fn start(wrapper: &[&str], arguments: &[&str]) -> Outcome<Child> {
-    let program = env::current_exe()?;
-    let words: Vec<&OsStr> = wrapper.iter().map(OsStr::new).chain([program.as_os_str()]).collect();
-    Ok(Command::new(words[0]).args(&words[1..]).args(arguments).kill_on_drop(true).spawn()?)
+    Ok(command(wrapper, env::current_exe()?).args(arguments).spawn()?)
+}
+
+/// Prepares to run `program` behind the words of `wrapper`. The process is killed when it is dropped.
+pub(crate) fn command(wrapper: &[&str], program: impl AsRef<OsStr>) -> Command {
+    let words: Vec<&OsStr> = wrapper.iter().map(OsStr::new).chain([program.as_ref()]).collect();
+    let mut command = Command::new(words[0]);
+    command.args(&words[1..]).kill_on_drop(true);
+    command
 }
 
 pub(crate) fn signal(child: &Child, signal: Signal) -> Outcome {
