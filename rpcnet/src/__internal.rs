@@ -7,6 +7,7 @@ pub mod channel {
             Encode, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict,
         },
         channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+        proto::Outlook,
     };
 }
 

@@ -135,6 +135,7 @@ struct Inner {
     body: Bytes,
     source: Option<Arc<dyn Error + Send + Sync>>,
     refused: bool,
+    is_behind_director: bool,
     /// Whether the message of a missed deadline already describes how the call spent its time.
     explained: bool,
     /// The response that the error was created from. Set only while [interceptors](crate::interceptors) handle the
@@ -282,6 +283,7 @@ impl RpcError {
                 body: Bytes::new(),
                 source: None,
                 refused: false,
+                is_behind_director: false,
                 explained: false,
                 response: None,
                 ended_by: EndedBy::default(),
@@ -330,6 +332,13 @@ impl RpcError {
     #[doc(hidden)]
     pub fn is_refusal(&self) -> bool {
         self.inner.refused
+    }
+
+    /// Returns whether a director has reported this error about its workers. It says nothing about the director itself,
+    /// or about the connection to it.
+    #[doc(hidden)]
+    pub fn is_behind_director(&self) -> bool {
+        self.inner.is_behind_director
     }
 
     /// Records that this error was caused by the connection or the server, not by an interceptor.
@@ -413,6 +422,11 @@ impl RpcError {
         }
         let executed = executed_by(status);
         let (kind, message) = match status {
+            Status::Forwarded(_) => {
+                let mut error = Self::from_status(status.plain(), detail).with_executed(executed);
+                error.inner.is_behind_director = status.is_of_worker();
+                return error;
+            }
             Status::Ok | Status::Application(_) => (Kind::Protocol, "the response contains no error"),
             Status::UnknownMethod => (
                 Kind::UnknownMethod,

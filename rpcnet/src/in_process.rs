@@ -10,6 +10,7 @@ use crate::{
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     config::DEFAULT_TIMEOUT,
     dispatch::{LocalSession, Router},
+    proto::Outlook,
 };
 
 /// A channel to a service in the same process, without a network. Useful for tests and mocks.
@@ -163,6 +164,10 @@ impl Channel for InProcess {
 
     fn is_available(&self, _: &StreamingCall) -> bool {
         true
+    }
+
+    fn outlook(&self, method_id: u64, _: u64) -> Outlook {
+        self.router.outlook(method_id)
     }
 
     fn default_timeout(&self) -> Duration {

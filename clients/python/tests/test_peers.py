@@ -440,3 +440,26 @@ async def test_shutdown_refuses_the_calls_of_a_peer_that_ignores_the_go_away(api
         await release.wait()
         await shutdowns[0]
     assert len(shutdowns) == 2
+
+
+def forwarded(status: Status, flags: int) -> bytes:
+    fields = bytes([1, 4, 0, wire.FORWARDED_FIELD, 1, 0, flags])
+    return frame(wire.RESPONSE, wire.RESPONSE_HEAD.pack(0, status) + fields)
+
+
+@pytest.mark.parametrize(("flags", "executed"), [(1, Executed.YES), (2, Executed.MAYBE), (3, Executed.MAYBE)])
+async def test_director_tells_whether_its_worker_has_run_the_call(api, tmp_path, flags, executed):
+    async with scripted(tmp_path, data(LANE, forwarded(Status.DEADLINE_EXCEEDED, flags))) as client:
+        await failure_of(api.BehaviourClient(client).echo(b"ping"), ErrorKind.DEADLINE_EXCEEDED, executed)
+
+
+async def test_director_keeps_its_connection_when_it_loses_a_worker(api, tmp_path):
+    async def answer(reader, writer):
+        lost_worker = forwarded(Status.STOPPED, 3)
+        writer.write(data(LANE, lost_worker))
+        await reader.readuntil(b"again")
+        writer.write(data(LANE, ECHO, offset=len(lost_worker)))
+
+    async with scripted(tmp_path, answer, timeout=10) as client:
+        await failure_of(api.BehaviourClient(client).echo(b"ping"), ErrorKind.CONNECTION, Executed.MAYBE)
+        assert await api.BehaviourClient(client).echo(b"again") == b"a"

@@ -5,6 +5,7 @@ import { cancelled, RpcError } from "./errors.js";
 import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
 import { Attempt, type Call } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
+import { Stopped } from "./session/statuses.js";
 
 const OVERTAKEN = cancelled(); // Stops the slower attempt, whose error is discarded.
 
@@ -38,8 +39,8 @@ export async function repeat<Reply, Result>(call: Call, connector: Connector, st
         if (steps.isRepeatable?.() === false) throw error;
         continue;
       }
-      // A call is never repeated on the connection that has failed it.
-      if (!call.caller?.isDraining || steps.isRepeatable?.() === false) throw error;
+      // A call is never repeated on the connection that has failed it, unless only a director's worker was lost.
+      if (!(call.caller?.isDraining || error instanceof Stopped) || steps.isRepeatable?.() === false) throw error;
       const verdict = verdictOn(error, idempotent);
       if (verdict === "retry") call.retries++;
       if (verdict === "fail" || call.retries >= ATTEMPTS_MAX) throw error;

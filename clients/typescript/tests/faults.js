@@ -125,6 +125,20 @@ export async function a_stopped_server_counts_as_a_lost_connection(settings) {
   equal(await (await connect(settings, "stopped")).call(method, { data }), data);
 }
 
+export async function a_director_keeps_its_connection_when_it_loses_a_worker(settings) {
+  const method = new Method({ ...Behaviour.echo.definition, idempotent: true });
+  const client = await connect(settings, "lost_worker");
+  await fails(echo(client), "connection", "maybe");
+  equal(await echo(client), data);
+  equal(await (await connect(settings, "lost_worker")).call(method, { data }), data);
+}
+
+export async function a_director_tells_whether_its_worker_has_run_the_call(settings) {
+  const client = await connect(settings, "slow_worker");
+  await fails(echo(client), "deadlineExceeded", "yes");
+  await fails(echo(client), "deadlineExceeded", "maybe");
+}
+
 export async function a_close_code_of_the_server_counts_as_a_lost_connection(settings) {
   const { message } = await fails(echo(await connect(settings, "violation_reported")), "connection", "maybe");
   ensure(message.includes("violation"), message);

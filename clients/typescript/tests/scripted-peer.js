@@ -16,6 +16,7 @@ export const PARAMETERS = [
 export const hello = (version, features = 0) =>
   frame(0x81, [...hex("7270636e"), version, 0, version, 0, ...hex("01000000 0000400000000000"), features, 0, 0, 0]);
 export const response = (status, message = [], id = 0) => frame(0x91, [id, 0, 0, 0, status, 0, ...message]);
+const forwarded = (status, flags) => frame(0x91, [0, 0, 0, 0, status, 1, 4, 0, 0x0a, 1, 0, flags]);
 const ECHO = response(0, hex("c4 01 07"));
 const GO_AWAY = frame(0x84, [0, 0, 0, 0]);
 const STARTED = frame(0x93, [0]);
@@ -126,6 +127,9 @@ const SCRIPTS = {
     else peer.first.stream(LANE, ECHO);
   },
   stopped: thenEcho((peer) => peer.stream(LANE, response(0x24))),
+  /** Fails the first request of each connection. */
+  lost_worker: (peer) => peer.stream(LANE, peer.requests === 0 ? forwarded(0x24, 3) : ECHO),
+  slow_worker: (peer) => peer.stream(LANE, forwarded(0x22, peer.requests === 0 ? 1 : 3)),
   violation_reported: (peer) => peer.send([0x1d, 1, 0]),
   /** Sends the position that was asked for, and goes away. The third connection ends the stream. */
   moving(peer, record) {

@@ -26,12 +26,8 @@ pub(crate) async fn run_director(metrics: Metrics, stopped: impl Future<Output =
     let workers = ClusterClient::from_env(node, ClientConfig::from_env()?.build()?)?
         .with_observer(MetricsObserver::default())
         .start();
-    let channel = workers.channel("role=worker");
-    let server = start(ShopServer::forward(channel.clone())).await?;
-    server.add_readiness_check("workers", move || match channel.connected_count() {
-        0 => Err("not connected to any worker".to_owned()),
-        _ => Ok(()),
-    });
+    let server = start(ShopServer::forward(workers.channel("role=worker"))).await?;
+    server.add_worker_readiness_check();
     // Calls wait until the client has its node, so a new director refuses none while it looks for its first worker.
     let node = server.cluster().clone();
     tokio::spawn(async move {

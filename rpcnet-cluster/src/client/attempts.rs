@@ -30,6 +30,7 @@ pub(super) struct Attempts<'a> {
     /// The workers that the call may go to.
     pub(super) group: &'a Group,
     method: &'a str,
+    pub(super) method_id: u64,
     /// Identifies both the method and the client's version of the service. See `UnaryCall::version_id`.
     pub(super) version_id: u64,
     /// Whether the call is safe to retry even if its handler may already have run.
@@ -63,13 +64,13 @@ impl<'a> Attempts<'a> {
     /// Returns an error if the channel's filter is invalid.
     pub(super) fn new(
         channel: &'a ClusterChannel,
-        (method, version_id): (&'a str, u64),
+        (method, method_id, version_id): (&'a str, u64, u64),
         may_repeat: bool,
         instant: Instant,
     ) -> Result<Self, RpcError> {
         let (shared, group) = (channel.shared(), &**channel.group()?);
         let (state, now) = (RetryState::default(), shared.time(instant));
-        Ok(Self { shared, group, method, version_id, may_repeat, state, next: None, now, instant })
+        Ok(Self { shared, group, method, method_id, version_id, may_repeat, state, next: None, now, instant })
     }
 
     /// Restores the last error of a streaming call, and the workers at which it has already failed.
@@ -148,6 +149,7 @@ impl<'a> Attempts<'a> {
 
     fn before_redispatch(&mut self, picked: &Picked, reason: &RpcError) {
         match reason.kind() {
+            _ if reason.is_behind_director() => {}
             // Marks the connection as draining, because the server's own notification may not have arrived yet.
             ErrorKind::Draining => picked.connection.drain(),
             ErrorKind::UnknownMethod => self.shared.on_missing_method(&picked.connection.missing, self.version_id),

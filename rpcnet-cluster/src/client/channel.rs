@@ -6,7 +6,8 @@ use bytes::Bytes;
 use rpcnet::{
     __internal::{
         channel::{
-            Channel, Encode, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
+            Channel, Encode, Outlook, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall,
+            Verdict,
         },
         queue::Permit,
     },
@@ -15,6 +16,7 @@ use rpcnet::{
 
 use super::{
     attempts::Attempts,
+    directors::is_last_refusal,
     shared::{Handle, Shared},
     worker_group::{Group, Picked, Snapshot},
 };
@@ -194,7 +196,13 @@ impl ClusterChannel {
             return Some((next, Some(admitted)));
         }
         let snapshot = attempts.group.snapshot();
-        Some((self.pick_from(&snapshot, attempts.request(&snapshot))?, None))
+        let request = attempts.request(&snapshot);
+        let mut picked = self.pick_from(&snapshot, request)?;
+        if snapshot.has_better_than(&picked, attempts.method_id, &request) {
+            let unable = snapshot.unable_to_serve(attempts.method_id, &request);
+            picked = self.pick_from(&snapshot, request.with_excluded(&unable)).unwrap_or(picked);
+        }
+        Some((picked, None))
     }
 
     #[inline]
@@ -243,7 +251,7 @@ impl Channel for ClusterChannel {
 
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
         match verdict {
-            Verdict::Resend => true,
+            Verdict::Resend => !is_last_refusal(error, call.failed_at().len()),
             Verdict::Retry => self.may_retry_stream(call, error),
             Verdict::Fail => false,
         }
@@ -256,7 +264,11 @@ impl Channel for ClusterChannel {
     fn is_available(&self, call: &StreamingCall) -> bool {
         // A call starts on only one worker beside a silent one.
         let has_attempts = call.silent_attempts() <= 1 && call.attempt_count() < self.shared().settings.attempts_max;
-        has_attempts && self.group().is_ok_and(|group| group.snapshot().has_responsive_worker(call.version_id()))
+        has_attempts && self.outlook(call.method_id(), call.version_id()) == Outlook::Served
+    }
+
+    fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
+        self.group().map_or(Outlook::Stalled, |group| group.snapshot().outlook(method_id, version_id))
     }
 
     fn default_timeout(&self) -> Duration {

@@ -49,7 +49,11 @@ impl ClusterChannel {
     pub(super) fn pick_free(&self, attempts: &Attempts<'_>, waiter: &Waiter) -> Option<Picked> {
         let snapshot = attempts.group.snapshot();
         let request = attempts.request(&snapshot);
-        let is_free = |member: &Picked| snapshot.is_eligible(member, &request) && member.connection.can_admit(waiter);
+        let is_free = |member: &Picked| {
+            snapshot.is_eligible(member, &request)
+                && member.connection.can_admit(waiter)
+                && !snapshot.has_better_than(member, attempts.method_id, &request)
+        };
         let busy = snapshot.members().iter().filter(|member| !is_free(member));
         let busy: Vec<_> = busy.map(|member| member.worker.key()).collect();
         if busy.len() == snapshot.members().len() {

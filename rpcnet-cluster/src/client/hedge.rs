@@ -60,13 +60,17 @@ pub(super) async fn call<'a>(
     let (first, attempt, mut sent) = first;
     let health = first.connection.health();
     loop {
-        let is_overdue = health.is_overdue();
+        let is_overdue = health.is_stalled(call.method_id());
         let mut replacement = attempts.group.snapshot().replacement_of(first).filter(|_| is_overdue);
         attempts.refresh_clock();
         let mut found_busy_worker = false;
         while attempts.has_attempts_left()
             && let Some((second, admitted)) = channel.pick(attempts).or_else(|| Some((replacement.take()?, None)))
         {
+            // One director without workers is as good as another, as long as it answers.
+            if second.lacks_workers(call.method_id()) && !health.is_overdue() {
+                break;
+            }
             // The only further attempt must not go to a worker that was lost together with the first one.
             if is_overdue {
                 let answers = match unless_ready(second.connection.answers(call.deadline()), &mut sent).await {
@@ -123,7 +127,10 @@ pub(super) async fn call<'a>(
         }
         let answer = match is_overdue {
             true => timeout(OVERDUE_CHECK_INTERVAL, &mut sent).await.ok(),
-            false => sent.unless_late_with_timer(health, hedge.map(|(hedging, timer)| timer.next(hedging))).await,
+            false => {
+                sent.unless_late_with_timer(health, call.method_id(), hedge.map(|(hedging, timer)| timer.next(hedging)))
+                    .await
+            }
         };
         if let Some(answer) = answer {
             return (None, attempt.finish(answer, IDEMPOTENT));

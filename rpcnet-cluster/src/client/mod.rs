@@ -7,6 +7,7 @@ mod channel;
 mod choice;
 mod connection;
 mod connections;
+mod directors;
 mod hedge;
 mod hedging_by_method;
 #[cfg(feature = "config")]

@@ -168,7 +168,13 @@ impl ClusterChannel {
     async fn wait_for(&self, workers: Option<Vec<u64>>, attempts: &Attempts<'_>, waiter: &Waiter) -> Found {
         let group = attempts.group;
         let avoided = attempts.state.tried().keys().to_vec();
-        let key = LineKey { version_id: attempts.version_id, is_stream: waiter.is_stream, avoided, workers };
+        let key = LineKey {
+            method_id: attempts.method_id,
+            version_id: attempts.version_id,
+            is_stream: waiter.is_stream,
+            avoided,
+            workers,
+        };
         let found = group.queue.acquire(key, waiter, |key| key.suppliers(group, self.shared().clock)).await?;
         let Some((connection, permit)) = found else { return Ok(None) };
         let snapshot = group.snapshot();
@@ -180,6 +186,7 @@ impl ClusterChannel {
 /// The properties of a call that determine which workers of its group it can use.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct LineKey {
+    method_id: u64,
     version_id: u64,
     is_stream: bool,
     avoided: Vec<u64>,
@@ -196,6 +203,8 @@ impl LineKey {
         let is_listed = |it: &&Picked| self.workers.as_ref().is_none_or(|keys| keys.contains(&it.worker.key()));
         let listed = snapshot.members().iter().filter(is_listed);
         let able = listed.filter(|it| it.connection.is_open() && !request.avoids(&it.worker));
+        let all_lack_workers = able.clone().all(|member| member.lacks_workers(self.method_id));
+        let able = able.filter(|member| all_lack_workers || !member.lacks_workers(self.method_id));
         let is_last_resort = !able.clone().any(|member| snapshot.is_eligible(member, &request));
         let supplier = |member: Picked| {
             let snapshot = Arc::clone(&snapshot);

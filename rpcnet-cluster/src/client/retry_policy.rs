@@ -58,6 +58,8 @@ pub(super) fn outcome_of(error: &RpcError) -> CallOutcome {
         | ErrorKind::Serialization
         | ErrorKind::Unauthenticated
         | ErrorKind::UnknownMethod => CallOutcome::ErrorResponse,
+        // The director keeps the statistics of its own workers.
+        _ if error.is_behind_director() => CallOutcome::ErrorResponse,
         _ => CallOutcome::Failure,
     }
 }

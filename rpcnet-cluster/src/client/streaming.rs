@@ -34,7 +34,7 @@ impl ClusterChannel {
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
         let (handle, group) = (self.handle(), self.group()?);
-        let method = (call.method(), call.version_id());
+        let method = (call.method(), call.method_id(), call.version_id());
         let mut attempts = Attempts::new(self, method, call.is_repeatable(), Instant::now())?;
         if call.attempt_count() == 0 {
             attempts.admit()?;
@@ -190,7 +190,7 @@ impl StreamObserver for StreamTracker {
     }
 
     fn on_end(&mut self, failure: Option<&RpcError>) {
-        if failure.is_some_and(|error| error.kind() == ErrorKind::UnknownMethod) {
+        if failure.is_some_and(|error| error.kind() == ErrorKind::UnknownMethod && !error.is_behind_director()) {
             self.shared().on_missing_method(&self.missing, self.version_id);
         }
         let outcome = failure.map_or(CallOutcome::Success, outcome_of);

@@ -15,6 +15,7 @@ use tokio::task::yield_now;
 use super::{
     attempts::Attempts,
     channel::ClusterChannel,
+    directors::is_last_refusal,
     hedge::{self, HedgeTimer},
     retry_policy::Decision,
     worker_group::{Member, Picked},
@@ -28,7 +29,8 @@ impl ClusterChannel {
         call: &UnaryCall,
         mut request: impl Encode + Send,
     ) -> Result<Response, RpcError> {
-        let mut attempts = Attempts::new(self, (method, call.version_id()), call.is_idempotent(), call.started_at())?;
+        let method = (method, call.method_id(), call.version_id());
+        let mut attempts = Attempts::new(self, method, call.is_idempotent(), call.started_at())?;
         attempts.admit()?;
         let hedging = self.hedging(call, attempts.now);
         loop {
@@ -70,7 +72,7 @@ impl ClusterChannel {
             }
             let began = attempts.now;
             let answer = match call.is_idempotent() {
-                true => sent.unless_late(picked.connection.health(), nudge).await,
+                true => sent.unless_late(picked.connection.health(), call.method_id(), nudge).await,
                 false => Some((&mut sent).await),
             };
             let (second, decision) = match answer {
@@ -104,6 +106,9 @@ impl Attempts<'_> {
             }
             Decision::Done(Ok(answer)) => Some(self.state.refused(answer, &picked.worker)),
             Decision::Done(Err(error)) => Some(Err(self.state.with_executed(error))),
+            Decision::Redispatch(error) if is_last_refusal(&error, self.state.failed().keys().len() + 1) => {
+                Some(Err(self.state.named(error, &picked.worker)))
+            }
             Decision::Redispatch(error) => {
                 self.on_refused(picked, error);
                 None

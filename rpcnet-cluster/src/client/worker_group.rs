@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use arc_swap::ArcSwap;
 use rpcnet::{
-    __internal::{channel::Timeline, queue::Queue},
+    __internal::{channel::Timeline, connection::Health, queue::Queue},
     ErrorKind, Executed, RpcError,
 };
 use tokio::sync::watch;
@@ -51,6 +51,8 @@ pub(super) struct Unconnected {
     pub(super) matching: usize,
     /// Workers that are silent, or whose first attempt to connect or to reconnect is in progress.
     pub(super) connecting: Vec<Worker>,
+    /// The health of the silent workers among `connecting`.
+    pub(super) silent: Vec<Arc<Health>>,
     /// The connection error of one of the unreachable workers, if there are any.
     pub(super) failure: Option<RpcError>,
     /// Whether the client was closed.
@@ -103,10 +105,13 @@ impl Group {
                     missing_methods.add(worker.key(), &connection.missing);
                     connections.insert(worker.id(), connection);
                 }
-                ConnectionState::Idle
-                | ConnectionState::Connecting
-                | ConnectionState::Connected(_)
-                | ConnectionState::Silent(_) => unconnected.connecting.push(worker.clone()),
+                ConnectionState::Idle | ConnectionState::Connecting | ConnectionState::Connected(_) => {
+                    unconnected.connecting.push(worker.clone())
+                }
+                ConnectionState::Silent(connection) => {
+                    unconnected.connecting.push(worker.clone());
+                    unconnected.silent.push(Arc::clone(connection.health()));
+                }
                 ConnectionState::Unreachable(error) => unconnected.failure = Some(error.clone()),
             }
         }
@@ -209,13 +214,6 @@ impl Snapshot {
         let able = self.members.iter().filter(|member| !excluded.contains(&member.worker.key()));
         let connected = able.map(|member| (&member.worker, member.connection.is_open()));
         self.unconnected.availability(connected, tried)
-    }
-
-    /// Returns whether a worker that has this method would get a call now, and answers.
-    pub(super) fn has_responsive_worker(&self, method: u64) -> bool {
-        let excluded = self.missing_methods.of(method);
-        let mut able = self.members.iter().filter(|member| !excluded.contains(&member.worker.key()));
-        able.any(|member| member.connection.is_open() && !member.connection.health().is_silent())
     }
 
     /// Returns the keys of the connected workers that lack this method.

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{ClientMemory, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
-use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot};
+use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot, sys::Latch};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
 /// cancelled.
@@ -76,6 +76,8 @@ struct Inner {
     has_response_metadata: AtomicBool,
     cancelled: AtomicBool,
     cancel_waker: AtomicWaker,
+    /// Whether the call is forwarded, and no worker is known to have started it.
+    awaits_worker: AtomicBool,
     /// Empty while the handler waits for its first poll.
     start: OnceLock<Start>,
     slot: OnceLock<WeakSlot>,
@@ -110,6 +112,8 @@ pub(crate) struct Origin {
     pub(crate) caller: OnceLock<CallerHandle>,
     /// Identifies the call's connection. Peers on a Unix socket have no other distinction.
     pub(crate) connection: Option<Weak<dyn Send + Sync>>,
+    /// Set when a director has told this caller that its workers lack a method.
+    pub(crate) missed_method: Latch,
 }
 
 impl Origin {
@@ -159,6 +163,7 @@ impl Inner {
             *self.response_metadata.get_mut() = Metadata::default();
         }
         *self.cancelled.get_mut() = false;
+        *self.awaits_worker.get_mut() = false;
         self.start.take();
         self.slot.take();
         self.own_user.take();
@@ -370,6 +375,7 @@ impl Context {
             response_metadata: Mutex::default(),
             has_response_metadata: AtomicBool::new(false),
             cancelled: AtomicBool::new(false),
+            awaits_worker: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
             start: OnceLock::new(),
             slot: OnceLock::new(),
@@ -419,6 +425,20 @@ impl Context {
     /// Keeps the handler from starting. Returns `false` if it has started already.
     pub(crate) fn withdraw(&self) -> bool {
         *self.inner.start.get_or_init(|| Start::Withdrawn) == Start::Withdrawn
+    }
+
+    /// Returns whether the call is forwarded, and no worker is known to have started it.
+    pub(crate) fn awaits_worker(&self) -> bool {
+        self.inner.awaits_worker.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_awaits_worker(&self, awaits_worker: bool) {
+        self.inner.awaits_worker.store(awaits_worker, Ordering::Release);
+    }
+
+    /// Records that the caller is told that the workers lack this method.
+    pub(crate) fn record_missed_method(&self) {
+        self.inner.origin.missed_method.set();
     }
 
     /// Returns whether the handler has been polled.

@@ -46,6 +46,25 @@ impl Reply {
         }
     }
 
+    /// Creates the reply for the dropped handler of this call.
+    pub(crate) fn dropped_in(context: &Context) -> Self {
+        Self::dropped(context.has_started()).ending(context)
+    }
+
+    /// Keeps a director from claiming that the call has run while only its own handler is known to have.
+    pub(crate) fn ending(mut self, context: &Context) -> Self {
+        if context.awaits_worker() {
+            self.status = self.status.unconfirmed();
+        }
+        self
+    }
+
+    /// Creates the replacement of a reply with `status` for which there is no memory.
+    pub(crate) fn discarded(status: Status) -> Self {
+        // The status of a discarded response says that the handler has run.
+        Self::status(if status.has_run() == Some(true) { Status::ResponseDiscarded } else { status }, "")
+    }
+
     /// Encodes a value or an error of the handler.
     pub(crate) fn encode<T: Payload>(status: Status, value: &T, encoding: Encoding) -> Self {
         match encoding {

@@ -33,7 +33,7 @@ impl Response {
 
     /// Returns whether the server has responded that the deadline has passed.
     pub fn missed_deadline(&self) -> bool {
-        matches!(self.status, Status::Expired | Status::DeadlineExceeded)
+        matches!(self.status.plain(), Status::Expired | Status::DeadlineExceeded)
     }
 
     /// Converts an error response to an [`RpcError`], or returns `None` for a successful response. An application
@@ -98,10 +98,10 @@ impl Response {
             let message = "the response requires a feature that this client does not support: update the client";
             return Err(RpcError::new(ErrorKind::Protocol, executed_by(head.status), message));
         }
-        if head.status == Status::Stopped {
+        if head.status.plain() == Status::Stopped {
             // The call is treated as if its connection was lost, so that calls of idempotent methods are retried.
             let detail = message.into().into_bytes();
-            return Err(RpcError::from_status(Status::Stopped, detail).with_executed(Executed::Maybe));
+            return Err(RpcError::from_status(head.status, detail).with_executed(Executed::Maybe));
         }
         Ok(Self::new(head, message))
     }

@@ -7,6 +7,7 @@ use crate::{
     RpcError,
     call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Next, Success},
+    proto::Outlook,
 };
 
 /// A channel that runs an interceptor around each attempt of a call. Created by [`Channel::with_attempt_interceptor`].
@@ -47,6 +48,10 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
 
     fn is_available(&self, call: &StreamingCall) -> bool {
         self.channel.is_available(call)
+    }
+
+    fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
+        self.channel.outlook(method_id, version_id)
     }
 
     fn default_timeout(&self) -> Duration {

@@ -21,6 +21,7 @@ use crate::{
     },
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
+    proto::Outlook,
     sys::any_executor::{ensure_runtime, sleep_until, timeout_at},
 };
 
@@ -83,6 +84,10 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
 
     fn is_available(&self, call: &StreamingCall) -> bool {
         self.channel.is_available(call)
+    }
+
+    fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
+        self.channel.outlook(method_id, version_id)
     }
 
     fn default_timeout(&self) -> Duration {

@@ -45,6 +45,7 @@ use crate::{
     RpcError,
     call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, Verdict},
     interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
+    proto::Outlook,
 };
 
 /// The destination of a typed client's calls.
@@ -87,6 +88,13 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     fn is_available(&self, call: &StreamingCall) -> bool {
         let _ = call;
         false
+    }
+
+    /// Returns whether calls of a method would reach a worker now. See [`UnaryCall::version_id`] for `version_id`.
+    #[doc(hidden)]
+    fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
+        let _ = (method_id, version_id);
+        Outlook::Served
     }
 
     /// Returns the timeout of calls that do not set one.

@@ -58,7 +58,7 @@ pub(crate) trait ConnectionHealth: Send + Sync {
     /// Waits until the connection accepts no new calls.
     fn until_closed(&self) -> BoxFuture<'_, ()>;
 
-    /// Waits until the peer has been silent for longer than the user tolerates.
+    /// Waits until the peer has been silent for longer than the user tolerates, or has no worker for the call.
     fn until_overdue(&self) -> BoxFuture<'_, ()>;
 }
 

@@ -14,7 +14,7 @@ use crate::{
         owner::{CallOwner, needs_login},
     },
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
-    proto::{self, Encoding},
+    proto::{self, Encoding, Outlook},
     session::calling::{Connection, ResponseFuture, Waiter},
 };
 
@@ -65,19 +65,31 @@ impl Channel for Client {
     }
 
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        ends_connection(error) && call.attempts.permit(verdict)
+        (ends_connection(error) || is_lost_worker(error)) && call.attempts.permit(verdict)
     }
 
     fn is_closed(&self) -> bool {
         matches!(self.shared.managed.status(), Status::Closed(_))
     }
 
-    fn is_available(&self, _: &StreamingCall) -> bool {
+    fn is_available(&self, call: &StreamingCall) -> bool {
         let Some(connection) = self.shared.managed.current() else {
             self.shared.managed.request();
             return false;
         };
-        connection.is_open() && !connection.health().is_silent()
+        connection.health().outlook(call.method_id) == Outlook::Served
+    }
+
+    fn outlook(&self, method_id: u64, _: u64) -> Outlook {
+        match self.shared.managed.status() {
+            Status::Ready(connection) | Status::Silent(connection, _) => connection.health().outlook(method_id),
+            Status::Connecting(_) => {
+                // Without keep-alive, the client would wait for a call, while calls avoid it.
+                self.shared.managed.request();
+                Outlook::Interrupted
+            }
+            Status::Down(_) | Status::Closed(_) => Outlook::Stalled,
+        }
     }
 
     fn default_timeout(&self) -> Duration {
@@ -132,13 +144,15 @@ impl Client {
                 }
             };
             let result = match send(&connection, call, &mut request, now.take()).await {
-                Ok(mut sent) if call.idempotent => match sent.unless_late(connection.health(), None).await {
-                    Some(result) => result,
-                    None => match self.race(call, &mut request, &connection, sent, attempts).await {
-                        Race::NotNeeded(result) => result,
-                        Race::Ended(result) => return result,
-                    },
-                },
+                Ok(mut sent) if call.idempotent => {
+                    match sent.unless_late(connection.health(), call.method_id, None).await {
+                        Some(result) => result,
+                        None => match self.race(call, &mut request, &connection, sent, attempts).await {
+                            Race::NotNeeded(result) => result,
+                            Race::Ended(result) => return result,
+                        },
+                    }
+                }
                 Ok(sent) => sent.await,
                 Err(error) => Err(error),
             };
@@ -158,7 +172,8 @@ impl Client {
                 // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
                 connection.drain();
             }
-            if connection.is_open() || !attempts.permit(Verdict::of(&error, call.idempotent)) {
+            let has_other_path = !connection.is_open() || is_lost_worker(&error);
+            if !has_other_path || !attempts.permit(Verdict::of(&error, call.idempotent)) {
                 let result = with_refusals_as_errors(result).map_err(|error| attempts.final_error(error));
                 let result = result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
                 return attempts.final_response(result?);
@@ -267,14 +282,21 @@ async fn send<'a>(
 
 /// Returns whether the connection of a call that has failed with `error` takes no more calls.
 fn ends_connection(error: &RpcError) -> bool {
-    matches!(error.kind(), ErrorKind::Connection | ErrorKind::Draining) && !error.is_by_interceptor()
+    matches!(error.kind(), ErrorKind::Connection | ErrorKind::Draining)
+        && !error.is_by_interceptor()
+        && !error.is_behind_director()
+}
+
+/// Returns whether a director has lost the call's worker. It may have another one for a call on the same connection.
+fn is_lost_worker(error: &RpcError) -> bool {
+    error.kind() == ErrorKind::Connection && error.is_behind_director()
 }
 
 /// Converts the responses to which the client adds details of its own into errors.
 fn with_refusals_as_errors(result: Result<Response, RpcError>) -> Result<Response, RpcError> {
     use proto::Status::{DeadlineExceeded, Draining, Expired};
     match result? {
-        Response { status: status @ (Draining | Expired | DeadlineExceeded), message, .. } => {
+        Response { status, message, .. } if matches!(status.plain(), Draining | Expired | DeadlineExceeded) => {
             Err(RpcError::from_status(status, message.into_bytes()))
         }
         response => Ok(response),

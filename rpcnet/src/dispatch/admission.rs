@@ -116,6 +116,11 @@ impl Gate {
         self.router.routes().any(|route| route.pool.get().is_some() && self.is_allowed(route))
     }
 
+    /// Returns whether the caller may call a method that the server forwards.
+    pub(crate) fn may_reach_workers(&self) -> bool {
+        self.router.routes().any(|route| route.workers.is_some() && self.is_allowed(route))
+    }
+
     #[inline]
     fn is_allowed(&self, route: &Route) -> bool {
         PeerIdentity::is_allowed(self.origin.identity.as_ref(), route.allowed_peers)
@@ -201,7 +206,7 @@ fn has_memory(share: &Share, arrival: Arrival, metadata: &Metadata) -> bool {
 /// Counts a reply as a refusal if it refuses a call that had been admitted.
 #[inline]
 pub(crate) fn count_late_refusal(share: &Share, reply: &Reply) {
-    if matches!(reply.status, Status::Expired | Status::RequestTooLarge) {
+    if matches!(reply.status.plain(), Status::Expired | Status::RequestTooLarge) {
         share.accounts.refusals.count_status(reply.status);
     }
 }

@@ -12,6 +12,7 @@ mod admission;
 mod call_login;
 mod computing;
 mod dispatcher;
+mod forwarding;
 mod host;
 mod local;
 mod login;

@@ -65,6 +65,7 @@ impl ReplyFuture {
         share: Option<Arc<Share>>,
         queued_at: Instant,
     ) -> Self {
+        context.set_awaits_worker(route.workers.is_some());
         let handler = Some(handler);
         Self {
             handler,
@@ -283,7 +284,7 @@ impl Future for ReplyFuture {
         if let Some(share) = &self.share {
             count_late_refusal(share, &reply);
         }
-        Poll::Ready(reply)
+        Poll::Ready(reply.ending(&self.context))
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{Stream, future::join_all};
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, sync::watch};
 
 use super::{
     Exemption,
@@ -20,8 +20,9 @@ use crate::{
     call::MethodMap,
     interceptors::Interceptor,
     login::PERMIT_REFLECTION,
-    proto::{POOLED_METHODS_MAX, POOLS_MAX},
+    proto::{Outlooks, POOLED_METHODS_MAX, POOLS_MAX},
     reflection::internal::Schema,
+    service::WorkerOutlook,
     slots::Pool,
 };
 
@@ -33,6 +34,8 @@ pub(crate) struct Router {
     pools: Vec<Arc<Pool>>,
     /// Whether typed calls could reach a raw handler.
     has_raw_typed_method: bool,
+    /// The outlooks that the clients are told.
+    pub(super) outlooks: watch::Sender<Outlooks>,
 }
 
 /// The properties of a method that the server needs before it calls the handler.
@@ -51,6 +54,8 @@ pub(crate) struct Route {
     pub(super) exemption: OnceLock<Exemption>,
     /// Whether the method has a raw handler, which receives and returns bytes.
     pub(crate) raw: bool,
+    /// The outlook of the workers to which the calls are forwarded. `None` if the server runs them itself.
+    pub(super) workers: Option<WorkerOutlook>,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
     /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.
@@ -85,6 +90,7 @@ impl Route {
             kind: method.kind(),
             allowed_peers: method.allowed_peers(),
             raw,
+            workers: None,
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
             cores: OnceLock::new(),
@@ -113,7 +119,7 @@ impl Router {
             )));
         }
         for (position, method) in S::DESCRIPTOR.methods().iter().enumerate() {
-            self.add_route(method, position, false)?;
+            self.add_route(method, position, false, service.worker_outlook())?;
         }
         self.services.push(Entry {
             descriptor: Some(S::DESCRIPTOR),
@@ -171,7 +177,7 @@ impl Router {
             self.services[service].make = make;
             return Ok(());
         }
-        self.add_route(method, 0, true)?;
+        self.add_route(method, 0, true, None)?;
         self.services.push(Entry { descriptor: None, make, schema: None });
         Ok(())
     }
@@ -270,11 +276,17 @@ impl Router {
     }
 
     /// Adds a method of the service that is being registered.
-    fn add_route(&mut self, method: &Method, position: usize, raw: bool) -> Result<(), RpcError> {
+    fn add_route(
+        &mut self,
+        method: &Method,
+        position: usize,
+        raw: bool,
+        workers: Option<WorkerOutlook>,
+    ) -> Result<(), RpcError> {
         let name = method.full_name();
         // The name of a typed method has the form `Service.method`. rpcnet's own raw methods have no typed callers.
         self.has_raw_typed_method |= raw && name.contains('.') && !OWN_RAW_METHODS.contains(&name);
-        let route = Route::new(method, self.services.len(), position, raw);
+        let route = Route { workers, ..Route::new(method, self.services.len(), position, raw) };
         match self.routes.insert(method.id(), Arc::new(route)) {
             None => Ok(()),
             Some(taken) if taken.name == name => Err(misconfigured(format!("duplicate method `{name}`"))),

@@ -66,14 +66,14 @@ impl<'a> Starter<'a> {
                 if let Some(share) = gate.share() {
                     count_late_refusal(share, &reply);
                 }
-                Begun::Replied(reply)
+                Begun::Replied(route.first_reply(reply))
             }
             FirstPoll::Pending(handler) => {
                 let share = gate.share().cloned();
                 let call = ReplyFuture::new(handler, self.context.share(), Arc::clone(route), share, started_at);
                 Begun::Running(call.after_first_poll())
             }
-            FirstPoll::Panicked => Begun::Replied(route.panicked(gate.share().map(Arc::as_ref))),
+            FirstPoll::Panicked => Begun::Replied(route.first_reply(route.panicked(gate.share().map(Arc::as_ref)))),
         }
     }
 

@@ -10,7 +10,6 @@ use crate::{
     call::{ByteBudget, CallStreams, CountedMessages, Queue, StreamingHandler},
     codec::Body,
     limits::StreamBudget,
-    proto::Status,
     service::{EncodedCall, Reply, response_frames},
 };
 
@@ -57,12 +56,13 @@ struct FinalResponse {
 
 impl Drop for FinalResponse {
     fn drop(&mut self) {
-        let reply = self.reply.take().unwrap_or_else(|| Reply::dropped(self.context.has_started()));
+        let reply = self.reply.take().unwrap_or_else(|| Reply::dropped_in(&self.context));
         let reply = reply.bounded(self.context.response_bytes_max());
+        let status = reply.status;
         let bytes = reply.message.as_slice().len();
         self.responses.push_frames(response_frames(0, reply), bytes);
         if self.responses.has_overflowed() {
-            self.responses.push_last(response_frames(0, Reply::status(Status::ResponseDiscarded, "")));
+            self.responses.push_last(response_frames(0, Reply::discarded(status)));
         }
         self.responses.end(Ok(()));
     }

@@ -90,7 +90,7 @@ impl<R: From<Reply>> HandlerTask<R> {
     /// This method is cancel safe.
     pub(crate) async fn reply(&mut self) -> R {
         let reply = (&mut self.reply).await;
-        reply.unwrap_or_else(|_| Reply::dropped(self.context.has_started()).into())
+        reply.unwrap_or_else(|_| Reply::dropped_in(&self.context).into())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Chooses the status with which a director reports the failure of a worker's call.
 
-use crate::{ErrorKind, Executed, Reply, RpcError, log_limit::LogLimit, proto::Status};
+use crate::{Context, ErrorKind, Executed, Reply, RpcError, log_limit::LogLimit, proto::Status};
 
 /// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.
 pub(super) fn reply(error: &RpcError) -> Reply {
@@ -15,6 +15,12 @@ pub(super) fn reply(error: &RpcError) -> Reply {
         Executed::No => refusal(error.kind()),
         Executed::Maybe | Executed::Yes => failure(error),
     };
+    if status == Status::UnknownMethod
+        && let Some(context) = Context::current()
+    {
+        context.record_missed_method();
+    }
+    let status = if error.executed() == Executed::Maybe { status.uncertain() } else { status }.of_worker();
     if error.kind() == ErrorKind::DeadlineExceeded && !error.details().is_empty() {
         // The worker's report contains only times and the names of methods.
         return Reply::status(status, error.details().clone());
@@ -48,7 +54,7 @@ fn failure(error: &RpcError) -> (Status, &'static str) {
     match (error.kind(), error.executed()) {
         (ErrorKind::DeadlineExceeded, _) => (Status::DeadlineExceeded, "the call was waiting for a worker's response"),
         (ErrorKind::MessageTooLarge, _) => (Status::ResponseTooLarge, SEE_LOG),
-        // Clients report only this status as `Executed::Maybe`.
+        // Clients that ignore the flags of a director report only this status as `Executed::Maybe`.
         (Connection | Draining | Io | NoWorker | Stream | Tls | Truncated, _) | (_, Executed::Maybe) => {
             (Status::Stopped, "the director has lost the call's worker")
         }

@@ -4,6 +4,7 @@
 //! them only has to be compatible with the director's version of the service.
 
 mod failure;
+mod outlook;
 mod relay;
 mod route;
 
@@ -52,6 +53,10 @@ struct Forwarder<S, C, D> {
 
 impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
     const DESCRIPTOR: &'static ServiceDescriptor = S::SERVICE;
+
+    fn worker_outlook(&self) -> Option<crate::service::WorkerOutlook> {
+        Some(outlook::of::<S>(self.channel.clone()))
+    }
 
     #[cfg(feature = "reflection")]
     fn schema() -> Option<&'static crate::reflection::internal::Schema> {

@@ -169,6 +169,9 @@ impl Relay {
             Ok(responses) => responses,
             Err(error) => return self.error_reply::<R>(error, Executed::No),
         };
+        if let Some(context) = Context::current() {
+            context.set_awaits_worker(false);
+        }
         let encode_value = R::item_encoder(self.encoding);
         let items = responses.map(|item| match item {
             Ok(value) => Item::Value(R::from_value(value), encode_value),

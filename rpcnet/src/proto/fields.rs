@@ -26,6 +26,8 @@ pub(crate) struct Fields {
     pub(crate) error_class: Option<ErrorClass>,
     /// The status with which the server would have refused the call, had its handler not started.
     pub(crate) late_refusal: Option<u8>,
+    /// The flags that a director adds to a failure, or 0.
+    pub(crate) forwarded: u8,
     /// The id of a forwarded call's user. Empty if it is invalid.
     pub(crate) user: Option<Arc<str>>,
     /// The tag of an unknown critical field. The call must be refused.
@@ -81,6 +83,7 @@ impl Fields {
                 USER => fields.user = Some(read_user_id(&value).unwrap_or_default().into()),
                 ERROR_CLASS => fields.error_class = ErrorClass::from_field(&value),
                 LATE_REFUSAL => fields.late_refusal = value.first().copied(),
+                FORWARDED => fields.forwarded = value.first().copied().unwrap_or(0),
                 #[cfg(feature = "json")]
                 ENCODING if *value == [JSON] => fields.encoding = Encoding::Json,
                 SCHEMA => fields.schema = (&*value).try_get_u64_le().unwrap_or(0),
@@ -114,6 +117,7 @@ impl Fields {
             && self.compression == Compression::None
             && self.error_class.is_none()
             && self.late_refusal.is_none()
+            && self.forwarded == 0
             && self.user.is_none()
     }
 
@@ -145,6 +149,9 @@ impl Fields {
         if let Some(status) = self.late_refusal {
             out.put_slice(&[LATE_REFUSAL, 1, 0, status]);
         }
+        if self.forwarded != 0 {
+            out.put_slice(&[FORWARDED, 1, 0, self.forwarded]);
+        }
         if let Some(id) = &self.user {
             out.put_u8(USER);
             out.put_u16_le(id.len() as u16);
@@ -161,7 +168,9 @@ impl Fields {
         let error_class = self.error_class.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         let late_refusal = self.late_refusal.map_or(0, |_| FIELD_HEADER_BYTES + 1);
         let user = self.user.as_ref().map_or(0, |id| FIELD_HEADER_BYTES + id.len());
-        metadata + user + error_class + late_refusal + self.compression.field().len() + self.encoding.field().len()
+        let forwarded = if self.forwarded == 0 { 0 } else { FIELD_HEADER_BYTES + 1 };
+        let failure = error_class + late_refusal + forwarded;
+        metadata + user + failure + self.compression.field().len() + self.encoding.field().len()
     }
 }
 
@@ -191,6 +200,7 @@ const METADATA: u8 = 0x01;
 const ERROR_CLASS: u8 = 0x07;
 const LATE_REFUSAL: u8 = 0x08;
 const USER: u8 = 0x09;
+const FORWARDED: u8 = 0x0a;
 const SCHEMA: u8 = 0x03;
 const SCHEMA_BYTES: usize = 8;
 #[cfg(feature = "compression")]

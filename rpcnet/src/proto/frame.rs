@@ -39,6 +39,8 @@ byte_enum! {
         Demand = 0x07,
         /// Control stream: the server tells the user of the connection.
         Login = 0x08,
+        /// Control stream: a director lists the methods for which it has no worker.
+        Outlook = 0x09,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.

@@ -83,8 +83,12 @@ impl ResponseHead {
 
     pub(crate) fn new(call_id: u32, status: Status) -> Self {
         let error_class = if let Status::Application(class) = status { class } else { None };
-        let late_refusal = if let Status::RefusedLate(refusal) = status { Some(refusal) } else { None };
-        Self { call_id, status, fields: Fields { error_class, late_refusal, ..Fields::default() } }
+        let late_refusal = if let Status::RefusedLate(refusal) = status.plain() { Some(refusal) } else { None };
+        Self {
+            call_id,
+            status,
+            fields: Fields { error_class, late_refusal, forwarded: status.flags(), ..Fields::default() },
+        }
     }
 
     /// Adds metadata, if there is any.
@@ -125,6 +129,9 @@ impl ResponseHead {
             Status::Application(_) => status = Status::Application(fields.error_class),
             Status::Internal => status = fields.late_refusal.map_or(status, Status::RefusedLate),
             _ => {}
+        }
+        if fields.forwarded != 0 {
+            status = status.with_flags(fields.forwarded);
         }
         Ok((Self { call_id, status, fields }, payload))
     }

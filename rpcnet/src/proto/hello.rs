@@ -104,6 +104,16 @@ impl Hello {
         self.features & LOGIN != 0
     }
 
+    /// Announces that a client reads outlook frames, or that a server sends them.
+    pub(crate) const fn with_outlooks(self, has_outlooks: bool) -> Self {
+        Self { features: self.features | if has_outlooks { OUTLOOKS } else { 0 }, ..self }
+    }
+
+    /// Returns whether the sender reads or sends outlook frames.
+    pub(crate) const fn has_outlooks(&self) -> bool {
+        self.features & OUTLOOKS != 0
+    }
+
     /// Announces the compression that the sender supports.
     pub(crate) fn with_compression(self, compression: Compression) -> Self {
         Self { features: self.features | feature_of(compression), ..self }
@@ -206,6 +216,7 @@ const ROWS: u32 = 0x08;
 const DUPLEX: u32 = 0x10;
 const SLOTS: u32 = 0x20;
 const LOGIN: u32 = 0x40;
+const OUTLOOKS: u32 = 0x80;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -6,6 +6,7 @@
 mod byte_enum;
 mod error_class;
 mod fields;
+mod forwarded;
 mod frame;
 mod frame_buffer;
 mod go_away;
@@ -13,6 +14,7 @@ mod head;
 mod hello;
 mod login;
 mod message;
+mod outlook;
 mod reader;
 mod slots;
 mod status;
@@ -29,6 +31,8 @@ pub(crate) use head::{
 pub(crate) use hello::{Hello, SchemaVersion, VERSION, read_schemas};
 pub(crate) use login::{LoginResult, USER_ID_BYTES_MAX, read_user_id};
 pub(crate) use message::{begin_message, end_message, put_end, put_message};
+pub use outlook::Outlook;
+pub(crate) use outlook::Outlooks;
 pub(crate) use reader::{Frame, FrameReader, Piece};
 pub(crate) use slots::{AnnouncedPool, POOLED_METHODS_MAX, POOLS_MAX, Transfer};
 pub(crate) use status::Status;

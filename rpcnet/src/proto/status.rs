@@ -1,6 +1,6 @@
 //! The status of a finished call, which is one byte of its response.
 
-use super::ErrorClass;
+use super::{ErrorClass, forwarded::ForwardedFailure};
 
 /// Defines [`Status`] and its conversions from a table of the statuses without data.
 macro_rules! statuses {
@@ -19,6 +19,8 @@ macro_rules! statuses {
             ///
             /// That status would promise that the handler never ran, so the status on the wire is [`Self::Internal`].
             RefusedLate(u8),
+            /// Another status with the flags of a director. [`Self::plain`] removes them.
+            Forwarded(ForwardedFailure),
             /// An unknown status from 0x10 to 0x1f, which means that the handler never ran.
             UnknownRefusal(u8),
             /// Any other unknown status.
@@ -31,6 +33,7 @@ macro_rules! statuses {
                     $(Self::$Name => $byte,)*
                     Self::Application(_) => 0x01,
                     Self::RefusedLate(_) => Self::Internal.byte(),
+                    Self::Forwarded(failure) => failure.status,
                     Self::UnknownRefusal(byte) | Self::UnknownFailure(byte) => byte,
                 }
             }
@@ -93,6 +96,7 @@ impl Status {
     #[inline]
     pub(crate) const fn has_run(self) -> Option<bool> {
         match self.byte() {
+            _ if self.is_uncertain() => None,
             0x00 | 0x01 | 0x20..=0x2f => Some(true),
             0x10..=0x1f => Some(false),
             0x02..=0x0f | 0x30.. => None,

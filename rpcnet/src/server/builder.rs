@@ -127,6 +127,7 @@ impl ServerBuilder {
             return Err(error);
         }
         server.shared.host.application.spawn(certificates::check(Arc::clone(&server.shared)));
+        server.shared.host.application.spawn(super::workers::follow(Arc::clone(&server.shared.host)));
         Ok(server)
     }
 }

@@ -20,6 +20,7 @@ mod upgrade;
 mod users;
 #[cfg(feature = "websocket")]
 mod websocket;
+mod workers;
 
 use std::{
     fmt,

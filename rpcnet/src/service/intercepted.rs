@@ -7,7 +7,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use super::{EncodedCall, Reply, Service};
+use super::{EncodedCall, Reply, Service, WorkerOutlook};
 use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
     call::debug_fields,
@@ -33,6 +33,10 @@ impl<S: Service, I: Interceptor> Service for InterceptedService<S, I> {
 
     fn schema() -> Option<&'static crate::reflection::internal::Schema> {
         S::schema()
+    }
+
+    fn worker_outlook(&self) -> Option<WorkerOutlook> {
+        self.service.worker_outlook()
     }
 
     fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send {

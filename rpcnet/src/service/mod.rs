@@ -17,12 +17,15 @@ use crate::{
     },
     codec::{self, Arguments as _, Body},
     interceptors::Interceptor,
-    proto::{Encoding, Status},
+    proto::{Encoding, Outlook, Status},
     reflection::internal::Schema,
 };
 pub use intercepted::InterceptedService;
 pub(crate) use intercepted::intercept;
 pub(crate) use items::{SendItems, response_frames};
+
+/// Returns the outlook of the forwarded method with this id.
+pub(crate) type WorkerOutlook = Arc<dyn Fn(u64) -> Outlook + Send + Sync>;
 
 /// A service that a server can provide. `#[rpcnet::service]` implements it for the generated server type, such as
 /// `GreetingServer`.
@@ -42,6 +45,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// Returns the schema of the service. Generated services override it.
     #[doc(hidden)]
     fn schema() -> Option<&'static Schema> {
+        None
+    }
+
+    /// Returns the outlook of the workers, if the service forwards its calls.
+    #[doc(hidden)]
+    fn worker_outlook(&self) -> Option<WorkerOutlook> {
         None
     }
 

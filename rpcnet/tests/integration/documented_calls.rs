@@ -54,6 +54,44 @@ async fn server_responds_to_the_documented_requests_as_documented() {
     assert_eq!(streams.len(), 3);
 }
 
+#[tokio::test]
+async fn director_sends_outlooks_on_request_and_renews_other_cluster_clients() {
+    const LOAD_REPORTS: u8 = 0x01;
+    const OUTLOOKS: u8 = 0x80;
+    let identity = Identity::self_signed(["localhost"]).expect("a name");
+    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    let director = Server::builder(config.build().expect("a valid configuration"))
+        .service(GreetingServer::forward(InProcess::new(ClockServer::new(Services))))
+        .start()
+        .await
+        .expect("a free port");
+    let client = quic_client(&identity);
+    let streams = documented_streams();
+    let [client_hello, server_hello] = &streams[0];
+    let greet = async |features| {
+        let connect = Connect::new(director.local_addr()).with_server_name("localhost");
+        let mut connection = client.connect(connect).await.expect("a handshake");
+        let mut control = connection.open_bidirectional_stream().await.expect("a stream");
+        let mut hello = [client_hello, &[features, 0, 0, 0][..]].concat();
+        // The frame's length includes the features.
+        hello[2] += 4;
+        control.send(hello.into()).await.expect("sent");
+        (connection, control)
+    };
+
+    let (_connection, mut control) = greet(LOAD_REPORTS | OUTLOOKS).await;
+    let stalled = bytes_of("", "09 0b 00 00 | 01 00 | 99 ff c5 e4 02 d6 fb eb | 02");
+    assert_eq!(read(&mut control, server_hello.len() + stalled.len()).await[server_hello.len()..], stalled);
+
+    let (mut connection, mut control) = greet(LOAD_REPORTS).await;
+    assert_eq!(&read(&mut control, server_hello.len()).await, server_hello);
+    let mut lane = connection.open_bidirectional_stream().await.expect("a stream");
+    lane.send(streams[1][0].clone().into()).await.expect("sent");
+    assert_eq!(read(&mut lane, 16).await[8..16], bytes_of("", "10 | 01 | 04 00 | 0a 01 00 01"));
+    let go_away = bytes_of("", "84 04 00 00 | 00 00 00 00");
+    assert_eq!(read(&mut control, go_away.len()).await, go_away);
+}
+
 /// Reads at least `bytes_min` bytes.
 async fn read(stream: &mut BidirectionalStream, bytes_min: usize) -> Vec<u8> {
     let mut bytes = Vec::new();

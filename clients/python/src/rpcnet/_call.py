@@ -19,7 +19,17 @@ from ._errors import (
     Violation,
     from_status,
 )
-from ._frames import CLASS_FIELD, CRITICAL, OWNER_ENTRY, REQUEST_HEAD, U32_MAX, Metadata, read_metadata, write_fields
+from ._frames import (
+    CLASS_FIELD,
+    CRITICAL,
+    FORWARDED_FIELD,
+    OWNER_ENTRY,
+    REQUEST_HEAD,
+    U32_MAX,
+    Metadata,
+    read_metadata,
+    write_fields,
+)
 from ._messages import Refusal, pack
 from ._owner import Owner
 from ._reading import decode
@@ -247,7 +257,7 @@ class Call:
         if not status:
             return message
         if status != Status.APPLICATION:
-            raise from_status(status, message)
+            raise from_status(status, message, fields.get(FORWARDED_FIELD, b""))
         value = self.method.decode(self.method.error, message)
         error = self.method.exception(value, _CLASSES.get(fields.get(CLASS_FIELD, b"")))
         error._received_from = self.method.name

@@ -8,7 +8,7 @@ from . import _schemas
 from ._attempts import Attempt
 from ._call import Call
 from ._connection import Connection, before_deadline
-from ._errors import ErrorKind, Executed, RpcError
+from ._errors import ErrorKind, Executed, LostWorker, RpcError
 from ._owner import wrong_user
 from ._reconnect import Reconnector
 from ._retry import Verdict, verdict_for
@@ -68,6 +68,8 @@ def _repeats(reconnector: Reconnector, attempt: Attempt, error: RpcError) -> boo
         return attempt.can_repeat
     if not attempt.can_repeat:
         return False
+    if isinstance(error, LostWorker):
+        return attempt.call.permits_repeat(error)
     if error.kind in (ErrorKind.CONNECTION, ErrorKind.DRAINING):
         # The status of a response can precede the go-away.
         attempt.connection.retire(error)

@@ -7,6 +7,9 @@ from typing import Generic, TypeVar
 
 E = TypeVar("E")
 _TEXT_MAX = 1024
+# The flags that a director adds to a failure.
+_OF_WORKER = 0x01
+_UNCERTAIN = 0x02
 _INVALID_ARGUMENT = re.compile("invalid argument `([^`]+)`: (.*)")
 
 
@@ -100,6 +103,10 @@ class Rejection(RpcError):
         super().__init__(ErrorKind.CONNECTION, Executed.NO, message)
 
 
+class LostWorker(RpcError):
+    """A director has lost the call's worker. The connection to the director is intact."""
+
+
 class Violation(RpcError):
     """Input that violates the protocol. It closes the connection with `code`."""
 
@@ -142,13 +149,16 @@ def printable(text: str) -> str:
     return "".join(c if c.isprintable() else " " for c in text[:_TEXT_MAX])
 
 
-def from_status(status: int, detail: bytes = b"") -> RpcError:
-    """Returns the error for a status other than OK and APPLICATION."""
+def from_status(status: int, detail: bytes = b"", forwarded: bytes = b"") -> RpcError:
+    """Returns the error for a status other than OK and APPLICATION. `forwarded` is the field of a director."""
     kind, message = _FAILURES.get(status, (ErrorKind.PROTOCOL, f"unknown status {status:#x}: update the client"))
     text = printable(detail[:_TEXT_MAX].decode(errors="replace"))
     if status == Status.MALFORMED and (parts := _INVALID_ARGUMENT.fullmatch(text)):
         return RpcError(kind, Executed.NO, text, InvalidArgument(parts[1], parts[2]))
-    return RpcError(kind, _executed(status), f"{message} ({text})" if text else message)
+    flags = forwarded[0] if forwarded else 0
+    executed = Executed.MAYBE if flags & _UNCERTAIN else _executed(status)
+    error_type = LostWorker if status == Status.STOPPED and flags & _OF_WORKER else RpcError
+    return error_type(kind, executed, f"{message} ({text})" if text else message)
 
 
 def _executed(status: int) -> Executed:

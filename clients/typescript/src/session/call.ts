@@ -267,7 +267,7 @@ export class Call extends Interruptible {
   check({ status, fields, message }: Response): Uint8Array {
     this.receive(fields);
     if (status === Status.ok) return message;
-    if (status !== Status.application) throw statusError(status, lossyUtf8.decode(message));
+    if (status !== Status.application) throw statusError(status, lossyUtf8.decode(message), fields.forwarded);
     throw this.method.error(decode(this.method.definition.error, message), CLASSES[(fields.errorClass ?? 0) - 1]);
   }
 

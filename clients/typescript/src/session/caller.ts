@@ -11,6 +11,7 @@ import {
   eachFrame,
   Failed,
   Feature,
+  Forwarded,
   FrameKind,
   nextFrame,
   NOBODY,
@@ -157,6 +158,7 @@ export class Caller {
 
   /** Records what a response says about the connection. */
   observe(response: Response): Response {
+    if (response.fields.forwarded & Forwarded.ofWorker) return response;
     if (response.status === Refused.draining || response.status === Failed.stopped) this.drain();
     return response;
   }

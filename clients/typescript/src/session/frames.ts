@@ -67,6 +67,12 @@ export const enum Feature {
 const enum FieldTag {
   metadata = 0x01,
   errorClass = 0x07,
+  forwarded = 0x0a,
+}
+/** The flags that a director adds to a failure. */
+export const enum Forwarded {
+  ofWorker = 1 << 0,
+  uncertain = 1 << 1,
 }
 export const ROWS_FLAG = 1 << 1;
 export const NOBODY = "";
@@ -83,7 +89,7 @@ export type PeerHello = {
   schemas: Map<bigint, bigint>;
   login?: Login;
 };
-export type Fields = { metadata?: Uint8Array; errorClass?: number; isUnsupported: boolean };
+export type Fields = { metadata?: Uint8Array; errorClass?: number; forwarded: number; isUnsupported: boolean };
 export type Response = { id: number; status: number; fields: Fields; message: Uint8Array };
 
 function pollFrame(stream: Stream, isLane: boolean): Frame | undefined {
@@ -207,12 +213,13 @@ export function encodeFields(metadata = EMPTY, errorClass = 0): Uint8Array {
 export function readFields(reader: Reader): Fields {
   const flags = reader.uint(1);
   if (flags > 3) throw new Violation("a head has unknown flags");
-  const fields: Fields = { isUnsupported: flags > 1 };
+  const fields: Fields = { forwarded: 0, isUnsupported: flags > 1 };
   for (const list = flags & 1 && new Reader(reader.take(reader.uint(2))); list && list.left > 0;) {
     const tag = list.uint(1);
     const value = list.take(list.uint(2));
     if (tag === FieldTag.metadata) fields.metadata = value;
     if (tag === FieldTag.errorClass) fields.errorClass = value[0];
+    if (tag === FieldTag.forwarded) fields.forwarded = value[0];
     fields.isUnsupported ||= tag >= CRITICAL;
   }
   return fields;

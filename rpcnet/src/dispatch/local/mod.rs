@@ -13,7 +13,7 @@ use tokio::{
 
 use super::{Arrival, Begun, Evidence, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
 use crate::{
-    Executed, Metadata, RemoteCaller, RpcError,
+    Context, Executed, Metadata, RemoteCaller, RpcError,
     call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
@@ -147,7 +147,7 @@ impl LocalSession {
             Begun::Replied(reply) => reply,
             Begun::Running(running) => self.run_as_task(running, request_bytes, call.deadline).await?,
         };
-        if matches!(reply.status, Status::Cancelled | Status::CancelledBeforeStart) && self.is_evicted() {
+        if matches!(reply.status.plain(), Status::Cancelled | Status::CancelledBeforeStart) && self.is_evicted() {
             return Err(evicted());
         }
         let reply = reply.bounded(self.gate.origin.response_bytes_max());
@@ -167,7 +167,7 @@ impl LocalSession {
         });
         // The handler's task stops by itself at the deadline, unless the method is `no_cancel`.
         let reply = timeout_at(deadline, task.reply()).await;
-        reply.map_err(|_| deadline_exceeded(if task.context.withdraw() { Executed::No } else { Executed::Maybe }))
+        reply.map_err(|_| deadline_exceeded(give_up(&task.context)))
     }
 
     /// Starts a streaming call through its interceptors of attempts.
@@ -248,4 +248,14 @@ impl Served {
             Err(_) => Err(Reply::status(self.share.refuse_for_memory(), "")),
         }
     }
+}
+
+/// Keeps the handler of an expired call from starting, and returns whether it has run.
+fn give_up(call: &Context) -> Executed {
+    if call.withdraw() {
+        return Executed::No;
+    }
+    // A remote worker would have told its director just before the deadline.
+    let is_from_director = Context::current().is_some_and(|caller| caller.awaits_worker());
+    if is_from_director && !call.awaits_worker() { Executed::Yes } else { Executed::Maybe }
 }

@@ -20,6 +20,7 @@ use crate::{
     dispatch::{Evidence, LocalSession},
     lifecycle::Lifecycle,
     limits::Refusal,
+    proto::Outlook,
     reflection::internal::Registry,
     target::NO_ADDR,
 };
@@ -105,6 +106,10 @@ impl Channel for ServerChannel {
 
     fn is_available(&self, _: &StreamingCall) -> bool {
         self.shared.readiness().is_ok()
+    }
+
+    fn outlook(&self, method_id: u64, _: u64) -> Outlook {
+        if self.shared.life().is_stopped() { Outlook::Stalled } else { self.shared.host.router.outlook(method_id) }
     }
 
     fn default_timeout(&self) -> Duration {

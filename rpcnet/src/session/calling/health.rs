@@ -1,4 +1,4 @@
-//! Tells whether the peer of a connection is heard, for all who have to react to its silence.
+//! Tells whether the peer of a connection is heard, and whether it has workers if it is a director.
 
 use std::{
     sync::{
@@ -12,7 +12,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::permits::CallPermits;
-use crate::{ErrorKind, Executed, RpcError, carrier::Path};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    carrier::Path,
+    proto::{Outlook, Outlooks},
+};
 
 /// The health of a connection. It does not keep the connection open.
 #[doc(hidden)]
@@ -23,6 +27,9 @@ pub struct Health {
     hearing: watch::Sender<Hearing>,
     /// A copy of `hearing == Overdue`, which each idempotent call reads without a lock.
     is_overdue: AtomicBool,
+    outlooks: watch::Sender<Outlooks>,
+    /// Whether `outlooks` lists a method. Each call of a cluster reads it without a lock.
+    lacks_workers: AtomicBool,
     tolerance: Mutex<Duration>,
     pub(super) probe_requested: Notify,
 }
@@ -44,6 +51,8 @@ impl Health {
             path,
             hearing: watch::Sender::new(Hearing::Heard),
             is_overdue: AtomicBool::new(false),
+            outlooks: watch::Sender::default(),
+            lacks_workers: AtomicBool::new(false),
             tolerance: Mutex::new(tolerance),
             probe_requested: Notify::new(),
         }
@@ -52,6 +61,43 @@ impl Health {
     pub(super) fn set(&self, hearing: Hearing) {
         self.is_overdue.store(hearing == Hearing::Overdue, Ordering::SeqCst);
         self.hearing.send_replace(hearing);
+    }
+
+    pub(super) fn set_outlooks(&self, outlooks: Outlooks) {
+        self.lacks_workers.store(!outlooks.are_all_served(), Ordering::SeqCst);
+        self.outlooks.send_replace(outlooks);
+    }
+
+    /// Returns the outlook that the peer has announced for a method.
+    #[inline]
+    pub fn announced(&self, method_id: u64) -> Outlook {
+        if self.lacks_workers.load(Ordering::SeqCst) { self.outlooks.borrow().of(method_id) } else { Outlook::Served }
+    }
+
+    /// Returns the outlook of a method, given both the peer's announcement and the state of this connection.
+    pub fn outlook(&self, method_id: u64) -> Outlook {
+        let own = match *self.hearing.borrow() {
+            Hearing::Heard if self.is_open() => Outlook::Served,
+            Hearing::Heard | Hearing::Silent => Outlook::Interrupted,
+            Hearing::Overdue => Outlook::Stalled,
+        };
+        own.max(self.announced(method_id))
+    }
+
+    /// Returns whether the outlook of a method is [`Outlook::Stalled`], usually without a lock.
+    #[inline]
+    pub fn is_stalled(&self, method_id: u64) -> bool {
+        self.is_overdue() || self.announced(method_id) == Outlook::Stalled
+    }
+
+    /// Waits until [`Health::is_stalled`] returns `true`.
+    pub(super) async fn stalled(&self, method_id: u64) {
+        let mut outlooks = self.outlooks.subscribe();
+        tokio::select! {
+            biased;
+            () = self.overdue() => {}
+            _ = outlooks.wait_for(|outlooks| outlooks.of(method_id) == Outlook::Stalled) => {}
+        }
     }
 
     /// Returns whether the connection accepts calls: it has not ended, and does not drain.

@@ -121,7 +121,14 @@ impl Connection {
         if let Some(lease) = &mut lease {
             lease.on_sent();
         }
-        let guard = StreamGuard { connection: Arc::clone(self), packets_sent, memory, lease, _permit: permit };
+        let guard = StreamGuard {
+            connection: Arc::clone(self),
+            method_id: call.method_id,
+            packets_sent,
+            memory,
+            lease,
+            _permit: permit,
+        };
         let source = ResponseSource::Stream { stream: receive, connection: Box::new(guard) };
         let receiver = ResponseReceiver::new(source, self.shared.response_bytes_max).with_attempt(attempt);
         let sink = RequestSink::on_stream(
@@ -143,6 +150,7 @@ fn refusal_error(reason: &str) -> RpcError {
 /// Holds the connection and the permit of a streaming call until the call ends.
 struct StreamGuard {
     connection: Arc<Connection>,
+    method_id: u64,
     /// The value of [`Path::sent`](crate::carrier::Path::sent) when the stream was opened.
     packets_sent: u32,
     memory: ResponseMemory,
@@ -166,7 +174,7 @@ impl StreamConnection for StreamGuard {
     }
 
     fn health(&self) -> Arc<dyn ConnectionHealth> {
-        Arc::<Health>::clone(self.connection.health())
+        Arc::new(MethodHealth { health: Arc::clone(self.connection.health()), method_id: self.method_id })
     }
 
     fn close(&self, error: &RpcError) {
@@ -182,12 +190,18 @@ impl StreamConnection for StreamGuard {
     }
 }
 
-impl ConnectionHealth for Health {
+/// The health of a connection for the calls of one method.
+struct MethodHealth {
+    health: Arc<Health>,
+    method_id: u64,
+}
+
+impl ConnectionHealth for MethodHealth {
     fn until_closed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.closed())
+        Box::pin(self.health.closed())
     }
 
     fn until_overdue(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.overdue())
+        Box::pin(self.health.stalled(self.method_id))
     }
 }

@@ -22,8 +22,8 @@ use crate::{
     config::{ClientSettings, QueueLimits, ServerConfig},
     limits::Link,
     proto::{
-        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, ProtocolError, StreamKind, VERSION,
-        read_schemas,
+        CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, Outlooks, ProtocolError, StreamKind,
+        VERSION, read_schemas,
     },
     reflection::internal::ServerSchemas,
     sys::Latch,
@@ -96,6 +96,10 @@ impl Connection {
             true => Some(LoginResult::read(&control.payload_of(FrameKind::Login).await?)?),
             false => None,
         };
+        let outlooks = match hello.has_outlooks() {
+            true => Outlooks::read(&control.payload_of(FrameKind::Outlook).await?)?,
+            false => Outlooks::default(),
+        };
         if !is_duplex && pools.is_none() {
             // The hello is the client's only frame on this stream. Ending it saves the server a buffer.
             send.finish()?;
@@ -123,6 +127,7 @@ impl Connection {
         let watch = Box::pin(watch(Arc::clone(&permits)));
         let stream_permits = StreamPermits::new(carrier.streams_max());
         let health = Health::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
+        health.set_outlooks(outlooks);
         let shared = Arc::new(Shared {
             carrier,
             permits,
@@ -148,7 +153,7 @@ impl Connection {
                 error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
                 error = task.accept_responses(&mut acceptor) => error,
-                error = read_control(&mut control, &task.permits, offers.as_deref()) => error,
+                error = read_control(&mut control, &task, offers.as_deref()) => error,
                 Some(Err(error)) = OptionFuture::from(demands) => error,
                 Err(error) = task.open_lanes(lanes, &lane_runtime) => error,
                 error = watch => error,
@@ -187,6 +192,7 @@ async fn greet(
     let own = Hello::new(0, settings.message_bytes_max as u64)
         .with_rows(true)
         .with_slots(true)
+        .with_outlooks(true)
         .with_duplex(!matches!(settings.direction, Direction::Forward))
         .with_compression(settings.compression);
     let own = if load_reports.is_enabled() { own.with_load_reports() } else { own };
@@ -270,15 +276,15 @@ impl Shared {
     }
 }
 
-/// Reads the control stream until the connection ends. The server sends only pongs, offers and a go-away there.
-async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits, pools: Option<&Pools>) -> RpcError {
+/// Reads the control stream until the connection ends. The server sends only pongs, offers, outlooks and a go-away.
+async fn read_control(frames: &mut FrameReceiver, shared: &Shared, pools: Option<&Pools>) -> RpcError {
     loop {
         match frames.next().await {
             Ok(Some(Frame { kind: FrameKind::Pong, .. })) => {}
             Ok(Some(Frame { kind: FrameKind::GoAway, payload })) => match GoAway::read(&payload) {
                 Ok(GoAway { time_left_ms }) => {
                     tracing::debug!(time_left_ms, "the server is shutting down");
-                    permits.close();
+                    shared.permits.close();
                 }
                 Err(error) => return error.into(),
             },
@@ -286,6 +292,13 @@ async fn read_control(frames: &mut FrameReceiver, permits: &CallPermits, pools: 
                 Some(Ok(())) => {}
                 Some(Err(error)) => return error.into(),
                 None => return FrameKind::Offer.unexpected(),
+            },
+            Ok(Some(Frame { kind: FrameKind::Outlook, payload })) => match Outlooks::read(&payload) {
+                Ok(outlooks) => {
+                    shared.health.set_outlooks(outlooks);
+                    shared.lanes.iter().for_each(Lane::wake_callers);
+                }
+                Err(error) => return error.into(),
             },
             Ok(Some(Frame { kind, .. })) => return kind.unexpected(),
             Ok(None) => return ProtocolError::Truncated.into(),

@@ -1,12 +1,16 @@
 //! Serves the control stream: exchanges hello frames, answers pings, lends slots, and sends a go-away frame.
 
-use std::{future::pending, sync::atomic::Ordering};
+use std::{future::pending, pin::pin, sync::atomic::Ordering};
 
 use bytes::BytesMut;
 use futures::future::OptionFuture;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Session, lender::Lender};
+use super::{
+    Session,
+    lender::Lender,
+    outlooks::{Announcer, renewal_due},
+};
 use crate::{
     RpcError,
     carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
@@ -21,12 +25,14 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     let (host, limits) = (&session.host, session.share.limits());
     let login = session.gate.login_result().await;
     let lends_slots = hello.has_slots() && session.gate.may_use_slots() && !session.gate.is_login_refused();
+    let has_outlooks = hello.has_outlooks() && session.gate.may_reach_workers() && !session.gate.is_login_refused();
     let mut out = BytesMut::new();
     Hello::new(limits.calls_per_connection_max, limits.message_bytes_max as u64)
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
         .with_duplex(hello.is_duplex() && session.duplex.is_some())
         .with_slots(lends_slots)
         .with_login(login.is_some())
+        .with_outlooks(has_outlooks)
         .with_compression(host.compression)
         .with_node(host.node.load(Ordering::Relaxed))
         .put_with_schemas(if hello.wants_schemas() { host.registry.versions() } else { &[] }, &mut out);
@@ -45,6 +51,8 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     if let Some(login) = login {
         login.put(&mut out);
     }
+    let mut announcer = has_outlooks.then(|| Announcer::start(session, &mut out));
+    let mut go_away = pin!(go_away_due(session, hello));
     let (mut told, mut ended) = (false, false);
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {
@@ -74,7 +82,8 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
                 }
             },
             Some(()) = OptionFuture::from(lender.as_mut().map(|lender| lender.put_offers(&mut out))) => {}
-            until = go_away_due(session), if !told => {
+            Some(outlooks) = OptionFuture::from(announcer.as_mut().map(Announcer::next)) => outlooks.put(&mut out),
+            until = &mut go_away, if !told => {
                 told = true;
                 GoAway::new(until.map(|until| until.saturating_duration_since(Instant::now()))).put(&mut out);
             }
@@ -84,7 +93,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
 }
 
 /// Waits until the client should use another connection. Returns the time at which calls will be cut off, if any.
-async fn go_away_due(session: &Session) -> Option<Instant> {
+async fn go_away_due(session: &Session, hello: Hello) -> Option<Instant> {
     let mut phase = session.host.accounts.life.watch();
     tokio::select! {
         phase = phase.wait_for(|phase| *phase != Phase::Serving) => match *phase.ok()? {
@@ -92,6 +101,7 @@ async fn go_away_due(session: &Session) -> Option<Instant> {
             _ => None,
         },
         () = session.replaced() => None,
+        () = renewal_due(session, hello) => None,
         () = session.carrier.worn_out() => None,
     }
 }

@@ -11,6 +11,7 @@ mod future_set;
 mod lane;
 mod lender;
 mod outlet;
+mod outlooks;
 mod own_stream;
 mod responder;
 mod response_queue;
@@ -40,7 +41,7 @@ use crate::{
     carrier::{Acceptor, Connection},
     dispatch::{Arrival, Gate, Host, MessageBytes, Request},
     limits::{MemoryReservation, Refusal, Share},
-    proto::{CloseCode, Compression, Hello, RequestHead, Status},
+    proto::{CloseCode, Compression, Hello, RequestHead},
 };
 use drain::Drain;
 use streams::Streams;
@@ -218,7 +219,7 @@ fn reserve_reply(memory: &mut MemoryReservation, bytes: usize, reply: Reply) -> 
         return reply;
     }
     memory.share().accounts.refusals.count(Refusal::ResponseDiscarded);
-    Reply::status(Status::ResponseDiscarded, "")
+    Reply::discarded(reply.status)
 }
 
 /// Waits until `deadline`, or forever if there is none.

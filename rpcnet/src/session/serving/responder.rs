@@ -163,7 +163,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         if !self.responded {
-            self.fail(&Reply::dropped(self.context.has_started()));
+            self.fail(&Reply::dropped_in(&self.context));
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod black_hole;
 mod dial_in;
+mod directors;
 mod forward;
 mod long_path;
 mod outages;

@@ -81,24 +81,25 @@ impl<'a> ResponseFuture<'a> {
         self.0 = State::InSlot(Box::new(call), Some(Box::new(lease)));
     }
 
-    /// Waits for the response. Returns `None` if the peer is overdue first, or `wake_at` passes. The call continues.
+    /// Waits for the response. Returns `None` if the method stalls first, or `wake_at` passes. The call continues.
     ///
     /// `wake_at` must be the same value with which the call was sent. The lane wakes the caller in both cases, because
     /// a timer for each call would cost as much as the rest of the call.
     pub async fn unless_late(
         &mut self,
         health: &Health,
+        method_id: u64,
         wake_at: Option<Instant>,
     ) -> Option<Result<Response, RpcError>> {
         if self.0.is_large() {
-            return Box::pin(self.unless_late_with_timer(health, wake_at)).await;
+            return Box::pin(self.unless_late_with_timer(health, method_id, wake_at)).await;
         }
         poll_fn(|cx| {
             let was_submitted = matches!(self.0, State::Submitted(_));
             let is_due = || !was_submitted && wake_at.is_some_and(|wake_at| Instant::now() >= wake_at);
             match Pin::new(&mut *self).poll(cx) {
                 Poll::Ready(response) => Poll::Ready(Some(response)),
-                Poll::Pending if health.is_overdue() || is_due() => Poll::Ready(None),
+                Poll::Pending if health.is_stalled(method_id) || is_due() => Poll::Ready(None),
                 Poll::Pending => Poll::Pending,
             }
         })
@@ -109,6 +110,7 @@ impl<'a> ResponseFuture<'a> {
     pub async fn unless_late_with_timer(
         &mut self,
         health: &Health,
+        method_id: u64,
         wake_at: Option<Instant>,
     ) -> Option<Result<Response, RpcError>> {
         let due = async {
@@ -120,7 +122,7 @@ impl<'a> ResponseFuture<'a> {
         tokio::select! {
             biased;
             response = self => Some(response),
-            () = health.overdue() => None,
+            () = health.stalled(method_id) => None,
             () = due => None,
         }
     }

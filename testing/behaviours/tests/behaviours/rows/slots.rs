@@ -71,6 +71,7 @@ pub(super) async fn call_expires_in_the_queue(rig: &Rig) {
     let _occupants = Occupants::start(rig).await;
     let executed = rig.call(Method::Brief, &["expired"]).await.failed_with(ErrorKind::DeadlineExceeded);
     assert_eq!(rig.handler.started.len(), SLOTS);
+    assert_ne!(executed, Executed::Yes);
     // A director reports `No` only if its thread runs within the last milliseconds before the deadline.
     if !rig.column.has_director() {
         assert_eq!(executed, Executed::No);
@@ -83,6 +84,7 @@ pub(super) async fn stream_expires_in_the_queue(rig: &Rig) {
     let calls = streams.map(|kind| rig.send(Request { timeout: Some(SHORT), ..Request::new(kind, &["expired"]) }));
     for outcome in join_all(calls).await {
         let executed = outcome.failed_with(ErrorKind::DeadlineExceeded);
+        assert_ne!(executed, Executed::Yes, "{outcome:?}");
         // Directors and the gRPC gateway have a timer of their own, which can be the first to expire.
         if !rig.column.has_director() && rig.column.entrance != Entrance::Grpc {
             assert_eq!(executed, Executed::No, "{outcome:?}");
