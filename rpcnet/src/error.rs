@@ -362,6 +362,12 @@ impl RpcError {
         self.inner.ended_by == EndedBy::Interceptor
     }
 
+    /// Returns whether another call of the same stream has taken over the slot of this one.
+    #[doc(hidden)]
+    pub fn is_superseded(&self) -> bool {
+        self.kind() == ErrorKind::Connection && self.details() == crate::proto::SUPERSEDED
+    }
+
     #[doc(hidden)]
     #[must_use]
     pub fn with_executed(mut self, executed: Executed) -> Self {
@@ -482,7 +488,7 @@ impl RpcError {
             true => Self::new(kind, executed, message),
             false => Self::new(kind, executed, format!("{message} ({description})")),
         };
-        if kind == Kind::DeadlineExceeded {
+        if kind == Kind::DeadlineExceeded || (status == Status::Stopped && detail == crate::proto::SUPERSEDED) {
             error.inner.body = detail;
         }
         if let Status::RefusedLate(byte) = status {

@@ -447,6 +447,19 @@ async def test_resumptions_repeat_the_first_owner_entry(tmp_path, interceptors):
         assert client.is_connected
 
 
+async def test_resumptions_repeat_the_latest_ticket(tmp_path):
+    async with connected(tmp_path, REFUSED) as (server, client, _):
+        stream, request = await watch(server, client, {"rpcnet-ticket": "first"})
+        rest = asyncio.create_task(collect(stream))
+        for expected in (b"first", b"second"):
+            request.respond(Status.STOPPED)
+            request = await server.requests.get()
+            assert request.metadata["rpcnet-ticket"] == expected
+            request.start({"rpcnet-ticket": "second"})
+        request.respond(Status.INTERNAL)
+        await failure_of(rest, ErrorKind.INTERNAL)
+
+
 @pytest.mark.parametrize("login", [REFUSED, GUEST], ids=["websocket", "other carriers"])
 async def test_worker_renews_a_refused_connection(tmp_path, login):
     services = [rpcnet.Service([(PLAIN, lambda: VALUE)])]

@@ -151,7 +151,7 @@ export class StreamingCall<T> implements ResponseStream<T> {
     call.receive(fields);
     call.unlimitWait();
     if (!call.method.definition.resume) return;
-    call.noteOwner(fields);
+    call.noteStart(fields);
     call.onAlternative = () => {
       if (exchange.caller.isDraining) exchange.close(MOVED);
     };

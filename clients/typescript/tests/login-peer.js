@@ -42,7 +42,8 @@ class LoginPeer extends Peer {
 
   /** Starts the next stream, with the cookie as its first item. */
   startStream(owner) {
-    const fields = owner ? [HAS_FIELDS, ...sized([METADATA, ...sized(entry("rpcnet-owner", owner))])] : [0];
+    const entries = owner && [...entry("rpcnet-owner", owner), ...entry("rpcnet-ticket", `slot of ${owner}`)];
+    const fields = owner ? [HAS_FIELDS, ...sized([METADATA, ...sized(entries)])] : [0];
     this.#streamId += STREAM_ID_STEP;
     this.stream(this.#streamId, [...frame(Frame.started, fields), ...frame(Frame.message, packed(this.cookie))]);
   }

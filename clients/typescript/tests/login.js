@@ -197,7 +197,7 @@ export async function a_stream_resumes_only_as_its_owner() {
   }
 }
 
-export async function a_stream_whose_token_has_ended_resumes_with_its_first_owner() {
+export async function a_stream_whose_token_has_ended_resumes_with_its_first_owner_and_latest_ticket() {
   let tokens = 0;
   const { server, client } = await start(GUEST, { metadata: () => ({ authorization: String(++tokens) }) });
   server.owner = "ada";
@@ -210,6 +210,8 @@ export async function a_stream_whose_token_has_ended_resumes_with_its_first_owne
     equal(stream.resumptions, resumptions);
   }
   equal(carries(server, "rpcnet-owner", "ada"), [false, true, true]);
+  equal(carries(server, "rpcnet-ticket", "slot of ada"), [false, true, false]);
+  equal(carries(server, "rpcnet-ticket", "slot of bob"), [false, false, true]);
   equal(carries(server, "authorization", "3"), [false, false, true]);
 }
 

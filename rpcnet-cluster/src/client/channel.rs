@@ -245,7 +245,10 @@ impl Channel for ClusterChannel {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let started = self.dispatch_stream(call, first).await;
+        let started = match call.ticket() {
+            Some(_) => Box::pin(self.dispatch_resumption(call, first)).await,
+            None => self.dispatch_stream(call, first).await,
+        };
         started.map_err(|error| call.timeline().explain(error, None))
     }
 

@@ -14,6 +14,7 @@ mod hedging_by_method;
 mod loader;
 mod missing_methods;
 mod observer;
+mod own_slot;
 mod queue;
 mod resilience;
 mod retry_policy;

@@ -102,7 +102,7 @@ impl ClusterChannel {
 }
 
 /// Tracks a streaming call at its worker, and updates the statistics when it starts and ends.
-struct StreamTracker {
+pub(super) struct StreamTracker {
     handle: Arc<Handle>,
     group: Arc<Group>,
     worker: Worker,
@@ -125,7 +125,7 @@ struct StreamTracker {
 }
 
 impl StreamTracker {
-    fn new(handle: &Arc<Handle>, group: &Arc<Group>, picked: &Picked, call: &StreamingCall) -> Self {
+    pub(super) fn new(handle: &Arc<Handle>, group: &Arc<Group>, picked: &Picked, call: &StreamingCall) -> Self {
         let (worker, missing) = (&picked.worker, Arc::clone(&picked.connection.missing));
         let (handle, group) = (Arc::clone(handle), Arc::clone(group));
         let began = handle.shared.now();
@@ -152,7 +152,7 @@ impl StreamTracker {
     }
 
     /// Discards the tracker because the stream was not sent.
-    fn withdraw(mut self) {
+    pub(super) fn withdraw(mut self) {
         (self.is_starting, self.timed) = (false, None);
     }
 

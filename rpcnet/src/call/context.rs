@@ -75,6 +75,8 @@ struct Inner {
     response_metadata: Mutex<Metadata>,
     has_response_metadata: AtomicBool,
     cancelled: AtomicBool,
+    /// Whether the caller of a stream may resume it after a cancellation, for example by a lost connection.
+    expects_resumption: AtomicBool,
     cancel_waker: AtomicWaker,
     /// Whether the call is forwarded, and no worker is known to have started it.
     awaits_worker: AtomicBool,
@@ -376,6 +378,7 @@ impl Context {
             has_response_metadata: AtomicBool::new(false),
             cancelled: AtomicBool::new(false),
             awaits_worker: AtomicBool::new(false),
+            expects_resumption: AtomicBool::new(false),
             cancel_waker: AtomicWaker::new(),
             start: OnceLock::new(),
             slot: OnceLock::new(),
@@ -406,6 +409,15 @@ impl Context {
     /// Returns the call's slot. Empty until it has one.
     pub(crate) fn slot(&self) -> &OnceLock<WeakSlot> {
         &self.inner.slot
+    }
+
+    pub(crate) fn expect_resumption(&self, is_expected: bool) {
+        self.inner.expects_resumption.store(is_expected, Ordering::Release);
+    }
+
+    /// Returns whether a stream was cancelled although its caller may still want it.
+    pub(crate) fn was_interrupted(&self) -> bool {
+        self.inner.cancelled.load(Ordering::Acquire) && self.inner.expects_resumption.load(Ordering::Acquire)
     }
 
     pub(crate) fn caller_handle(&self) -> Option<&CallerHandle> {

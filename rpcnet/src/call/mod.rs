@@ -24,6 +24,7 @@ pub(crate) mod retry;
 pub(crate) mod signature;
 mod streaming;
 mod streams;
+pub(crate) mod ticket;
 pub(crate) mod time_spent;
 mod timeline;
 mod user;

@@ -9,6 +9,7 @@ use super::{
     CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, Verdict, method_id,
     owner::{StreamOwner, needs_login},
     signature::Signature,
+    ticket::ticket_in,
     timeline::Timeline,
 };
 use crate::{
@@ -317,6 +318,11 @@ impl StreamingCall {
     /// Returns whether the call can be sent again although its handler may have run.
     pub fn is_repeatable(&self) -> bool {
         self.keeps_request && self.idempotent
+    }
+
+    /// Returns the ticket for the slot of the stream that this call resumes.
+    pub fn ticket(&self) -> Option<crate::proto::SlotTicket> {
+        ticket_in(&self.metadata)
     }
 
     /// Returns the number of attempts so far.

@@ -5,8 +5,14 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Metadata, debug_fields};
-use crate::{ErrorKind, Executed, RpcError, proto::LoginResult};
+use super::{
+    Metadata, debug_fields,
+    ticket::{TICKET, TICKET_ONLY, ticket_in},
+};
+use crate::{
+    ErrorKind, Executed, RpcError,
+    proto::{LoginResult, SlotTicket},
+};
 
 /// The metadata in which a server names the user of a stream. Resumptions repeat it.
 pub(crate) const OWNER: &str = "rpcnet-owner";
@@ -84,6 +90,8 @@ pub(crate) struct StreamOwner {
     /// Replaces the connection of the latest attempt. `None` unless its refused login is older than the call.
     pub(crate) renewal: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     of_call: OnceLock<Bytes>,
+    /// The latest ticket for the slot of the stream.
+    pub(crate) ticket: Mutex<Option<SlotTicket>>,
 }
 
 debug_fields!(StreamOwner {});
@@ -91,7 +99,11 @@ debug_fields!(StreamOwner {});
 impl StreamOwner {
     /// Reads the encoded metadata with which a stream has started.
     pub(crate) fn on_started(&self, metadata: &[u8]) {
-        if let Some(id) = Metadata::decode(metadata).and_then(|mut metadata| metadata.remove(OWNER)) {
+        let Some(mut metadata) = Metadata::decode(metadata) else { return };
+        if let Some(ticket) = ticket_in(&metadata) {
+            *self.ticket.lock() = Some(ticket);
+        }
+        if let Some(id) = metadata.remove(OWNER) {
             self.of_call.get_or_init(|| id);
         }
     }
@@ -99,6 +111,16 @@ impl StreamOwner {
     /// Makes the server refuse a resumption whose token is that of another user.
     pub(crate) fn add_to(&self, metadata: &mut Metadata) -> Result<(), RpcError> {
         self.of_call.get().map_or(Ok(()), |id| metadata.insert(OWNER, id.clone()))
+    }
+
+    /// Gives a call the ticket of this stream, and no other that was copied from the metadata of a handler.
+    pub(crate) fn set_ticket_of(&self, metadata: &mut Metadata) {
+        metadata.remove(TICKET);
+        if let Some(ticket) = *self.ticket.lock() {
+            // If the two entries do not fit, the stream waits for a slot.
+            let _ = metadata.insert(TICKET_ONLY, "").and_then(|()| metadata.insert(TICKET, ticket.to_vec()));
+        }
+        metadata.remove(TICKET_ONLY);
     }
 }
 

@@ -33,6 +33,8 @@ enum Cause {
     NotNow,
     /// The login has ended during the call. A new call may have a renewed one.
     LoginEnded,
+    /// Another call of the same stream has taken over its slot.
+    Superseded,
     /// The call itself is the cause, or an interceptor of the client.
     Permanent,
 }
@@ -41,6 +43,7 @@ impl Cause {
     fn of(error: &RpcError) -> Self {
         match error.kind() {
             _ if error.is_by_interceptor() => Self::Permanent,
+            _ if error.is_superseded() => Self::Superseded,
             ErrorKind::Connection | ErrorKind::Draining | ErrorKind::Io | ErrorKind::Stream | ErrorKind::Truncated => {
                 Self::Lost
             }
@@ -72,7 +75,7 @@ impl Verdict {
 
 /// Returns whether a resumable stream makes a new call after `error`.
 pub(crate) fn resumes(error: &RpcError) -> bool {
-    matches!(Cause::of(error), Cause::Lost | Cause::Busy | Cause::NotNow | Cause::LoginEnded)
+    matches!(Cause::of(error), Cause::Lost | Cause::Busy | Cause::NotNow | Cause::LoginEnded | Cause::Superseded)
 }
 
 #[cfg(test)]

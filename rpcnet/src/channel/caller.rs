@@ -17,6 +17,7 @@ use crate::{
     },
     codec::{self, Arguments, ReceivedLists},
     proto::Encoding,
+    slots::current_ticket,
 };
 
 /// A channel with the settings that a generated client applies to its calls.
@@ -175,8 +176,16 @@ impl<C: Channel> Caller<C> {
             let waiting = WaitingCall::streaming(&call);
             let name = S::DESCRIPTOR.full_name();
             let position = TypedPosition { names: S::DESCRIPTOR.arguments(), arguments, advance };
-            let resumer = Box::new(Resumer::new(caller.channel.clone(), name.into(), call.clone(), position));
-            let start = |call| server_streaming(&caller.channel, name.into(), call, first);
+            let is_forwarded = caller.errors == ApplicationErrors::Encoded;
+            if is_forwarded {
+                *call.owner.ticket.lock() = current_ticket();
+            }
+            let resumer = Resumer::new(caller.channel.clone(), name.into(), call.clone(), position);
+            let resumer = Box::new(resumer.with_forwarding(is_forwarded));
+            let start = |mut call: StreamingCall| {
+                call.owner.set_ticket_of(&mut call.metadata);
+                server_streaming(&caller.channel, name.into(), call, first)
+            };
             let responses = intercept_responses(&caller.channel, call, start).await;
             let responses = waiting.end_with(responses).await;
             Ok(caller.typed_stream::<S, METHOD>(responses)?.with_resume(resumer))

@@ -134,6 +134,8 @@ pub(super) struct Resumer<C, P> {
     /// When the response of the latest call has started.
     started_at: Instant,
     step: Step,
+    /// Whether a director makes the calls for a client, which can resume the stream elsewhere.
+    is_forwarded: bool,
 }
 
 enum Step {
@@ -156,7 +158,12 @@ impl<C: Channel, P> Resumer<C, P> {
             backoff,
             started_at: Instant::now(),
             step: Step::Reading,
+            is_forwarded: false,
         }
+    }
+
+    pub(super) fn with_forwarding(self, is_forwarded: bool) -> Self {
+        Self { is_forwarded, ..self }
     }
 
     /// Makes the next call after `error`, or returns the error with which the stream ends.
@@ -165,6 +172,8 @@ impl<C: Channel, P> Resumer<C, P> {
         P: Position<T>,
     {
         let error = error.with_executed(Executed::Yes);
+        // A director must not take the slot back from the next director of its client.
+        let may_resume = may_resume && !(self.is_forwarded && error.is_superseded());
         let Some(request) = self.request().filter(|_| may_resume && !self.channel.is_closed()) else {
             return Err(error);
         };
@@ -200,6 +209,7 @@ impl<C: Channel, P> Resumer<C, P> {
             let start = |mut call: StreamingCall| async {
                 // Interceptors may have replaced the metadata.
                 call.owner.add_to(&mut call.metadata)?;
+                call.owner.set_ticket_of(&mut call.metadata);
                 server_streaming(&channel, method, call, request).await
             };
             intercept_responses(&channel, first_call.again(), start).await

@@ -38,6 +38,9 @@ impl Channel for Client {
             let connection =
                 self.connection_of_stream(call).await.map_err(|error| call.timeline.explain(error, None))?;
             let started = async {
+                if call.ticket().is_some() && Box::pin(connection.has_slot_of(call)).await {
+                    return Box::pin(connection.start_in_own_slot(call, first)).await;
+                }
                 if connection.has_slots_for(call.method_id) {
                     call.timeline.enter(Phase::Permit);
                     let size = &mut || first.map_or(0, <[u8]>::len);

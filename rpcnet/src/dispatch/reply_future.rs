@@ -28,9 +28,9 @@ use crate::{
     call::time_spent,
     limits::{MemoryReservation, ResponseSizes, Share},
     log_limit::LogLimit,
-    proto::Status,
+    proto::{SUPERSEDED, Status},
     service::Reply,
-    slots::SlotUse,
+    slots::{SlotUse, StreamCall},
     sys::detect_block_in_place,
 };
 
@@ -53,6 +53,8 @@ pub(crate) struct ReplyFuture {
     core: Option<MaybeDone<BoxFuture<'static, Core>>>,
     /// The call's slot in the pool of its method, if that has one.
     pool_slot: Option<SlotUse>,
+    /// `None` unless the call is that of a resumable stream with a slot.
+    stream: Option<Arc<StreamCall>>,
     login: Option<Box<CallLogin>>,
 }
 
@@ -77,6 +79,7 @@ impl ReplyFuture {
             timer: None,
             core: None,
             pool_slot: None,
+            stream: None,
             login: None,
         }
     }
@@ -113,8 +116,9 @@ impl ReplyFuture {
     }
 
     /// Makes the handler wait for a slot.
-    pub(super) fn with_slot(mut self, slot: Option<SlotUse>) -> Self {
-        self.pool_slot = slot;
+    pub(super) fn with_slot(mut self, slot: SlotUse, stream: Option<Arc<StreamCall>>) -> Self {
+        self.pool_slot = Some(slot);
+        self.stream = stream;
         self
     }
 
@@ -196,6 +200,9 @@ impl ReplyFuture {
     /// Polls the handler in the place that its method needs.
     fn poll_in_place(&mut self, cx: &mut task::Context<'_>) -> Poll<Reply> {
         ready!(self.poll_ready(cx));
+        if matches!(self.pool_slot, Some(SlotUse::Refused)) {
+            return Poll::Ready(Reply::status(Status::Overloaded, "the stream no longer has a slot"));
+        }
         if let Some(MaybeDone::Done(core)) = self.core.take() {
             return core.run(|| self.poll_handler(OffloadPolicy::record_other, cx));
         }
@@ -240,6 +247,9 @@ impl ReplyFuture {
 
     /// Returns the reply to a call that ends with `status` instead of a result of its handler.
     fn refuse(&self, status: Status) -> Reply {
+        if self.stream.as_ref().is_some_and(|stream| stream.is_superseded()) {
+            return Reply::status(Status::Stopped, SUPERSEDED);
+        }
         let queued = || time_spent::report_queued(self.queued_at.elapsed());
         Reply::status(status, if status == Status::Expired { queued() } else { String::new() })
     }
@@ -280,6 +290,11 @@ impl Future for ReplyFuture {
         self.login = None;
         self.core = None;
         self.drop_handler();
+        if let Some(stream) = self.stream.take().filter(|_| self.context.was_interrupted())
+            && let Some(pool) = self.route.pool.get()
+        {
+            stream.keep_slot(pool);
+        }
         self.pool_slot = None;
         if let Some(share) = &self.share {
             count_late_refusal(share, &reply);

@@ -47,6 +47,8 @@ pub(crate) struct Route {
     pub(crate) name: &'static str,
     pub(crate) id: u64,
     pub(crate) cancellable: bool,
+    /// Whether a call can take over the slot of an earlier one, whose handler must stop for that.
+    pub(super) has_tickets: bool,
     pub(crate) kind: MethodKind,
     /// The callers that may call the method. Empty if everyone may.
     pub(crate) allowed_peers: &'static [&'static str],
@@ -87,6 +89,7 @@ impl Route {
             name: method.full_name(),
             id: method.id(),
             cancellable: method.is_cancellable(),
+            has_tickets: method.resume_argument().is_some() && method.is_cancellable(),
             kind: method.kind(),
             allowed_peers: method.allowed_peers(),
             raw,

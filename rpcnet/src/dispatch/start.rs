@@ -11,12 +11,12 @@ use super::{
 };
 use crate::{
     Context,
-    call::ReusableContext,
+    call::{ReusableContext, ticket::ticket_in},
     codec::{Body, copy_if_small},
     config::InlineHandlers,
     proto::LANE_MESSAGE_BYTES_MAX,
     service::{EncodedCall, Reply},
-    slots::SlotUse,
+    slots::{SlotUse, StreamCall},
 };
 
 /// The state of a unary call when its entrance continues with the next one.
@@ -89,15 +89,12 @@ impl<'a> Starter<'a> {
         let route = Arc::clone(admitted.route);
         let login = admitted.login.take();
         // A caller without a user must not take a place in the queue for slots.
-        let use_slot =
-            if login.as_ref().is_some_and(|login| login.is_checking()) { SlotUse::later } else { SlotUse::new };
-        let priority = || admitted.priority.or_else(|| admitted.metadata.priority().map(i16::from)).unwrap_or(0);
-        let slot = route.pool.get().map(|pool| use_slot(pool, gate.holder, priority()));
+        let is_checking = login.as_ref().is_some_and(|login| login.is_checking());
+        let priority = admitted.priority;
         self.open_context(admitted);
         let handler = gate.router.dispatcher(route.service).into_future(call);
-        ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock)
-            .with_login(login)
-            .with_slot(slot)
+        let call = ReplyFuture::new(handler, self.context.share(), route, gate.share().cloned(), self.clock);
+        gate.add_slot(call.with_login(login), priority, is_checking)
     }
 
     /// Counts a call whose request has arrived, and creates its context.
@@ -124,6 +121,23 @@ impl<'a> Starter<'a> {
 }
 
 impl Gate {
+    /// Makes a call wait for a slot, if its method has any. With `is_checking`, it joins the queue after its login.
+    fn add_slot(&self, call: ReplyFuture, priority: Option<i16>, is_checking: bool) -> ReplyFuture {
+        let (route, context) = (call.route(), call.context());
+        let Some(pool) = route.pool.get() else { return call };
+        let priority = priority.or_else(|| context.metadata().priority().map(i16::from)).unwrap_or(0);
+        if !route.has_tickets {
+            let use_slot = if is_checking { SlotUse::later } else { SlotUse::new };
+            let slot = use_slot(pool, self.holder, priority);
+            return call.with_slot(slot, None);
+        }
+        let stream = StreamCall::new(route.id, context);
+        let joins_later = is_checking || ticket_in(context.metadata()).is_some();
+        let use_slot = if joins_later { StreamCall::resume } else { StreamCall::begin };
+        let slot = use_slot(Arc::clone(&stream), Arc::clone(pool), self.holder, priority, context.clone());
+        call.with_slot(slot, Some(stream))
+    }
+
     /// Returns whether the first poll of a handler may run in the current task.
     #[inline]
     fn starts_inline(&self, route: &Route) -> bool {

@@ -6,6 +6,7 @@
 mod failure;
 mod outlook;
 mod relay;
+mod resumable;
 mod route;
 
 use std::{marker::PhantomData, sync::Arc};

@@ -7,7 +7,7 @@ use std::{
 
 use futures::{FutureExt, StreamExt, TryStreamExt, future::ready};
 
-use super::{ForwardedReply, failure};
+use super::{ForwardedReply, failure, resumable::KeptStream};
 use crate::{
     CallError, CallResult, CapturedMetadata, Channel, Context, EncodedCall, ErrorKind, Executed, Metadata,
     MethodResult, Reply, Requests, RpcError, Streaming, StreamingCallResult,
@@ -19,7 +19,7 @@ use crate::{
     channel::Caller,
     codec::{self, Payload},
     fallible_requests,
-    proto::{Encoding, Status},
+    proto::{Encoding, SUPERSEDED, Status},
     service::SendItems,
 };
 
@@ -160,7 +160,7 @@ impl Relay {
     }
 
     /// Sends the items of the worker's stream, and returns the final reply.
-    async fn stream<R: WireOutcome>(
+    async fn stream<R: WireOutcome + 'static>(
         self,
         responses: impl Future<Output = StreamingCallResult<R>>,
         streams: CallStreams,
@@ -173,7 +173,7 @@ impl Relay {
             context.set_awaits_worker(false);
         }
         let encode_value = R::item_encoder(self.encoding);
-        let items = responses.map(|item| match item {
+        let items = KeptStream::new(responses, &self.response_metadata.get()).map(|item| match item {
             Ok(value) => Item::Value(R::from_value(value), encode_value),
             Err(error) => Item::End(self.error_reply::<R>(error, Executed::Yes)),
         });
@@ -193,6 +193,7 @@ impl Relay {
         }
         match error {
             CallError::Application(error) => R::error_reply(error, self.encoding),
+            CallError::Rpc(error) if error.is_superseded() => Reply::status(Status::Stopped, SUPERSEDED),
             CallError::Rpc(error) if error.kind() == ErrorKind::Application => self.application_reply::<R>(&error),
             CallError::Rpc(error) => failure::reply(&error.at_least(executed)),
         }

@@ -41,6 +41,8 @@ byte_enum! {
         Login = 0x08,
         /// Control stream: a director lists the methods for which it has no worker.
         Outlook = 0x09,
+        /// Control stream: the client asks whether a stream has a slot at the server, or the server answers.
+        Lookup = 0x0a,
         /// Lane or call stream: the head of a request. On a lane, the message follows in the same frame.
         Request = 0x90,
         /// Lane or call stream: the status of a finished call. On a lane, the message follows in the same frame.

@@ -94,6 +94,16 @@ impl Hello {
         self.features & SLOTS != 0
     }
 
+    /// Announces that the server answers lookups of slots.
+    pub(crate) const fn with_lookups(self, answers: bool) -> Self {
+        Self { features: self.features | if answers { LOOKUPS } else { 0 }, ..self }
+    }
+
+    /// Returns whether the server answers lookups of slots.
+    pub(crate) const fn answers_lookups(&self) -> bool {
+        self.features & LOOKUPS != 0
+    }
+
     /// Announces that the server sends a login frame.
     pub(crate) const fn with_login(self, has_login: bool) -> Self {
         Self { features: self.features | if has_login { LOGIN } else { 0 }, ..self }
@@ -217,6 +227,7 @@ const DUPLEX: u32 = 0x10;
 const SLOTS: u32 = 0x20;
 const LOGIN: u32 = 0x40;
 const OUTLOOKS: u32 = 0x80;
+const LOOKUPS: u32 = 0x100;
 /// The maximum number of schemas in a hello frame. They take 8 KiB.
 const SCHEMAS_MAX: usize = 512;
 

@@ -34,7 +34,7 @@ pub(crate) use message::{begin_message, end_message, put_end, put_message};
 pub use outlook::Outlook;
 pub(crate) use outlook::Outlooks;
 pub(crate) use reader::{Frame, FrameReader, Piece};
-pub(crate) use slots::{AnnouncedPool, POOLED_METHODS_MAX, POOLS_MAX, Transfer};
+pub(crate) use slots::{AnnouncedPool, POOLED_METHODS_MAX, POOLS_MAX, SUPERSEDED, SlotLookup, SlotTicket, Transfer};
 pub(crate) use status::Status;
 
 use byte_enum::byte_enum;

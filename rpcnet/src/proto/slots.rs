@@ -49,6 +49,42 @@ impl AnnouncedPool {
     }
 }
 
+/// The secret with which a resumed stream takes over its slot.
+pub(crate) type SlotTicket = [u8; 16];
+
+/// The description with which [`Status::Stopped`](super::Status::Stopped) ends a call whose slot was taken over.
+pub(crate) const SUPERSEDED: &str = "superseded";
+
+/// Identifies the slot of a resumable stream.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) struct SlotLookup {
+    pub(crate) method_id: u64,
+    pub(crate) ticket: SlotTicket,
+}
+
+impl SlotLookup {
+    pub(crate) fn put(&self, out: &mut BytesMut) {
+        let start = frame::begin_frame(out);
+        out.put_u64_le(self.method_id);
+        out.put_slice(&self.ticket);
+        frame::end_frame(out, start, FrameKind::Lookup);
+    }
+
+    pub(crate) fn read(mut payload: &[u8]) -> Result<Self, ProtocolError> {
+        let too_short = || ProtocolError::FrameTooShort { kind: FrameKind::Lookup.byte() };
+        let method_id = payload.try_get_u64_le().map_err(|_| too_short())?;
+        Ok(Self { method_id, ticket: *payload.first_chunk().ok_or_else(too_short)? })
+    }
+
+    pub(crate) fn put_answer(is_found: bool, out: &mut BytesMut) {
+        frame::put_frame(out, FrameKind::Lookup, &[is_found.into()]);
+    }
+
+    pub(crate) fn read_answer(payload: &[u8]) -> bool {
+        payload.first() == Some(&1)
+    }
+}
+
 /// An offer or a demand: slots that pass to the receiver, and the calls that wait at the sender.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Transfer {

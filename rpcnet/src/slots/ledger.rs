@@ -18,7 +18,7 @@ pub(super) struct Ledger {
     size: u32,
     /// The connections that hold, use or claim a slot.
     accounts: BTreeMap<Holder, Account>,
-    /// The number of slots whose work has outlived its call.
+    /// The number of slots that count for no connection: their work has outlived its call, or a ticket has them.
     lingering: u32,
     checked_at: Option<Instant>,
     /// The rank with which surplus slots are recalled. It precedes every call.
@@ -80,22 +80,20 @@ impl Ledger {
         account.is_offer_due |= returned > 0 && account.held > 0;
     }
 
-    pub(super) fn start_call(&mut self, holder: Holder) {
-        self.active(holder).running += 1;
+    /// Counts a used slot for a connection, or else by itself.
+    pub(super) fn start_call(&mut self, holder: Option<Holder>) {
+        *self.running(holder) += 1;
     }
 
-    pub(super) fn end_call(&mut self, holder: Holder) {
-        self.active(holder).running -= 1;
+    pub(super) fn end_call(&mut self, holder: Option<Holder>) {
+        *self.running(holder) -= 1;
     }
 
-    /// Ends a call whose work continues until [`Ledger::end_lingering`].
-    pub(super) fn linger(&mut self, holder: Holder) {
-        self.end_call(holder);
-        self.lingering += 1;
-    }
-
-    pub(super) fn end_lingering(&mut self) {
-        self.lingering -= 1;
+    fn running(&mut self, holder: Option<Holder>) -> &mut u32 {
+        match holder {
+            Some(holder) => &mut self.active(holder).running,
+            None => &mut self.lingering,
+        }
     }
 
     /// Finds the silent holders, if `claimant` still waits. Returns whether it does.

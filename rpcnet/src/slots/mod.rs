@@ -6,6 +6,7 @@
 
 mod borrower;
 mod claim;
+mod handover;
 mod ledger;
 mod pool;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod semaphore;
 
 pub(crate) use borrower::Borrower;
 pub(crate) use claim::{Claim, Rank, priority_of, priority_of_stream};
+pub(crate) use handover::StreamCall;
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;
-pub(crate) use pool::{Pool, SlotUse, WeakSlot};
+pub(crate) use pool::{Pool, SlotUse, WeakSlot, current_ticket};

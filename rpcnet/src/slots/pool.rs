@@ -3,25 +3,27 @@
 use std::{
     collections::HashMap,
     fmt,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Weak},
     task::{self, Poll, ready},
 };
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::{
+    sync::{Notify, OwnedMutexGuard},
+    time::Instant,
+};
 
 use super::{
     Claim, Holder,
+    handover::SeatedStreams,
     ledger::Ledger,
     semaphore::{PrioritySemaphore, Ticket},
 };
 use crate::{
     Context,
-    proto::{AnnouncedPool, Transfer},
+    call::ticket::ticket_in,
+    proto::{AnnouncedPool, SlotLookup, SlotTicket, Transfer},
 };
 
 /// The slots that a set of methods shares.
@@ -31,6 +33,7 @@ pub(crate) struct Pool {
     /// One permit for each free slot, whichever connection holds it.
     permits: Arc<PrioritySemaphore>,
     state: Mutex<State>,
+    pub(super) streams: SeatedStreams,
 }
 
 struct State {
@@ -42,7 +45,8 @@ struct State {
 impl Pool {
     pub(crate) fn new(size: u32, methods: Vec<u64>) -> Self {
         let state = State { ledger: Ledger::new(size, Instant::now()), borrowers: HashMap::new() };
-        Self { size, methods, permits: PrioritySemaphore::new(size as usize), state: Mutex::new(state) }
+        let permits = PrioritySemaphore::new(size as usize);
+        Self { size, methods, permits, state: Mutex::new(state), streams: SeatedStreams::default() }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -82,9 +86,24 @@ impl Pool {
         Some(Claim::transfer(rivals, number, granted, Instant::now()))
     }
 
-    fn occupy(self: Arc<Self>, holder: Holder, permit: Ticket) -> Slot {
-        self.change(|ledger| ledger.start_call(holder));
-        Slot(Arc::new(Occupied { pool: self, holder, is_lingering: AtomicBool::new(false), _permit: permit }))
+    pub(crate) fn has_slot_of(&self, stream: &SlotLookup) -> bool {
+        self.streams.contains(stream)
+    }
+
+    /// Joins the server's queue at once, and returns the wait for a slot.
+    pub(super) fn occupy(
+        self: &Arc<Self>,
+        holder: Holder,
+        priority: i16,
+        stream: Option<SlotLookup>,
+    ) -> impl Future<Output = Arc<Occupied>> + use<> {
+        let permit = self.permits.acquire(priority);
+        let pool = Arc::clone(self);
+        async move {
+            let permit = permit.await;
+            pool.change(|ledger| ledger.start_call(Some(holder)));
+            Arc::new(Occupied { pool, holder: Mutex::new(Some(holder)), stream, _permit: permit })
+        }
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
@@ -112,15 +131,24 @@ impl Pool {
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Slot(Arc<Occupied>);
+pub struct Slot(Arc<Turn>);
 
 /// A reference to a slot that does not keep it in use.
-pub(crate) struct WeakSlot(Weak<Occupied>);
+pub(crate) struct WeakSlot(Weak<Turn>);
 
-struct Occupied {
+/// The use of a slot by the work of one call.
+struct Turn {
+    occupied: Arc<Occupied>,
+    /// Makes the next call of a resumable stream wait.
+    _guard: Option<OwnedMutexGuard<()>>,
+}
+
+/// A slot that is not free.
+pub(super) struct Occupied {
     pool: Arc<Pool>,
-    holder: Holder,
-    is_lingering: AtomicBool,
+    /// The connection for which the slot counts. `None` if it counts by itself.
+    holder: Mutex<Option<Holder>>,
+    stream: Option<SlotLookup>,
     /// Released after the ledger is updated, so that calls which wait at the server cannot starve the borrowers.
     _permit: Ticket,
 }
@@ -131,11 +159,21 @@ impl Slot {
         Context::current()?.slot().get()?.0.upgrade().map(Self)
     }
 
+    pub(super) fn new(occupied: Arc<Occupied>, guard: Option<OwnedMutexGuard<()>>) -> Self {
+        Self(Arc::new(Turn { occupied, _guard: guard }))
+    }
+
     /// Stops counting the slot for its connection, whose call is over.
     fn linger(&self) {
-        if !self.0.is_lingering.swap(true, Ordering::Relaxed) {
-            self.0.pool.change(|ledger| ledger.linger(self.0.holder));
-        }
+        self.0.occupied.count_for(None);
+    }
+}
+
+/// Returns the ticket of the stream that the current handler serves.
+pub(crate) fn current_ticket() -> Option<SlotTicket> {
+    match Slot::current().and_then(|slot| slot.0.occupied.stream) {
+        Some(stream) => Some(stream.ticket),
+        None => ticket_in(Context::current()?.metadata()),
     }
 }
 
@@ -145,44 +183,57 @@ impl fmt::Debug for Slot {
     }
 }
 
+impl Occupied {
+    pub(super) fn count_for(&self, next: Option<Holder>) {
+        let mut holder = self.holder.lock();
+        if *holder != next {
+            self.pool.change(|ledger| {
+                ledger.end_call(*holder);
+                ledger.start_call(next);
+            });
+            *holder = next;
+        }
+    }
+}
+
 impl Drop for Occupied {
     fn drop(&mut self) {
-        match *self.is_lingering.get_mut() {
-            true => self.pool.change(Ledger::end_lingering),
-            false => self.pool.change(|ledger| ledger.end_call(self.holder)),
+        if let Some(stream) = &self.stream {
+            self.pool.streams.on_released(stream);
         }
+        self.pool.change(|ledger| ledger.end_call(*self.holder.get_mut()));
     }
 }
 
 /// A call's use of a slot.
 pub(crate) enum SlotUse {
-    Waiting(BoxFuture<'static, Slot>),
+    Waiting(BoxFuture<'static, Option<Slot>>),
     Running(Slot),
+    /// The call may only run in the slot of its ticket, which is gone.
+    Refused,
 }
 
 impl SlotUse {
     /// Gives a call its place in the server's queue.
     pub(crate) fn new(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
-        let permit = pool.permits.acquire(priority);
-        let pool = Arc::clone(pool);
-        Self::Waiting(Box::pin(async move { pool.occupy(holder, permit.await) }))
+        let occupied = pool.occupy(holder, priority, None);
+        Self::Waiting(Box::pin(async move { Some(Slot::new(occupied.await, None)) }))
     }
 
     /// Gives a call its place when it is first polled.
     pub(crate) fn later(pool: &Arc<Pool>, holder: Holder, priority: i16) -> Self {
         let pool = Arc::clone(pool);
-        Self::Waiting(Box::pin(async move {
-            let permit = pool.permits.acquire(priority).await;
-            pool.occupy(holder, permit)
-        }))
+        Self::Waiting(Box::pin(async move { Some(Slot::new(pool.occupy(holder, priority, None).await, None)) }))
     }
 
-    /// Waits until the call of `context` has a slot.
+    /// Waits until the call of `context` has a slot, or is refused.
     pub(crate) fn poll(&mut self, context: &Context, cx: &mut task::Context<'_>) -> Poll<()> {
         if let Self::Waiting(acquire) = self {
             let slot = ready!(acquire.as_mut().poll(cx));
-            context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&slot.0)));
-            *self = Self::Running(slot);
+            if let Some(slot) = &slot {
+                context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&slot.0)));
+            }
+            *self = slot.map_or(Self::Refused, Self::Running);
         }
         if let Self::Running(slot) = self
             && context.poll_cancelled(cx).is_ready()

@@ -25,6 +25,7 @@ from ._frames import (
     FORWARDED_FIELD,
     OWNER_ENTRY,
     REQUEST_HEAD,
+    TICKET_ENTRY,
     U32_MAX,
     Metadata,
     read_metadata,
@@ -212,14 +213,16 @@ class Call:
         self.fields = self.options.fields(self._inherited, {**added, **self._repeated})
 
     def on_started(self, fields: dict[int, bytes]) -> None:
-        """Binds the resumptions of a stream to the user for whom it has first started."""
-        if self.method.resume is None or self._repeated:
+        """Binds the resumptions of a stream to the user for whom it has first started, and to its slot."""
+        if self.method.resume is None:
             return
         self.owner.may_renew = False
         with suppress(Violation):
             entries, _ = read_metadata(fields)
             if OWNER_ENTRY in entries:
-                self._repeated = {OWNER_ENTRY: entries[OWNER_ENTRY]}
+                self._repeated = {OWNER_ENTRY: entries[OWNER_ENTRY], **self._repeated}
+            if TICKET_ENTRY in entries:
+                self._repeated = {**self._repeated, TICKET_ENTRY: entries[TICKET_ENTRY]}
 
     def head(self, id: int, deadline: float) -> bytes:
         time_left_ms = 0

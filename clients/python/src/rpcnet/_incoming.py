@@ -15,12 +15,13 @@ from ._batching import Entry
 from ._call import CURRENT, Context, Method, keep_slot
 from ._errors import ApplicationError, RpcError, Status
 from ._frames import Reader, frame
+from ._handover import StreamCall
 from ._host import Handler
 from ._identity import is_allowed
 from ._mux import QUEUED_BYTES, Stream
 from ._places import Place
 from ._requests import RequestStream
-from ._slots import Slot
+from ._slots import Pool, Slot
 from ._threads import WorkThread
 from .codec import Codec
 
@@ -72,6 +73,7 @@ class Incoming:
         self._handler = session.host.handlers.get(method_id)
         self._stage = _Stage.WAITING
         self._slot: Slot | None = None
+        self._stream_call: StreamCall | None = None  # Replaces `_slot` for a resumable stream.
         self._entry: Entry | None = None  # Its place in a batch, if it has started without a task.
         self._response = b""  # The result of `_entry`, once it is encoded.
         self._task: asyncio.Task[Any] | None = None
@@ -197,7 +199,10 @@ class Incoming:
             message = b""
             if not self._status or (self._context._runs_to_end and isinstance(error, Exception)):
                 log.exception("the handler of %s failed", self._handler and self._handler.method.name)
-        if self._stage is _Stage.WAITING:
+        if self._stream_call and self._stream_call.is_superseded:
+            status = Status.STOPPED
+            message = wire.SUPERSEDED
+        elif self._stage is _Stage.WAITING:
             status = _BEFORE_START.get(status, status)
         self._end()
         return wire.RESPONSE_HEAD.pack(self._id, status) + fields, message
@@ -209,6 +214,8 @@ class Incoming:
         self._session.count_unanswered(-1)
         if self._slot:
             self._slot.end_call()
+        if self._stream_call:
+            self._stream_call.end(was_interrupted=self._session.mux.error is not None)
 
     def _check(self, is_streaming: bool) -> Handler:
         """Returns the handler, if the call may run."""
@@ -249,7 +256,9 @@ class Incoming:
             arguments = await self._read_arguments(method, self._reader)
         else:
             arguments = self._decode(method, self._message)
-        if pool := handler.pool or (handler.threads if handler.place is Place.THREAD else None):
+        if handler.pool and method.resume is not None and not method.no_cancel:
+            await self._acquire_stream_slot(handler.pool, method)
+        elif pool := handler.pool or (handler.threads if handler.place is Place.THREAD else None):
             self._slot = pool.request(self._session)
             if self._slot.turn:
                 await self._slot.turn
@@ -277,6 +286,16 @@ class Incoming:
         # The stream starts when the generator first yields or waits. Before, it can still fail or set metadata.
         self._session.mux.loop.call_soon(self._start)
         return await self._send(method, result)
+
+    async def _acquire_stream_slot(self, pool: Pool, method: Method[Any]) -> None:
+        """Waits for the slot of a resumable stream, and tells the caller its ticket."""
+        metadata = self._context.metadata
+        call = StreamCall(pool, method.id, metadata.get(wire.TICKET_ENTRY, b""), lambda: self.cancel(Status.STOPPED))
+        self._stream_call = call
+        if not await call.acquire(self._session, has_passed_queue=wire.TICKET_ONLY_ENTRY in metadata):
+            raise _Failed(Status.OVERLOADED, "the stream no longer has a slot")
+        self._context._keep_slot = call.keep
+        self._context.response_metadata[wire.TICKET_ENTRY] = call.ticket
 
     def _move_to_loop(self, handler: Handler) -> None:
         """Treats a function that has returned an awaitable as asynchronous code, which needs no thread."""

@@ -13,6 +13,7 @@ from ._slots import Pool
 
 _POOL = Struct("<IIH")  # The size, the granted slots and the number of methods.
 _METHOD_ID = Struct("<Q")
+_LOOKUP = Struct(f"<Q{wire.TICKET_BYTES}s")
 # An offer or a demand: the pool, the granted or returned slots, and the calls, priority and wait of a claim.
 _TRANSFER = Struct("<BIIhI")
 
@@ -40,6 +41,12 @@ class Lending:
             raise Violation("demand for an unknown pool")
         claim = Claim(calls, priority, monotonic() - waited_ms / 1000) if calls else None
         self._pools[number].on_demand(self._holder, returned, claim)
+
+    def on_lookup(self, payload: bytes) -> None:
+        """Answers whether a stream has a slot here. Raises `Violation` for an invalid frame."""
+        method_id, ticket = wire.unpack(_LOOKUP, payload)
+        is_found = any((method_id, ticket) in pool.streams for pool in self._pools)
+        self._control.write(wire.frame(wire.LOOKUP, bytes([is_found])))
 
     def end(self) -> None:
         """Takes the connection's slots back."""

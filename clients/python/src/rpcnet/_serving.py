@@ -107,11 +107,13 @@ class Session:
         lending = self._greet(reader.stream, hello)
         try:
             while True:
-                kind, payload = await reader.read(wire.PING, wire.DEMAND, wire.FINISHED)
+                kind, payload = await reader.read(wire.PING, wire.DEMAND, wire.LOOKUP, wire.FINISHED)
                 if kind == wire.FINISHED:
                     break
                 if kind == wire.PING:
                     reader.stream.write(frame(wire.PONG, payload))
+                elif lending and kind == wire.LOOKUP:
+                    lending.on_lookup(payload)
                 elif lending:
                     lending.on_demand(payload)
                 await reader.stream.drain()
@@ -131,7 +133,7 @@ class Session:
         slots = sum(pool.size for pool in self.host.pools)
         if slots:
             watch_default_executor(slots)
-        accepted = features & wire.SLOTS if slots else 0
+        accepted = wire.SLOTS | wire.LOOKUPS if slots and features & wire.SLOTS else 0
         if accepted:
             self.calls_max = max(self.calls_max, DEFAULT_MAX_CALLS, _CALLS_PER_SLOT * slots)
         control.write(wire.hello(self.calls_max, self.config.max_message_size, is_duplex=True, features=accepted))

@@ -4,8 +4,12 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Callable, Hashable, Sequence
 from enum import Enum, auto
+from typing import TYPE_CHECKING
 
 from ._ledger import CHECK_INTERVAL, Claim, Ledger
+
+if TYPE_CHECKING:
+    from ._handover import StreamCall
 
 
 class Pool:
@@ -15,6 +19,7 @@ class Pool:
         self.size = size
         self.method_ids = method_ids
         self.ledger = Ledger(size)
+        self.streams: dict[tuple[int, bytes], StreamCall] = {}  # The latest call of each method id and ticket.
         self._used = 0
         self._waiting: OrderedDict[Slot, asyncio.Future[None]] = OrderedDict()
         self._borrowers: dict[Hashable, Callable[[], None]] = {}
@@ -64,6 +69,12 @@ class Pool:
         self.ledger.linger(slot.holder)
         self._settle()
 
+    def _attach(self, slot: "Slot") -> None:
+        slot.state = _State.RUNNING
+        self.ledger.end_lingering()
+        self.ledger.start_call(slot.holder)
+        self._settle()
+
     def _release(self, slot: "Slot") -> None:
         match slot.state:
             case _State.WAITING:
@@ -111,6 +122,7 @@ class Slot:
         self.holder = holder
         self.state = _State.WAITING
         self.turn: asyncio.Future[None] | None = None
+        self.on_release: Callable[[], None] | None = None
         self._pool = pool
         self._users = 1
 
@@ -124,6 +136,12 @@ class Slot:
         if self.state is _State.RUNNING:
             self._pool._linger(self)
 
+    def attach(self, holder: Hashable) -> None:
+        """Counts a detached slot for the connection that has taken it over."""
+        if self.state is _State.LINGERING:
+            self.holder = holder
+            self._pool._attach(self)
+
     def end_call(self) -> None:
         self._remove_user()
         if self._users:
@@ -133,3 +151,5 @@ class Slot:
         self._users -= 1
         if not self._users:
             self._pool._release(self)
+            if self.on_release:
+                self.on_release()

@@ -22,6 +22,7 @@ const enum Max {
   timeLeft = 2 ** 32 - 1,
 }
 const OWNER_ENTRY = "rpcnet-owner";
+const TICKET_ENTRY = "rpcnet-ticket";
 
 /** The calls of a client. They share one timer. */
 export class Calls extends Set<Call> {
@@ -135,7 +136,7 @@ export class Call extends Interruptible {
   metadata?: OutgoingCall["metadata"];
   /** The user whose connections may carry the call, or `NOBODY`. It is undecided at most until the call is sent. */
   owner?: string;
-  #ownerEntry?: Record<string, Uint8Array>; // Names the user of the token with which a stream has started.
+  #repeated?: Record<string, Uint8Array>; // The entries that name the user and the slot of a stream.
   #evaluated?: unknown[]; // The latest values of the options for metadata.
   #onEnd?: (outcome: Outcome) => void;
   #executed: Executed = "no"; // Whether an earlier attempt has run.
@@ -157,7 +158,7 @@ export class Call extends Interruptible {
     this.owner = predecessor?.owner ?? calls.user;
     if (predecessor) {
       this.#executed = "yes";
-      this.#ownerEntry = predecessor.#ownerEntry;
+      this.#repeated = predecessor.#repeated;
     }
     calls.add(this);
     calls.onChange?.();
@@ -240,16 +241,18 @@ export class Call extends Interruptible {
     if (this.owner === NOBODY && this.#executed === "no") this.owner = this.calls.user;
   }
 
-  /** Keeps the first owner that the start of a stream names, for its resumptions. */
-  noteOwner(fields: Fields): void {
-    const owner = fields.metadata && decodeMetadata(fields.metadata)?.get(OWNER_ENTRY);
-    if (owner) this.#ownerEntry ??= { [OWNER_ENTRY]: owner };
+  /** Keeps the first owner and the latest ticket that the start of a stream names, for its resumptions. */
+  noteStart(fields: Fields): void {
+    for (const [name, value] of (fields.metadata && decodeMetadata(fields.metadata)) ?? []) {
+      if (name === OWNER_ENTRY) this.#repeated = { [name]: value, ...this.#repeated };
+      if (name === TICKET_ENTRY) this.#repeated = { ...this.#repeated, [name]: value };
+    }
   }
 
   /** Returns the head for an attempt with this metadata. Throws if the call is over. */
   head(sources: unknown[]): Head {
-    const hasMetadata = sources.length > 0 || this.metadata || this.#ownerEntry;
-    const metadata = hasMetadata && encodeMetadata(...sources, this.metadata, this.#ownerEntry);
+    const hasMetadata = sources.length > 0 || this.metadata || this.#repeated;
+    const metadata = hasMetadata && encodeMetadata(...sources, this.metadata, this.#repeated);
     const left = Math.ceil(this.deadline - performance.now());
     if (this.error) throw this.error;
     if (left <= 0) throw new RpcError("deadlineExceeded", "no", "the deadline passed before the request was sent");

@@ -12,6 +12,7 @@ mod lane;
 mod large;
 mod liveness;
 mod load_reports;
+mod own_slot;
 mod permits;
 mod responses;
 mod stream_permits;
@@ -77,6 +78,7 @@ pub struct Connection {
     /// The largest request that both sides accept.
     request_bytes_max: usize,
     accepts_rows: bool,
+    answers_lookups: bool,
 }
 
 /// The state that callers share with the connection's tasks.

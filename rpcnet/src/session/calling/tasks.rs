@@ -178,6 +178,7 @@ impl Connection {
                 .unwrap_or(usize::MAX)
                 .min(settings.message_bytes_max),
             accepts_rows: hello.supports_rows(),
+            answers_lookups: hello.answers_lookups(),
         }))
     }
 }
@@ -300,6 +301,12 @@ async fn read_control(frames: &mut FrameReceiver, shared: &Shared, pools: Option
                 }
                 Err(error) => return error.into(),
             },
+            Ok(Some(Frame { kind: FrameKind::Lookup, payload })) => {
+                let Some(pools) = pools else { return FrameKind::Lookup.unexpected() };
+                if let Err(error) = pools.lookups.on_answer(&payload) {
+                    return error;
+                }
+            }
             Ok(Some(Frame { kind, .. })) => return kind.unexpected(),
             Ok(None) => return ProtocolError::Truncated.into(),
             Err(error) => return error,

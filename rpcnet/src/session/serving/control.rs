@@ -31,6 +31,7 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
         .with_rows(hello.supports_rows() && host.router.accepts_rows())
         .with_duplex(hello.is_duplex() && session.duplex.is_some())
         .with_slots(lends_slots)
+        .with_lookups(lends_slots)
         .with_login(login.is_some())
         .with_outlooks(has_outlooks)
         .with_compression(host.compression)
@@ -70,6 +71,9 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
                 }
                 Some(Frame { kind: FrameKind::Demand, payload }) => {
                     lender.as_mut().ok_or_else(|| FrameKind::Demand.unexpected())?.on_demand(&payload)?;
+                }
+                Some(Frame { kind: FrameKind::Lookup, payload }) => {
+                    lender.as_ref().ok_or_else(|| FrameKind::Lookup.unexpected())?.on_lookup(&payload, &mut out)?;
                 }
                 Some(Frame { kind, .. }) => return Err(kind.unexpected()),
                 // The client has finished its half of the stream, but still reads.

@@ -98,6 +98,11 @@ impl Session {
         let _ = self.drain.replaced.set(());
     }
 
+    /// Returns whether the client is asked to use another connection.
+    pub(super) fn is_going_away(&self) -> bool {
+        self.drain.replaced.initialized() || self.host.accounts.life.is_draining()
+    }
+
     /// Waits until the client is asked to use another connection, although this server is not shutting down.
     pub(crate) async fn replaced(&self) {
         self.drain.replaced.wait().await;

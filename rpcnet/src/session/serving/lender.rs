@@ -7,7 +7,7 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::sleep_until_some;
 use crate::{
-    proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
+    proto::{AnnouncedPool, FrameKind, ProtocolError, SlotLookup, Transfer},
     slots::{CHECK_INTERVAL, Holder, Pool},
 };
 
@@ -35,6 +35,13 @@ impl<'a> Lender<'a> {
         if demand.waiting_calls > 0 {
             self.check_at.get_or_insert_with(|| Instant::now() + CHECK_INTERVAL);
         }
+        Ok(())
+    }
+
+    /// Appends the answer to a lookup.
+    pub(super) fn on_lookup(&self, payload: &[u8], out: &mut BytesMut) -> Result<(), ProtocolError> {
+        let stream = SlotLookup::read(payload)?;
+        SlotLookup::put_answer(self.pools.iter().any(|pool| pool.has_slot_of(&stream)), out);
         Ok(())
     }
 

@@ -39,6 +39,7 @@ pub(super) struct StreamingCall<'a> {
 /// Moves messages in both directions until the call ends.
 pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
     let StreamingCall { session, mut frames, send, open, ref handler, .. } = call;
+    handler.context.expect_resumption(true);
     let (was_stopped, error) = tokio::select! {
         sent = send_responses(session, &send, &handler.responses) => match sent {
             Ok(()) => {
@@ -54,11 +55,10 @@ pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
     // A client that cancels resets its half of the stream and stops reading the other one. Either may be noticed first.
     let (was_reset, in_transit) = (frames.was_reset(), handler.responses.in_transit());
     drop(frames);
-    handler.cancel(if was_reset || was_stopped {
-        call_cancelled()
-    } else {
-        error.clone().with_executed(Executed::Yes)
-    });
+    let was_cancelled = was_reset || was_stopped;
+    // After a go-away, a client may cancel a stream in order to move it.
+    handler.context.expect_resumption(!was_cancelled || session.is_going_away());
+    handler.cancel(if was_cancelled { call_cancelled() } else { error.clone().with_executed(Executed::Yes) });
     drop(open);
     // The client may still read, for example if only its stream of requests has failed. So the stream is reset only
     // when the sent responses have arrived, if there is memory for them: see `quic::workarounds`.

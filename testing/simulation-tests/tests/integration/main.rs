@@ -6,6 +6,7 @@ mod directors;
 mod forward;
 mod long_path;
 mod outages;
+mod own_slot;
 mod restarts;
 mod resume;
 mod seeds;

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, future::pending, sync::Arc};
 
-use bytes::BytesMut;
 use tokio::sync::Notify;
 
 use super::{Queue, lease::BorrowedPool};
@@ -11,6 +10,7 @@ use crate::{
     carrier::SendStream,
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
+    session::calling::own_slot::Lookups,
     sys::Latch,
 };
 
@@ -21,6 +21,7 @@ pub(in crate::session::calling) struct Pools {
     /// The queue of a client that has only this connection. Its keys are the ids of methods.
     pub(super) queue: Queue<u64>,
     demand_due: Arc<Notify>,
+    pub(in crate::session::calling) lookups: Lookups,
 }
 
 impl Pools {
@@ -36,7 +37,7 @@ impl Pools {
             }
             pools.push(pool);
         }
-        Ok(Self { pools, by_method, queue: Queue::new(limits), demand_due })
+        Ok(Self { pools, by_method, queue: Queue::new(limits), demand_due, lookups: Lookups::default() })
     }
 
     pub(in crate::session::calling) fn on_offer(&self, payload: &[u8]) -> Result<(), ProtocolError> {
@@ -55,9 +56,10 @@ impl Pools {
         loop {
             tokio::select! {
                 () = self.demand_due.notified() => {}
+                () = self.lookups.due.notified() => {}
                 () = dropped.wait() => break,
             }
-            let mut out = BytesMut::new();
+            let mut out = self.lookups.take_frames();
             for (pool, number) in self.pools.iter().zip(0..=u8::MAX) {
                 if let Some(demand) = pool.take_demand(number) {
                     demand.put(FrameKind::Demand, &mut out);

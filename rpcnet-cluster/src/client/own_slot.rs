@@ -1,0 +1,74 @@
+//! Sends a resumed stream past the queue, to the worker that still has its slot.
+
+use std::time::Duration;
+
+use futures::{StreamExt, future::ready, stream::FuturesUnordered};
+use rpcnet::{
+    __internal::{
+        channel::{RequestSink, ResponseReceiver, StreamingCall, Verdict},
+        timing::timeout_at,
+    },
+    RpcError,
+};
+use tokio::time::Instant;
+
+use super::{
+    channel::ClusterChannel,
+    streaming::StreamTracker,
+    worker_group::{Group, Picked},
+};
+
+/// How long a stream waits for the answers of slow workers before it also accepts another slot.
+const ANSWERS_AWAITED_FOR: Duration = Duration::from_millis(250);
+
+impl ClusterChannel {
+    /// Starts a stream that has a ticket.
+    pub(super) async fn dispatch_resumption(
+        &self,
+        call: &mut StreamingCall,
+        first: Option<&[u8]>,
+    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
+        let group = self.group()?;
+        let sought = call.clone();
+        let picked = match timeout_at(Instant::now() + ANSWERS_AWAITED_FOR, find_slot(group, &sought)).await {
+            Ok(Some(picked)) => picked,
+            Ok(None) | Err(_) => tokio::select! {
+                biased;
+                started = self.dispatch_stream(call, first) => return started,
+                picked = wait_for_slot(group, &sought) => picked,
+            },
+        };
+        let tracker = StreamTracker::new(self.handle(), group, &picked, call);
+        match picked.connection.start_in_own_slot(call, first).await {
+            Ok((sink, receiver)) => {
+                call.record_attempt(picked.worker.key());
+                Ok((sink, receiver.with_observer(Box::new(tracker))))
+            }
+            Err(error) => {
+                tracker.withdraw();
+                match Verdict::of(&error, false) {
+                    Verdict::Resend => self.dispatch_stream(call, first).await,
+                    Verdict::Retry | Verdict::Fail => Err(picked.explain(error, call.timeline())),
+                }
+            }
+        }
+    }
+}
+
+/// Asks all workers, because a director may have moved the stream without its caller's knowledge.
+async fn find_slot(group: &Group, call: &StreamingCall) -> Option<Picked> {
+    let ask = |member: Picked| async move { member.connection.has_slot_of(call).await.then_some(member) };
+    let answers: FuturesUnordered<_> = group.snapshot().members().iter().cloned().map(ask).collect();
+    answers.filter_map(ready).next().await
+}
+
+/// Asks again whenever the workers change, since the stream's worker may be reconnecting.
+async fn wait_for_slot(group: &Group, call: &StreamingCall) -> Picked {
+    let mut changes = group.changes();
+    loop {
+        tokio::select! {
+            Some(picked) = find_slot(group, call) => return picked,
+            _ = changes.changed() => {}
+        }
+    }
+}
