@@ -1,6 +1,6 @@
 //! Asks a server for the slot that a resumed stream still has there, and starts the stream in it.
 
-use std::{collections::VecDeque, mem, sync::Arc};
+use std::{collections::VecDeque, mem, sync::Arc, time::Duration};
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
@@ -12,11 +12,14 @@ use crate::{
     call::{StreamingCall, ticket::TICKET_ONLY},
     channel::{RequestSink, ResponseReceiver},
     proto::{FrameKind, SlotLookup},
-    sys::any_executor::sleep_until,
+    sys::any_executor::{sleep, sleep_until},
 };
 
 /// Bounds the memory for a server that never answers. It is the size of the largest pool.
 const UNANSWERED_MAX: usize = 65_536;
+
+/// The time that a cancellation gets to leave before its connection is closed.
+const CANCELLATION_LEAD: Duration = Duration::from_millis(100);
 
 /// The lookups on a control stream.
 #[derive(Default)]
@@ -57,6 +60,16 @@ impl Lookups {
 }
 
 impl Connection {
+    /// Keeps the connection open until a cancellation has left. Otherwise the server would see a lost connection, and
+    /// keep the stream's slot.
+    pub(super) fn outlast_cancellation(self: &Arc<Self>) {
+        let connection = Arc::clone(self);
+        self.runtime.spawn(async move {
+            sleep(CANCELLATION_LEAD).await;
+            drop(connection);
+        });
+    }
+
     /// Returns whether the server has the slot of the stream that `call` resumes.
     pub async fn has_slot_of(&self, call: &StreamingCall) -> bool {
         let pools = self.pools.as_ref().filter(|_| self.answers_lookups && self.has_slots_for(call.method_id));

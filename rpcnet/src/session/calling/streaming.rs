@@ -8,7 +8,7 @@ use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 use super::{Connection, Health, admission::Lease, duplex::ResponseMemory, permits::OpenStream, stream_head};
 use crate::{
     ErrorKind, RpcError,
-    call::{Phase, StreamingCall, expired_unsent},
+    call::{Phase, StreamingCall, expired_unsent, owner::StreamOwner},
     channel::{ConnectionHealth, RequestSink, ResponseReceiver, ResponseSource, StreamConnection},
     interceptors::{Call, ended_by_interceptor},
     proto::{Status, StreamKind, put_message},
@@ -124,6 +124,7 @@ impl Connection {
         let guard = StreamGuard {
             connection: Arc::clone(self),
             method_id: call.method_id,
+            owner: Some(Arc::clone(&call.owner)),
             packets_sent,
             memory,
             lease,
@@ -154,8 +155,18 @@ struct StreamGuard {
     /// The value of [`Path::sent`](crate::carrier::Path::sent) when the stream was opened.
     packets_sent: u32,
     memory: ResponseMemory,
+    /// `None` once the call has ended.
+    owner: Option<Arc<StreamOwner>>,
     _permit: StreamPermit,
     lease: Option<Box<Lease>>,
+}
+
+impl Drop for StreamGuard {
+    fn drop(&mut self) {
+        if self.owner.as_ref().is_some_and(|owner| owner.ticket.lock().is_some()) {
+            self.connection.outlast_cancellation();
+        }
+    }
 }
 
 impl StreamConnection for StreamGuard {
@@ -164,6 +175,7 @@ impl StreamConnection for StreamGuard {
     }
 
     fn on_end(&mut self, status: Status) {
+        self.owner = None;
         // The connection is drained here, because the server's go-away frame may arrive later than this response.
         if status == Status::Draining {
             self.connection.drain();

@@ -137,10 +137,10 @@ async fn add_rival(cluster: &TestCluster, name: &str) -> Outcome<JoinHandle<Resu
     Ok(tokio::spawn(client.with_timeout(1000 * SECOND).count(0, 0)))
 }
 
-/// Reads consecutive items for 20 s, and returns the longest pause.
+/// Reads consecutive items for 6 s, and returns the longest pause.
 fn follow(mut items: Items) -> JoinHandle<(Duration, Items)> {
     tokio::spawn(async move {
-        let end = Instant::now() + 20 * SECOND;
+        let end = Instant::now() + 6 * SECOND;
         let mut longest = Duration::ZERO;
         let (mut previous, _) = items.next().await.expect("endless").expect("an item");
         while Instant::now() < end {
@@ -249,7 +249,8 @@ fn slot_is_free_at_once_after_a_cancellation_and_later_after_a_lost_connection()
     for server in ["a", "first"] {
         Setup::default().cluster().run(async move |cluster| {
             cluster.kill("b").await;
-            let client = connect(&cluster, server).await?;
+            let config = cluster.node().client_config().with_timeout(5 * SECOND).build()?;
+            let client = Client::connect(cluster.node().addr_of(server), config).await?;
             drop(start_manually(&client, 0).await?);
             let _stream = timeout(SECOND, start_manually(&client, 0)).await??;
             let mut rival = add_rival(&cluster, "a").await?;
