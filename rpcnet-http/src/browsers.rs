@@ -32,7 +32,9 @@ pub(crate) fn share(settings: &Settings, request: &HeaderMap, response: &mut Hea
     if let Some(origin) = request.get(ORIGIN).filter(|origin| is_allowed(settings, origin)) {
         response.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
         response.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
-        response.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("allow, www-authenticate"));
+        let exposed = settings.response_headers.iter().map(String::as_str).chain(["allow", "www-authenticate"]);
+        let exposed = HeaderValue::try_from(exposed.collect::<Vec<_>>().join(", "));
+        response.extend(exposed.map(|names| (ACCESS_CONTROL_EXPOSE_HEADERS, names)));
         response.insert(VARY, HeaderValue::from_static("origin"));
     }
 }

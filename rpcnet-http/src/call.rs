@@ -96,6 +96,9 @@ async fn forward<C: Channel>(
         binary::check(service, method, &arguments)?;
     }
     let mut client = client(state, &exchange.head)?.with_idempotent(method.idempotent);
+    if !settings.response_headers.is_empty() {
+        client = client.with_response_metadata(exchange.response_metadata.get_or_insert_default());
+    }
     if let Some(argument) = &method.resume {
         client = client.with_resume(argument, method.cursor.as_deref());
     }

@@ -146,6 +146,13 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
+    /// Sends the entry `name` of a response's metadata as a header (default: no entry). If a stream sets it after its
+    /// start, it is sent as a trailer.
+    pub fn with_response_header(mut self, name: &str) -> Self {
+        self.settings.response_headers.push(name.to_ascii_lowercase());
+        self
+    }
+
     /// Sets the maximum size of a request's body in bytes (default: 1 MiB).
     pub fn with_max_request_size(mut self, bytes: usize) -> Self {
         self.settings.request_bytes_max = bytes;
@@ -245,6 +252,9 @@ impl<C: Channel> GatewayBuilder<C> {
         }
         for name in &settings.headers {
             Metadata::new().insert(name, "").map_err(StartError::Header)?;
+        }
+        for name in &settings.response_headers {
+            crate::response_metadata::check_name(name).map_err(StartError::Header)?;
         }
         let source = Source::new(channel.clone(), description_metadata, services);
         let services = source.describe().await.map_err(StartError::Reflection)?;

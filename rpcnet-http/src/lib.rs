@@ -120,6 +120,7 @@ pub mod metrics;
 mod openapi;
 mod position;
 mod problem;
+mod response_metadata;
 mod routes;
 mod service;
 mod state;

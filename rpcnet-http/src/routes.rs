@@ -21,6 +21,7 @@ use crate::{
     connection::Busy,
     events, linger, meters,
     problem::Problem,
+    response_metadata,
     state::State,
 };
 
@@ -34,6 +35,8 @@ pub(crate) struct Exchange {
     /// `None` when the body has been read.
     pub(crate) body: Option<RequestBody>,
     pub(crate) busy: Busy,
+    /// `None` unless a call was made whose metadata may become headers.
+    pub(crate) response_metadata: Option<rpcnet::CapturedMetadata>,
     /// The name of the method that the request is for, if the server has it.
     method: Option<String>,
 }
@@ -44,11 +47,14 @@ pub(crate) async fn respond<C: Channel>(
     busy: Busy,
 ) -> Response<Body> {
     let (start, (head, body)) = (Instant::now(), request.into_parts());
-    let mut exchange = Exchange { head, body: Some(body), busy, method: None };
+    let mut exchange = Exchange { head, body: Some(body), busy, response_metadata: None, method: None };
     let response = route(&state, &mut exchange).await;
     // The error of a handler can be as large as a response.
     let response = response.or_else(|problem| problem.into_counted_response(&state.response_memory));
     let mut response = response.unwrap_or_else(Problem::into_response);
+    if let Some(captured) = exchange.response_metadata {
+        response = response_metadata::add(&state.settings.response_headers, captured, response);
+    }
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

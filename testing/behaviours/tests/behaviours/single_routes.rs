@@ -154,6 +154,7 @@ async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
         for count in 1..=CALLS {
             let call = tokio::spawn(client.run(vec![0; size].into(), "cold".into()));
             until(|| call.is_finished() || director.server.monitor().load().memory_for_messages >= count * size).await;
+            assert!(!call.is_finished(), "call {count} of {size} bytes: {:?}", call.await);
             calls.push(call);
         }
         director.add("cold-1", "cold").await;

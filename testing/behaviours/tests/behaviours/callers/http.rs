@@ -18,8 +18,10 @@ pub(crate) struct HttpCaller(Gateway);
 
 impl HttpCaller {
     pub(crate) async fn start(channel: ServerChannel) -> Self {
-        let gateway =
-            Gateway::builder(channel).with_bind_addr(([127, 0, 0, 1], 0)).with_forwarded_header("rpcnet-priority");
+        let gateway = Gateway::builder(channel)
+            .with_bind_addr(([127, 0, 0, 1], 0))
+            .with_forwarded_header("rpcnet-priority")
+            .with_response_header("last-word");
         Self(gateway.start().await.expect("a gateway"))
     }
 }
@@ -51,7 +53,9 @@ async fn call(addr: SocketAddr, request: Request) -> Ending {
 
 fn encode(request: &Request) -> hyper::Request<String> {
     assert_eq!(request.timeout, None, "HTTP cannot send a deadline");
-    let mut head = hyper::Request::post(format!("/{}", request.method.full_name())).header("host", "localhost");
+    let mut head = hyper::Request::post(format!("/{}", request.method.full_name()))
+        .header("host", "localhost")
+        .header("te", "trailers");
     for (name, value) in request.metadata.iter() {
         head = head.header(name, &value[..]);
     }

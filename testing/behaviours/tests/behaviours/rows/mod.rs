@@ -21,7 +21,7 @@ use crate::{
     rig::Rig,
     sessions::Login,
 };
-use Exception::{KnownFault, NotApplicable};
+use Exception::NotApplicable;
 
 /// Creates the row of an `async fn(&Rig)`, with the rules for its exceptions.
 macro_rules! row {
@@ -48,9 +48,9 @@ pub(crate) fn table() -> Vec<Row> {
         row!(handlers::more_handlers_can_block_than_there_are_workers),
         row!(metadata::trace_reaches_the_handler),
         row!(metadata::credentials_reach_only_the_first_server),
-        row!(metadata::response_metadata_reaches_the_caller, HTTP_DROPS_METADATA),
-        row!(metadata::trailers_follow_a_stream, HTTP_DROPS_METADATA),
-        row!(metadata::trailers_follow_a_failed_stream, HTTP_DROPS_METADATA),
+        row!(metadata::response_metadata_reaches_the_caller),
+        row!(metadata::trailers_follow_a_stream),
+        row!(metadata::trailers_follow_a_failed_stream),
         row!(access::allow_admits_a_listed_caller, NEEDS_IDENTITY),
         row!(access::allow_refuses_other_callers),
         row!(access::interceptor_surrounds_each_call_once),
@@ -120,9 +120,6 @@ const NEEDS_IDENTITY: Rule = Rule {
     exception: NotApplicable("callers on a Unix socket, `server.channel()` and plain HTTP have no certificate"),
 };
 
-const HTTP_DROPS_METADATA: Rule =
-    Rule { columns: is_http, exception: KnownFault("the HTTP gateway drops the metadata of responses") };
-
 fn is_http(column: Column) -> bool {
     column.entrance == Entrance::Http
 }
@@ -160,6 +157,7 @@ pub(crate) enum Exception {
     /// The cell is not run, for this reason.
     NotApplicable(&'static str),
     /// The cell is run, and must fail because of this fault.
+    #[expect(dead_code, reason = "no fault is known")]
     KnownFault(&'static str),
 }
 
