@@ -200,7 +200,8 @@ impl ClusterChannel {
         let mut picked = self.pick_from(&snapshot, request)?;
         if snapshot.has_better_than(&picked, attempts.method_id, &request) {
             let unable = snapshot.unable_to_serve(attempts.method_id, &request);
-            picked = self.pick_from(&snapshot, request.with_excluded(&unable)).unwrap_or(picked);
+            let other = self.pick_from(&snapshot, request.with_excluded(&unable));
+            picked = other.filter(|other| self.check_accepted(other, attempts).is_ok()).unwrap_or(picked);
         }
         Some((picked, None))
     }

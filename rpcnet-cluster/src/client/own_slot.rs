@@ -58,7 +58,10 @@ impl ClusterChannel {
 /// Asks all workers, because a director may have moved the stream without its caller's knowledge.
 async fn find_slot(group: &Group, call: &StreamingCall) -> Option<Picked> {
     let ask = |member: Picked| async move { member.connection.has_slot_of(call).await.then_some(member) };
-    let answers: FuturesUnordered<_> = group.snapshot().members().iter().cloned().map(ask).collect();
+    // A director with slots of its own still has the slot of a stream that leaves it for lack of workers.
+    let can_serve =
+        |member: &&Picked| !member.lacks_workers(call.method_id()) && !call.failed_at().contains(&member.worker.key());
+    let answers: FuturesUnordered<_> = group.snapshot().members().iter().filter(can_serve).cloned().map(ask).collect();
     answers.filter_map(ready).next().await
 }
 

@@ -193,7 +193,7 @@ impl Relay {
         }
         match error {
             CallError::Application(error) => R::error_reply(error, self.encoding),
-            CallError::Rpc(error) if error.is_superseded() => Reply::status(Status::Stopped, SUPERSEDED),
+            CallError::Rpc(error) if error.is_superseded() => Reply::status(Status::Stopped.of_worker(), SUPERSEDED),
             CallError::Rpc(error) if error.kind() == ErrorKind::Application => self.application_reply::<R>(&error),
             CallError::Rpc(error) => failure::reply(&error.at_least(executed)),
         }

@@ -26,6 +26,7 @@ from ._frames import (
     OWNER_ENTRY,
     REQUEST_HEAD,
     TICKET_ENTRY,
+    TICKET_ONLY_ENTRY,
     U32_MAX,
     Metadata,
     read_metadata,
@@ -163,7 +164,7 @@ class Options:
     def __post_init__(self) -> None:
         if self.timeout is not None and not self.timeout <= _TIMEOUT_MAX:
             raise ValueError("invalid timeout: use a number of seconds, up to 30 days")
-        self._fixed_fields = write_fields({} if callable(self.metadata) else self.metadata, self.propagated)
+        self._fixed_fields = write_fields({} if callable(self.metadata) else current(self.metadata), self.propagated)
 
     def fields(self, inherited: Metadata, added: Metadata | None = None) -> bytes:
         """Returns the fields of a request head, with the current metadata."""
@@ -177,7 +178,9 @@ class Options:
 
 
 def current(source: MetadataSource) -> Metadata:
-    return source() if callable(source) else source
+    """Returns the user's entries. A ticket among them was copied from a handler, and belongs to another stream."""
+    metadata = source() if callable(source) else source
+    return {name: value for name, value in metadata.items() if name not in (TICKET_ENTRY, TICKET_ONLY_ENTRY)}
 
 
 class Call:

@@ -152,8 +152,10 @@ async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
         let client = ModelsClient::new(director.connect().await).with_timeout(settings::PATIENCE);
         let mut calls = Vec::new();
         for count in 1..=CALLS {
+            let memory = || director.server.monitor().load().memory_for_messages;
+            let before = memory();
             let call = tokio::spawn(client.run(vec![0; size].into(), "cold".into()));
-            until(|| call.is_finished() || director.server.monitor().load().memory_for_messages >= count * size).await;
+            until(|| call.is_finished() || memory() >= before + size).await;
             assert!(!call.is_finished(), "call {count} of {size} bytes: {:?}", call.await);
             calls.push(call);
         }

@@ -76,8 +76,8 @@ impl<K: Ord + Clone> Queue<K> {
 
     /// Counts a call whose request has `bytes` as waiting, until `wait` completes.
     ///
-    /// Unless the user has set a limit, only waits for a slot are limited, and the bytes of a handler's calls. These
-    /// bytes count here instead of towards the memory of the handler's client, which is too small for a queue.
+    /// Unless the user has set a limit, only waits for a slot are limited, and the bytes of forwarded calls. In a
+    /// handler, these bytes count here instead of towards the memory of its client, which is too small for a queue.
     ///
     /// # Errors
     ///
@@ -92,12 +92,13 @@ impl<K: Ord + Clone> Queue<K> {
         let limits = &*self.limits;
         let route = std::ptr::from_ref(self).addr();
         let position = (waiter.rank, limits.arrivals.fetch_add(1, Ordering::Relaxed));
-        let client = Context::client_memory().and_then(|client| client.upgrade());
+        let is_forwarded = Context::current().is_some_and(|context| context.awaits_worker());
         let limits_calls = waits_for_slot || limits.are_set;
-        let limits_bytes = limits_calls || client.is_some();
+        let limits_bytes = limits_calls || is_forwarded;
         let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose()?;
         let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose()?;
-        let _credit = client.map(|client| client.credit(bytes));
+        let client = Context::client_memory().filter(|_| waits_for_slot || is_forwarded);
+        let _credit = client.and_then(|client| client.upgrade()).map(|client| client.credit(bytes));
         #[cfg(feature = "metrics")]
         let _measured = QueuedCall::begin(waiter.method, &self.name, waits_for_slot);
         tokio::select! {
