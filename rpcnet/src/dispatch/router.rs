@@ -57,7 +57,7 @@ pub(crate) struct Route {
     /// Whether the method has a raw handler, which receives and returns bytes.
     pub(crate) raw: bool,
     /// The outlook of the workers to which the calls are forwarded. `None` if the server runs them itself.
-    pub(super) workers: Option<WorkerOutlook>,
+    pub(crate) workers: Option<WorkerOutlook>,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
     /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.

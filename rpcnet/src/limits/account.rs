@@ -37,6 +37,8 @@ pub(crate) enum Resource {
     Streamed,
     /// The part of `Memory` that the queue of a handler's client limits instead of the server.
     Credited,
+    /// The part of `Memory` that is set aside for large requests on their way to such a queue, or in it.
+    Forwarded,
     /// The bytes of the requests on lanes whose handlers have not started.
     Queued,
     /// The bytes of the stream items that wait for memory.
@@ -60,9 +62,15 @@ impl Counters {
         self[resource].load(Ordering::SeqCst)
     }
 
+    /// Returns the memory that does not count towards the limit. A request in a queue can be in both counters.
+    #[inline]
+    pub(super) fn credit(&self) -> usize {
+        self.get(Resource::Credited).max(self.get(Resource::Forwarded))
+    }
+
     /// Returns the amount that counts towards the limit.
     pub(super) fn charged(&self, resource: Resource) -> usize {
-        let credit = if resource == Resource::Memory { self.get(Resource::Credited) } else { 0 };
+        let credit = if resource == Resource::Memory { self.credit() } else { 0 };
         self.get(resource).saturating_sub(credit)
     }
 }

@@ -108,7 +108,8 @@ impl Share {
 
     #[inline]
     pub(super) fn without_credit(&self, memory: Usage) -> Usage {
-        memory.without(self.usage(Resource::Credited))
+        let [server, connection, peer] = self.counters().map(Counters::credit);
+        memory.without(Usage { server, connection, peer })
     }
 
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.

@@ -15,7 +15,7 @@ use crate::{
     codec::{Body, decompress},
     dispatch::{Arrival, ReplyFuture, Starter, count_late_refusal},
     lifecycle::CountGuard,
-    limits::{CallPermit, MemoryReservation, Purpose},
+    limits::{CallPermit, ForwardedRequest, MemoryReservation, Purpose},
     proto::{Compression, FrameKind, RequestHead, Status, put_frame},
     service::Reply,
 };
@@ -64,14 +64,16 @@ pub(super) async fn serve(
     };
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallPermit::new(&session.share, is_streaming);
+    let mut forwarded = admitted.route.workers.is_some().then(|| ForwardedRequest::new(&session.share));
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
         true => Ok((Body::default(), permit)),
-        false => read_request(session, &mut frames, permit, admitted.deadline, compression).await?,
+        false => read_request(session, &mut frames, permit, &mut forwarded, admitted.deadline, compression).await?,
     };
     let (message, permit) = match read {
         Ok(read) => read,
         Err(refusal) => {
+            drop(forwarded);
             count_late_refusal(&session.share, &refusal);
             return respond(session, send, head.call_id, refusal).await.map(|()| None);
         }
@@ -88,6 +90,7 @@ pub(super) async fn serve(
     let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
     open.start(call.context());
     let CountedReply(reply, _memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
+    drop(forwarded);
     respond(session, send, head.call_id, reply).await.map(|()| None)
 }
 
@@ -97,6 +100,7 @@ async fn read_request(
     session: &Arc<Session>,
     frames: &mut FrameReceiver,
     mut permit: CallPermit,
+    forwarded: &mut Option<ForwardedRequest<'_>>,
     deadline: Option<Instant>,
     compression: Compression,
 ) -> Result<Result<(Body, CallPermit), Reply>, RpcError> {
@@ -105,7 +109,13 @@ async fn read_request(
     let read = async {
         // One byte is reserved in advance, so that the client counts as stalled if it sends nothing.
         memory.add_received(1, Purpose::New)?;
-        frames.message(bytes_max, |bytes| memory.add_received(bytes, Purpose::New)).await
+        let reserve = |bytes| {
+            if let Some(forwarded) = forwarded {
+                forwarded.add(bytes);
+            }
+            memory.add_received(bytes, Purpose::New)
+        };
+        frames.message(bytes_max, reserve).await
     };
     let read = tokio::select! {
         biased;

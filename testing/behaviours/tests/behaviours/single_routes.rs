@@ -152,10 +152,8 @@ async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
         let client = ModelsClient::new(director.connect().await).with_timeout(settings::PATIENCE);
         let mut calls = Vec::new();
         for count in 1..=CALLS {
-            let memory = || director.server.monitor().load().memory_for_messages;
-            let before = memory();
             let call = tokio::spawn(client.run(vec![0; size].into(), "cold".into()));
-            until(|| call.is_finished() || memory() >= before + size).await;
+            until(|| call.is_finished() || director.server.monitor().load().calls_in_flight >= count).await;
             assert!(!call.is_finished(), "call {count} of {size} bytes: {:?}", call.await);
             calls.push(call);
         }
@@ -164,4 +162,16 @@ async fn queue_holds_its_bytes_beyond_the_memory_of_the_server() {
             assert_eq!(call.await.expect("no panic").expect("room in the queue"), "cold-1");
         }
     }
+}
+
+#[tokio::test]
+async fn burst_of_large_requests_reaches_the_queue() {
+    const CALLS: usize = 16;
+    const SIZE: usize = 120_000;
+    let mut director = Director::start(|config| config.with_wait_for_ready(true)).await;
+    let client = ModelsClient::new(director.connect().await).with_timeout(settings::PATIENCE);
+    let burst = tokio::spawn(try_join_all((0..CALLS).map(|_| client.run(vec![0; SIZE].into(), "cold".into()))));
+    until(|| burst.is_finished() || director.server.monitor().load().memory_for_messages >= CALLS * SIZE).await;
+    director.add("cold-1", "cold").await;
+    burst.await.expect("no panic").expect("room in the queue");
 }
