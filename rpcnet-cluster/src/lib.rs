@@ -43,6 +43,7 @@
 
 pub mod balance;
 mod bulk;
+mod change_log;
 mod client;
 mod cluster;
 mod config;

@@ -52,7 +52,10 @@ impl Lifecycle {
 
     /// Starts draining. If called several times, the earliest `until` applies.
     pub(crate) fn drain(&self, until: Option<Instant>) {
-        self.draining.store(true, Ordering::Release);
+        let was_draining = self.draining.swap(true, Ordering::AcqRel);
+        if !was_draining {
+            tracing::info!(connections = self.connections(), "the server is draining");
+        }
         self.phase.send_if_modified(|phase| {
             let next = match *phase {
                 Phase::Serving => Phase::Draining { until },

@@ -36,6 +36,8 @@ struct Event {
     logged_at: Instant,
     /// The minimum time until the next line.
     interval: Duration,
+    /// The number of lines in this interval.
+    lines: u32,
     suppressed: u64,
 }
 
@@ -48,6 +50,7 @@ impl Event {
     fn log(&mut self, now: Instant) -> u64 {
         self.interval = if self.suppressed > 0 { (2 * self.interval).min(INTERVAL_MAX) } else { INTERVAL };
         self.logged_at = now;
+        self.lines = 1;
         mem::take(&mut self.suppressed)
     }
 }
@@ -68,8 +71,18 @@ impl LogLimit {
 
     /// Like [`next_line`](Self::next_line), for log lines with a level other than `WARN`.
     pub(crate) fn next_line_at(&self, level: Level, kind: &'static str) -> Option<u64> {
+        self.next_of(1, level, kind)
+    }
+
+    /// Like [`next_line`](Self::next_line), for a change of a peer's state. Each line names its peer, so an interval
+    /// permits several.
+    pub fn next_change(&self, level: Level, kind: &'static str) -> Option<u64> {
+        self.next_of(CHANGES_PER_INTERVAL, level, kind)
+    }
+
+    fn next_of(&self, lines_max: u32, level: Level, kind: &'static str) -> Option<u64> {
         let mut state = self.0.lock();
-        let line = state.next_line(level, kind);
+        let line = state.next_line(lines_max, level, kind);
         if line.is_none() && !state.has_task {
             // Without a tokio runtime, no summary is logged. The next log line still contains the number.
             if let Ok(runtime) = Handle::try_current() {
@@ -84,7 +97,7 @@ impl LogLimit {
     /// Returns whether to log an event of this kind now. Suppressed events are not counted.
     pub fn permits_line(&self, kind: &'static str) -> bool {
         let mut state = self.0.lock();
-        let is_permitted = state.next_line(Level::WARN, kind).is_some();
+        let is_permitted = state.next_line(1, Level::WARN, kind).is_some();
         if let Some(event) = state.events.iter_mut().find(|event| event.kind == kind) {
             event.suppressed = 0;
         }
@@ -93,11 +106,15 @@ impl LogLimit {
 }
 
 impl State {
-    fn next_line(&mut self, level: Level, kind: &'static str) -> Option<u64> {
+    fn next_line(&mut self, lines_max: u32, level: Level, kind: &'static str) -> Option<u64> {
         let now = Instant::now();
         match self.events.iter_mut().find(|event| event.kind == kind) {
             None => {
-                self.events.push(Event { kind, level, logged_at: now, interval: INTERVAL, suppressed: 0 });
+                self.events.push(Event { kind, level, logged_at: now, interval: INTERVAL, lines: 1, suppressed: 0 });
+                Some(0)
+            }
+            Some(event) if now < event.due() && event.lines < lines_max => {
+                event.lines += 1;
                 Some(0)
             }
             Some(event) if now < event.due() => {
@@ -153,6 +170,7 @@ impl Drop for Summaries {
     }
 }
 
+const CHANGES_PER_INTERVAL: u32 = 20;
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The time between two log lines about a problem that persists.
 pub(crate) const INTERVAL_MAX: Duration = Duration::from_secs(300);
@@ -214,6 +232,13 @@ mod tests {
         tokio::time::advance(INTERVAL).await;
         assert_eq!(limit.next_line("lost"), Some(2));
         assert_eq!(limit.next_line("lost"), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_of_many_peers_are_logged_at_a_bounded_rate() {
+        let limit = LogLimit::new();
+        let lines = (0..1000).filter_map(|_| limit.next_change(Level::INFO, "joined")).count();
+        assert_eq!(lines, CHANGES_PER_INTERVAL as usize);
     }
 
     #[tokio::test(start_paused = true)]

@@ -22,6 +22,7 @@ use super::{missing_methods::MissingMethods, shared::Clock};
 use crate::{
     NodeId,
     balance::{WorkerInfo, WorkerStats},
+    change_log::log_change,
     dial_in::DialedIn,
     membership::NodeIdHash,
 };
@@ -219,9 +220,9 @@ impl Connector {
     fn log_loss(&self, reason: &RpcError) {
         let worker = &self.endpoint.id;
         if reason.kind() == ErrorKind::Draining {
-            tracing::debug!(%worker, "the worker is shutting down, or has asked the client to reconnect");
-        } else if let Some(suppressed) = LOG.next_line("connection to a worker lost") {
-            tracing::warn!(%worker, %reason, suppressed, "connection to a worker lost");
+            log_change!(INFO, "a worker drains its connection", %worker);
+        } else {
+            log_change!(WARN, "connection to a worker lost", %worker, %reason);
         }
     }
 
@@ -281,17 +282,19 @@ impl Owner for Connector {
     async fn on_change(&mut self, change: Change) {
         let state = match change {
             Change::Connected(connection) => {
+                log_change!(INFO, "worker connected", worker = %self.endpoint.id, carrier = %connection.carrier());
                 self.first_attempts.on_connected(&self.endpoint, &connection);
                 self.missing = Arc::default();
                 ConnectionState::Connected(self.with_missing_methods(connection))
             }
             Change::Silent(connection) => {
-                if let Some(suppressed) = LOG.next_line("a worker is silent") {
-                    tracing::warn!(worker = %self.endpoint.id, suppressed, "a worker is silent; new calls avoid it");
-                }
+                log_change!(WARN, "a worker is silent; new calls avoid it", worker = %self.endpoint.id);
                 ConnectionState::Silent(self.with_missing_methods(connection))
             }
-            Change::Heard(connection) => ConnectionState::Connected(self.with_missing_methods(connection)),
+            Change::Heard(connection) => {
+                log_change!(INFO, "a worker answers again", worker = %self.endpoint.id);
+                ConnectionState::Connected(self.with_missing_methods(connection))
+            }
             Change::Lost(reason) => {
                 self.log_loss(&reason);
                 self.first_attempts.on_lost();

@@ -22,6 +22,7 @@ use super::{
 use crate::{
     NodeId,
     balance::{OutlierDetector, Worker, WorkerTracker},
+    change_log::log_change,
     discovery::KnownWorkers,
 };
 
@@ -159,7 +160,9 @@ impl ConnectionManager {
             self.connections.insert(info.id.clone(), connection);
         }
         for (id, connection) in old {
-            tracing::debug!(worker = %id, "worker removed");
+            if connection.task.is_some() {
+                log_change!(INFO, "worker removed: its source no longer lists it", worker = %id);
+            }
             self.shared.notify_observer(&WorkerEvent::Removed { worker: &id });
             drop(connection);
         }
@@ -289,7 +292,7 @@ impl ConnectionManager {
         let ejected = self.workers.iter().filter(|worker| worker.stats().is_ejected(now) && is_connected(worker));
         let ejected: HashSet<_> = ejected.map(|worker| worker.id().clone()).collect();
         for worker in ejected.difference(&self.ejected) {
-            tracing::info!(%worker, "worker ejected: too many calls have failed");
+            log_change!(INFO, "worker ejected: too many calls have failed", %worker);
             self.shared.notify_observer(&WorkerEvent::Ejected { worker });
         }
         self.ejected = ejected;

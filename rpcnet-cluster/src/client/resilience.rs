@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rpcnet::{ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::timing::LogLimit, ErrorKind, Executed, RpcError};
 
 use crate::{
     balance::{CallOutcome, LoadShedder, RetryBudget},
@@ -31,6 +31,10 @@ impl Resilience {
     /// Returns an error if the call is rejected to relieve the workers, because they refuse most calls.
     pub(super) fn admit(&self, method: u64, now: Time) -> Result<(), RpcError> {
         if self.shedder(method).is_some_and(|shedder| !shedder.admit(now)) {
+            static LOG: LogLimit = LogLimit::new();
+            if let Some(suppressed) = LOG.next_line("shedding load") {
+                tracing::warn!(suppressed, "shedding load: the workers refuse most calls");
+            }
             let message = "call not sent: the workers are overloaded and refuse most calls; try again later";
             return Err(RpcError::of_channel(ErrorKind::Overloaded, Executed::No, message));
         }

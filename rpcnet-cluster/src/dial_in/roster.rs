@@ -101,7 +101,8 @@ impl Roster {
     }
 }
 
-const NAME_TAKEN: &str = "another worker has this name: give each worker its own name";
+const NAME_TAKEN: &str =
+    "another worker has this name, or its previous process is still connected: give each worker its own name";
 
 /// The time for a worker to reconnect and register, without its round trips.
 const RECONNECT_TIME: Duration = Duration::from_millis(1500);

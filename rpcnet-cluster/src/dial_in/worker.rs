@@ -31,7 +31,8 @@ use super::{
     addresses::{Addresses, Tasks},
 };
 use crate::{
-    ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, client::unit, discovery::SourceStatus, environment,
+    ConfigError, NodeId, Tags, WorkerInfo, WorkerSink, WorkerSource, change_log::log_change, client::unit,
+    discovery::SourceStatus, environment,
 };
 
 /// Makes a server a worker of directors that cannot connect to it, for example because it is behind a NAT.
@@ -286,7 +287,7 @@ impl Worker {
                     let duration = Some(Duration::from_millis(lease_ms)).filter(|lease| *lease < LASTING_LEASE);
                     let ends_at = duration.map(|duration| Instant::now() + duration);
                     if lease.replace(Lease { _accepted: Arc::clone(&self.status.accepted), ends_at }).is_none() {
-                        tracing::info!(director = %target, worker = self.name, "registered with a director");
+                        log_change!(INFO, "registered with a director", director = %target, worker = self.name);
                     }
                     backoff.reset();
                     match duration {

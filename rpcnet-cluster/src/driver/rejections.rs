@@ -21,7 +21,7 @@ impl RejectionLog {
     pub(super) fn update(&mut self, counters: &DatagramCounters) {
         let reasons = [
             ("they are encrypted with an unknown key", counters.unknown_key),
-            ("they are forged, or another key has the same id", counters.forged),
+            ("they fail authentication with the key that has their id", counters.forged),
             ("only one side has a key, or the sender is on another machine and has none", counters.refused),
         ];
         for (logged, (reason, count)) in self.logged.iter_mut().zip(reasons) {

@@ -7,6 +7,7 @@ use tokio::{sync::broadcast, time::Instant};
 
 use crate::{
     ClusterEvent, Node, NodeId, View,
+    change_log::{log_change, log_event},
     membership::{Event, MemberState, Membership, Record},
     node_state::NodeState,
 };
@@ -92,6 +93,10 @@ impl ViewPublisher {
             Event::NodeLeft(record) => ClusterEvent::NodeLeft(self.changed(core, &record, MemberState::Left)),
             Event::NodeFailed(record) => ClusterEvent::NodeFailed(self.changed(core, &record, MemberState::Failed)),
             Event::NodeRecovered(record) => {
+                // A suspicion is not logged, and neither is its end.
+                if self.view.known_node(&record.id).is_some_and(|node| !node.is_member()) {
+                    log_change!(INFO, "node recovered", node = %record.id);
+                }
                 ClusterEvent::NodeRecovered(self.changed(core, &record, MemberState::Alive))
             }
             Event::NodeUpdated(record) => {
@@ -136,7 +141,7 @@ impl ViewPublisher {
                 return;
             }
         };
-        tracing::debug!(?event);
+        log_event(&event);
         self.is_dirty = true;
         self.pending_events.push(event);
     }

@@ -241,7 +241,9 @@ impl Sealing {
         };
         let addressee = (kind == Kind::Challenge).then_some(self.boot);
         let aad = head.aad(addressee);
-        let body = key.open(head.counter, aad.as_slice(), &mut datagram[HEAD_BYTES..]).ok_or(DropReason::Forged)?;
+        // A challenge also fails if it is for this node's previous run.
+        let failure = if addressee.is_some() { DropReason::Unsolicited } else { DropReason::Forged };
+        let body = key.open(head.counter, aad.as_slice(), &mut datagram[HEAD_BYTES..]).ok_or(failure)?;
         Ok(Authentic { head, key, from, datagram_bytes, body })
     }
 

@@ -4,6 +4,8 @@
 //! sends nothing, and clients would consider their connections lost. So until the runtime continues, another thread
 //! shows that the process is alive. Requests wait meanwhile, limited by flow control.
 
+mod stall;
+
 use std::{
     future::Future,
     pin::Pin,
@@ -16,7 +18,8 @@ use std::{
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::{log_limit::LogLimit, sys::SCHEDULING_DELAY_MAX};
+use crate::sys::SystemThread;
+use stall::{PAUSE_MIN, Stall, log_pause};
 
 /// A task with connections that another thread can drive temporarily.
 pub(super) trait Rescue: Future<Output = ()> + Unpin {
@@ -42,6 +45,7 @@ struct State<T> {
     /// `None` once the task has ended.
     task: Option<T>,
     waker: Option<Waker>,
+    polled_on: SystemThread,
     /// Whether the task was polled since the start of the watchdog's last check.
     was_polled: bool,
     /// Whether the watchdog sleeps until the task is polled and has connections.
@@ -61,7 +65,13 @@ impl<T: Rescue + Send + 'static> Watched<T> {
     }
 
     fn start(task: T, runtime: Handle, blocked_max: Duration) -> Self {
-        let state = State { task: Some(task), waker: None, was_polled: false, is_watchdog_asleep: false };
+        let state = State {
+            task: Some(task),
+            waker: None,
+            polled_on: SystemThread::current(),
+            was_polled: false,
+            is_watchdog_asleep: false,
+        };
         let shared = Arc::new(Shared { blocked_max, state: Mutex::new(state), changed: Condvar::new() });
         let watched = Arc::clone(&shared);
         let spawned = thread::Builder::new().name("rpcnet-watchdog".into()).spawn(move || {
@@ -81,10 +91,11 @@ impl<T: Rescue> Future for Watched<T> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.state.lock();
-        let State { task: Some(task), waker, was_polled, is_watchdog_asleep } = &mut *state else {
+        let State { task: Some(task), waker, polled_on, was_polled, is_watchdog_asleep } = &mut *state else {
             return Poll::Ready(());
         };
         *was_polled = true;
+        *polled_on = SystemThread::current();
         // The waker is stored only once, because a task always has the same one.
         waker.get_or_insert_with(|| cx.waker().clone());
         let polled = Pin::new(&mut *task).poll(cx);
@@ -127,33 +138,41 @@ impl<T: Rescue> Shared<T> {
     /// the task and waits briefly.
     fn is_blocked(&self, state: &mut MutexGuard<'_, State<T>>) -> bool {
         state.was_polled = false;
-        self.changed.wait_for(state, CHECK_INTERVAL);
+        self.wait(state, CHECK_INTERVAL);
         let Some(waker) = state.waker.as_ref().filter(|_| !state.was_polled) else {
             return false;
         };
         waker.wake_by_ref();
-        self.changed.wait_for(state, DRIVE_INTERVAL);
+        self.wait(state, DRIVE_INTERVAL);
         !state.was_polled
     }
 
     /// Drives the task until it is polled again, or for `blocked_max`.
     fn rescue(&self, state: &mut MutexGuard<'_, State<T>>) {
         let start = Instant::now();
+        let mut stall = Stall::begin(state.polled_on);
         while !state.was_polled
             && start.elapsed() < self.blocked_max
             && let State { task: Some(task), waker: Some(waker), .. } = &mut **state
         {
             // This is the task's own waker, because events that are registered here must wake the task later.
             task.drive(&mut Context::from_waker(waker));
-            self.changed.wait_for(state, DRIVE_INTERVAL);
+            self.wait(state, DRIVE_INTERVAL);
+            stall.watched_for += DRIVE_INTERVAL;
         }
-        let blocked_for = CHECK_INTERVAL + start.elapsed();
-        if blocked_for >= SCHEDULING_DELAY_MAX {
-            // The lock is released, because the logger may block as well.
-            MutexGuard::unlocked(state, || log_blocked(blocked_for));
-        }
+        // The lock is released, because the logger may block as well.
+        MutexGuard::unlocked(state, || stall.end());
         if !state.was_polled {
             self.sleep(state);
+        }
+    }
+
+    fn wait(&self, state: &mut MutexGuard<'_, State<T>>, interval: Duration) {
+        let start = Instant::now();
+        self.changed.wait_for(state, interval);
+        let waited = start.elapsed();
+        if waited >= PAUSE_MIN {
+            MutexGuard::unlocked(state, || log_pause(waited));
         }
     }
 
@@ -164,13 +183,6 @@ impl<T: Rescue> Shared<T> {
             self.changed.wait(state);
             state.is_watchdog_asleep = false;
         }
-    }
-}
-
-fn log_blocked(blocked_for: Duration) {
-    static LOG: LogLimit = LogLimit::new();
-    if let Some(suppressed) = LOG.next_line("IO thread blocked") {
-        tracing::warn!(?blocked_for, suppressed, "IO thread blocked; use `spawn_blocking` for blocking code");
     }
 }
 

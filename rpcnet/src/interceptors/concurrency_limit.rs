@@ -3,7 +3,7 @@
 use tokio::sync::Semaphore;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::RpcError;
+use crate::{RpcError, log_limit::LogLimit};
 
 /// Limits the number of concurrent calls, and refuses additional ones with
 /// [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded). A `ClusterClient` then tries another server.
@@ -41,6 +41,15 @@ impl ConcurrencyLimit {
 impl Interceptor for ConcurrencyLimit {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         let Ok(_permit) = self.permits.try_acquire() else {
+            static LOG: LogLimit = LogLimit::new();
+            if let Some(suppressed) = LOG.next_line("call refused by `ConcurrencyLimit`") {
+                tracing::warn!(
+                    method = call.method().full_name(),
+                    limit = self.max_calls,
+                    suppressed,
+                    "call refused by `ConcurrencyLimit`"
+                );
+            }
             return Err(RpcError::overloaded(format!("{} calls are in flight, which is the limit", self.max_calls)));
         };
         next.run(call).await

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::RpcError;
+use crate::{RpcError, log_limit::LogLimit};
 
 /// Limits the rate of calls for each caller, and refuses additional ones with
 /// [`ErrorKind::ResourceExhausted`](crate::ErrorKind::ResourceExhausted). Unlike in tower's `RateLimit`, calls never
@@ -64,6 +64,10 @@ where
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
         let key = self.limits.hasher.hash_one((self.key)(call));
         if let Err(wait) = self.limits.take(key, Instant::now()) {
+            static LOG: LogLimit = LogLimit::new();
+            if let Some(suppressed) = LOG.next_line("call refused by `RateLimit`") {
+                tracing::warn!(method = call.method().full_name(), suppressed, "call refused by `RateLimit`");
+            }
             return Err(RpcError::resource_exhausted(format!("too many calls: retry in {wait:?}")));
         }
         next.run(call).await

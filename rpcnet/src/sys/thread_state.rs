@@ -1,6 +1,6 @@
 //! Tells whether another thread of this process computes or is blocked.
 
-use std::{fs, io::Read};
+use std::{fs, io::Read, time::Duration};
 
 /// A thread's id in the operating system, or `None` on a system without `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,6 +17,12 @@ impl SystemThread {
     /// The thread's CPU time would not do, because it also stands still while other processes have the cores.
     pub(crate) fn is_runnable(self) -> bool {
         self.0.and_then(state) == Some(b'R')
+    }
+
+    /// Returns the total time for which the thread has waited for a core, if the system tells.
+    pub(crate) fn time_without_core(self) -> Option<Duration> {
+        let counters = fs::read_to_string(format!("/proc/self/task/{}/schedstat", self.0?)).ok()?;
+        counters.split(' ').nth(1)?.parse().ok().map(Duration::from_nanos)
     }
 }
 

@@ -175,7 +175,7 @@ impl Subscriber for Recorder {
 fn log_handshake(accounts: &Accounts, peer: SocketAddr, error: Error) {
     match error {
         Error::IdleTimerExpired { .. } | Error::MaxHandshakeDurationExceeded { .. } => {
-            accounts.log_abandoned_handshake(peer, "QUIC timed out; check that firewalls allow UDP in both directions");
+            accounts.log_abandoned_handshake(peer, "QUIC timed out");
         }
         Error::Transport { code, initiator, .. } if code != transport::Error::APPLICATION_ERROR.code => {
             let cause = match tls_alert(code.as_u64()) {

@@ -192,7 +192,7 @@ impl Attempt<'_> {
         static LOG: crate::log_limit::LogLimit = crate::log_limit::LogLimit::new();
         let (target, carrier) = (self.target, connection.carrier());
         if carrier != crate::Carrier::Quic
-            && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "fallback")
+            && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "connected over TCP")
         {
             tracing::info!(%target, %carrier, suppressed, "connected over TCP: QUIC did not get through in time");
         }

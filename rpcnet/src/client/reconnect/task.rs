@@ -68,6 +68,12 @@ impl ReconnectTask {
         }
     }
 
+    fn log_change(&self, change: &'static str) {
+        if let Some(suppressed) = LOG.next_change(tracing::Level::INFO, change) {
+            tracing::info!(target = %self.target, suppressed, "{change}");
+        }
+    }
+
     async fn on_lost(&self, reason: RpcError) {
         // Without keep-alive, idle connections are expected to close.
         let has_keep_alive = self.config.settings().connection.keep_alive_interval.is_some();
@@ -119,8 +125,10 @@ impl Owner for &mut ReconnectTask {
     async fn on_change(&mut self, change: Change) {
         match change {
             Change::Connected(connection) => {
-                if let Status::Silent(_, reason) = self.managed.status() {
-                    self.log_loss(&reason);
+                match self.managed.status() {
+                    Status::Silent(_, reason) => self.log_loss(&reason),
+                    Status::Down(_) => self.log_change("the server answers again"),
+                    _ => {}
                 }
                 self.local_port = connection.local_port();
                 self.managed.set(Status::Ready(Arc::clone(&connection)));
@@ -129,10 +137,13 @@ impl Owner for &mut ReconnectTask {
                 }
             }
             Change::Silent(connection) => {
-                tracing::debug!(target = %self.target, "the server is silent");
+                self.log_change("the server is silent");
                 self.managed.set(Status::silent(connection));
             }
-            Change::Heard(connection) => self.managed.set(Status::Ready(connection)),
+            Change::Heard(connection) => {
+                self.log_change("the server answers again");
+                self.managed.set(Status::Ready(connection));
+            }
             Change::Lost(reason) => self.on_lost(reason).await,
             Change::Failed { error, state, retry_at } => self.on_failed(error, state, retry_at),
         }

@@ -21,13 +21,13 @@ const DISTURBED_SHUTDOWN_MAX: Duration = Duration::from_secs(40);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fault {
-    node: Node,
-    effect: Effect,
-    duration: Duration,
+    pub(super) node: Node,
+    pub(super) effect: Effect,
+    pub(super) duration: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Effect {
+pub(super) enum Effect {
     Drain { limit: Duration },
     Kill,
     Stop,

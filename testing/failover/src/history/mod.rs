@@ -12,6 +12,7 @@ mod client;
 mod event;
 mod faults;
 mod http;
+mod incidents;
 mod jobs;
 mod journal;
 mod lab;
@@ -56,6 +57,17 @@ pub(crate) async fn run(seed: u64, seconds: u64) -> Outcome {
     }
     ended?;
     if violations.is_empty() { Ok(()) } else { Err("the history violates the guarantees".into()) }
+}
+
+/// Checks the logs of single incidents. The process must have a network namespace of its own.
+pub(crate) async fn check_logs(seed: u64) -> Outcome {
+    journal::open(Node::Scenario)?;
+    writeln!(stdout(), "{}", Seed(seed))?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        ended = incidents::run(Seed(seed)) => ended,
+        _ = terminate.recv() => Err("the scenario was interrupted".into()),
+    }
 }
 
 /// Runs one process of the cluster.

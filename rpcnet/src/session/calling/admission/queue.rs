@@ -21,8 +21,8 @@ use super::{
 #[cfg(feature = "metrics")]
 use crate::metrics::QueuedCall;
 use crate::{
-    ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, session::calling::Connection,
-    sys::any_executor::timeout_at,
+    ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, log_limit::LogLimit,
+    session::calling::Connection, sys::any_executor::timeout_at,
 };
 
 const DEFAULT_CALLS_MAX: usize = 10_000;
@@ -31,8 +31,7 @@ const DEFAULT_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The waiting calls of one route. Calls with equal keys `K` have the same method, and can use the same connections.
 pub struct Queue<K> {
     limits: Arc<Limits>,
-    /// The name of the route in metrics.
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
+    /// The name of the route in metrics and logs.
     name: String,
     lines: Mutex<BTreeMap<K, Weak<Line>>>,
 }
@@ -95,8 +94,9 @@ impl<K: Ord + Clone> Queue<K> {
         let is_forwarded = Context::current().is_some_and(|context| context.awaits_worker());
         let limits_calls = waits_for_slot || limits.are_set;
         let limits_bytes = limits_calls || is_forwarded;
-        let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose()?;
-        let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose()?;
+        let refuse = |error| self.logged("call refused by the queue", waiter, error);
+        let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose().map_err(refuse)?;
+        let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose().map_err(refuse)?;
         let client = Context::client_memory().filter(|_| waits_for_slot || is_forwarded);
         let _credit = client.and_then(|client| client.upgrade()).map(|client| client.credit(bytes));
         #[cfg(feature = "metrics")]
@@ -104,8 +104,8 @@ impl<K: Ord + Clone> Queue<K> {
         tokio::select! {
             biased;
             result = wait => result,
-            error = displacement(in_calls) => Err(error),
-            error = displacement(in_bytes) => Err(error),
+            error = displacement(in_calls) => Err(refuse(error)),
+            error = displacement(in_bytes) => Err(refuse(error)),
         }
     }
 
@@ -121,7 +121,17 @@ impl<K: Ord + Clone> Queue<K> {
         suppliers: impl FnOnce(&K) -> Vec<Supplier>,
     ) -> Result<Option<(Arc<Connection>, Permit)>, RpcError> {
         let line = self.line(&key, waiter);
-        timeout_at(waiter.starts_by, line.wait(waiter, || suppliers(&key))).await.map_err(|_| waiter.expired())
+        let found = timeout_at(waiter.starts_by, line.wait(waiter, || suppliers(&key))).await;
+        found.map_err(|_| self.logged("call expired in the queue", waiter, waiter.expired()))
+    }
+
+    #[cold]
+    fn logged(&self, event: &'static str, waiter: &Waiter, error: RpcError) -> RpcError {
+        static LOG: LogLimit = LogLimit::new();
+        if let Some(suppressed) = LOG.next_line(event) {
+            tracing::warn!(method = waiter.method, route = self.name, %error, suppressed, "{event}");
+        }
+        error
     }
 
     fn line(&self, key: &K, waiter: &Waiter) -> Arc<Line> {

@@ -12,7 +12,6 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
     pub(super) method_id: u64,
-    #[cfg_attr(not(feature = "metrics"), expect(dead_code))]
     pub(super) method: &'static str,
     /// Whether the call is a streaming one.
     pub is_stream: bool,
