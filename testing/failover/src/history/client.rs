@@ -1,6 +1,11 @@
 //! The client, which makes the calls of the current phase and records their results.
 
-use std::{future::pending, ops::Range, time::Duration};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    future::pending,
+    ops::Range,
+    time::Duration,
+};
 
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 use rpcnet::{Channel, interceptors::SendBearerToken, prelude::*};
@@ -42,7 +47,8 @@ pub(super) async fn run(seed: Seed) -> Outcome {
     let directors = seed.channel_to(&Node::DIRECTORS)?;
     start_sampling(Some(directors.clone()));
     let random = StdRng::seed_from_u64(!seed.0);
-    let mut load = Load { seed, directors, random, calls: 0, phase: watch::Sender::default() };
+    let mut load =
+        Load { seed, directors, single_directors: BTreeMap::new(), random, calls: 0, phase: watch::Sender::default() };
     let mut history = Reader::from_start()?;
     loop {
         sleep(Duration::from_millis(load.random.random_range(CALL_INTERVAL_MS))).await;
@@ -64,6 +70,7 @@ fn has_load(phase: Phase) -> bool {
 struct Load {
     seed: Seed,
     directors: ClusterChannel,
+    single_directors: BTreeMap<Node, ClusterChannel>,
     random: StdRng,
     calls: u64,
     phase: watch::Sender<Phase>,
@@ -95,7 +102,10 @@ impl Load {
     }
 
     async fn fill_slots(&mut self, director: Node) -> Outcome {
-        let channel = self.seed.channel_to(&[director])?;
+        let channel = match self.single_directors.entry(director) {
+            Entry::Occupied(known) => known.get().clone(),
+            Entry::Vacant(new) => new.insert(self.seed.channel_to(&[director])?).clone(),
+        };
         channel.ready().await?;
         let plan =
             Plan { method: Method::Put, entrance: Entrance::Director, timeout_ms: Some(PATIENT_MS), responses: 1 };
