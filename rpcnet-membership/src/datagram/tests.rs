@@ -434,3 +434,14 @@ const DOCUMENTED: [&str; 3] = [
     "22accd0101010101010101000000000578d3930b912d248b26db274107874e21c74dbf58ac00426d665b",
     "24accd010101010101010100000000060fcdc89a75b7de6b4b3d997ef86bd7b0b970ddbea9c42701186b639c42f02470c6",
 ];
+
+#[test]
+fn challenge_for_the_previous_run_does_not_count_as_forged() {
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
+    let hello = a.send(NOW, &b, b"a ping of 16 B..");
+    let challenge = b.take(NOW, &hello).expect("a challenge");
+    let mut restarted = Node::boot(1, 9, ring(7));
+    assert!(restarted.take(NOW, &challenge).is_none());
+    assert_eq!(restarted.counters(), DatagramCounters { unsolicited: 1, ..DatagramCounters::default() });
+}
