@@ -1,6 +1,6 @@
 //! Handles HTTP requests that call a method.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use hyper::{Response, StatusCode, http::request::Parts};
@@ -95,7 +95,9 @@ async fn forward<C: Channel>(
     if has_binary {
         binary::check(service, method, &arguments)?;
     }
-    let mut client = client(state, &exchange.head)?.with_idempotent(method.idempotent);
+    let default_timeout = default_timeout(state, name);
+    let mut client =
+        client(state, &exchange.head)?.with_default_timeout(default_timeout).with_idempotent(method.idempotent);
     if !settings.response_headers.is_empty() {
         client = client.with_response_metadata(exchange.response_metadata.get_or_insert_default());
     }
@@ -103,7 +105,7 @@ async fn forward<C: Channel>(
         client = client.with_resume(argument, method.cursor.as_deref());
     }
     // A client that waits for all items has no other way to notice an endless stream.
-    if let Some(timeout) = method.timeout.or_else(|| (form == Form::All).then(|| state.channel.default_timeout())) {
+    if let Some(timeout) = method.timeout.or((form == Form::All).then_some(default_timeout)) {
         client = client.with_timeout(timeout);
     }
     let busy = exchange.busy.clone().begin();
@@ -123,6 +125,13 @@ async fn forward<C: Channel>(
     // A resumable stream keeps its arguments.
     let memory = memory.filter(|_| method.resume.is_some());
     Ok(events::response(state, items, position, form, (busy, permit, memory)))
+}
+
+fn default_timeout<C: Channel>(state: &State<C>, method: &str) -> Duration {
+    state.settings.default_timeout.unwrap_or_else(|| {
+        let of_workers = LocalServer::of(&state.channel).and_then(|server| server.timeout_of_workers(method));
+        state.channel.default_timeout().max(of_workers.unwrap_or_default())
+    })
 }
 
 /// Returns all items as one JSON array, which may be as large as the response of a unary call.

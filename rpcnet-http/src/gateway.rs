@@ -153,6 +153,13 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
+    /// Sets how long a call waits for its response to start, unless its method has a timeout. The default is the timeout
+    /// of the gateway's channel, or the longer one of the channel to which a local server forwards the method.
+    pub fn with_default_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.default_timeout = Some(timeout);
+        self
+    }
+
     /// Sets the maximum size of a request's body in bytes (default: 1 MiB).
     pub fn with_max_request_size(mut self, bytes: usize) -> Self {
         self.settings.request_bytes_max = bytes;

@@ -19,6 +19,7 @@ pub(crate) struct Settings {
     pub(crate) browsers: BrowserPolicy,
     /// The headers that become metadata.
     pub(crate) headers: Vec<String>,
+    pub(crate) default_timeout: Option<Duration>,
     /// The entries of a response's metadata that become headers.
     pub(crate) response_headers: Vec<String>,
     /// Whether only programs on this machine can connect.
@@ -38,6 +39,7 @@ impl Default for Settings {
             stalled_streams_max: 16,
             idle_timeout: Duration::from_secs(30),
             browsers: BrowserPolicy::default(),
+            default_timeout: None,
             response_headers: Vec::new(),
             headers: ["authorization", "traceparent", "tracestate"].map(str::to_owned).into(),
             is_local: true,

@@ -41,7 +41,8 @@ impl ClusterChannel {
         } else {
             vec![picked.worker.key()]
         };
-        let timeout = waiter.starts_by.saturating_duration_since(waiter.since());
+        // The caller of a forwarded stream has a timeout that the director does not know.
+        let timeout = waiter.starts_by.saturating_duration_since(waiter.since()).min(self.shared().config.timeout());
         Some(Preference { workers, until: waiter.since() + patience.min(timeout / TIMEOUT_DIVISOR) })
     }
 

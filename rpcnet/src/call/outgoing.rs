@@ -387,6 +387,15 @@ impl StreamingCall {
         call.attempts.permit(Verdict::Retry).then_some(call)
     }
 
+    /// Removes the default timeout from the waits that the caller of a director limits itself, by cancelling the call.
+    /// That caller does not know of resumptions, so they keep it.
+    pub(crate) fn leave_timeout_to_caller(&mut self) {
+        self.start_deadline = deadline_after(self.timeline.started_at(), FORWARDED_WAIT_MAX);
+        if self.method.is_some_and(|method| method.kind() == crate::MethodKind::ClientStreaming) {
+            self.response_timeout = FORWARDED_WAIT_MAX;
+        }
+    }
+
     /// Returns a new call with the same deadline and metadata. This call must not have been made.
     pub(crate) fn again(&self) -> Self {
         let now = Instant::now();
@@ -409,6 +418,9 @@ impl StreamingCall {
         }
     }
 }
+
+/// The default limit of servers for a unary call.
+const FORWARDED_WAIT_MAX: Duration = Duration::from_hours(1);
 
 fn time_left_ms(now: Instant, deadline: Instant) -> Option<u32> {
     let left = deadline.saturating_duration_since(now);

@@ -16,6 +16,7 @@ use crate::{
         time_spent::WaitingCall,
     },
     codec::{self, Arguments, ReceivedLists},
+    config::DEFAULT_TIMEOUT,
     proto::Encoding,
     slots::current_ticket,
 };
@@ -246,6 +247,10 @@ impl<C: Channel> Caller<C> {
         let mut call = StreamingCall::new(callee, self.timeout, self.channel.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
         call.forwarded_user.clone_from(&self.forwarded_user);
+        let is_forwarded = self.errors == ApplicationErrors::Encoded;
+        if is_forwarded && call.deadline.is_none() && self.channel.default_timeout() == DEFAULT_TIMEOUT {
+            call.leave_timeout_to_caller();
+        }
         call
     }
 

@@ -97,6 +97,12 @@ impl<C: Channel> JsonClient<C> {
         Self { options: CallOptions { timeout: Some(timeout), ..self.options.clone() }, ..self.clone() }
     }
 
+    /// Returns a client that uses `timeout` instead of its channel's. It limits only the start of a stream.
+    #[must_use]
+    pub fn with_default_timeout(&self, timeout: Duration) -> Self {
+        Self { options: CallOptions { default_timeout: Some(timeout), ..self.options.clone() }, ..self.clone() }
+    }
+
     /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
     #[must_use]
     pub fn with_metadata(&self, metadata: Metadata) -> Self {

@@ -2,7 +2,10 @@
 
 #![cfg_attr(not(feature = "reflection"), expect(dead_code, reason = "only the gateways use it"))]
 
-use std::sync::{Arc, atomic::AtomicUsize};
+use std::{
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
 
 use crate::{ServerConfig, call::debug_fields, lifecycle::Lifecycle, reflection::internal::Registry};
 
@@ -20,6 +23,9 @@ pub(crate) trait ServerState: Send + Sync {
     fn is_ready(&self) -> bool;
 
     fn requires_login(&self) -> bool;
+
+    /// Returns the timeout of the channel to which the server forwards a method.
+    fn timeout_of_workers(&self, method_id: u64) -> Option<Duration>;
 
     /// Records a way to the handlers that does not pass the hook `on_upgrade`.
     fn add_entrance(&self, name: &'static str);

@@ -21,7 +21,7 @@ impl Route {
     }
 
     fn outlook(&self) -> Option<Outlook> {
-        self.workers.as_ref().map(|outlook| outlook(self.id))
+        self.workers.as_ref().map(|workers| (workers.outlook)(self.id))
     }
 }
 

@@ -22,7 +22,7 @@ use crate::{
     login::PERMIT_REFLECTION,
     proto::{Outlooks, POOLED_METHODS_MAX, POOLS_MAX},
     reflection::internal::Schema,
-    service::WorkerOutlook,
+    service::Workers,
     slots::Pool,
 };
 
@@ -57,7 +57,7 @@ pub(crate) struct Route {
     /// Whether the method has a raw handler, which receives and returns bytes.
     pub(crate) raw: bool,
     /// The outlook of the workers to which the calls are forwarded. `None` if the server runs them itself.
-    pub(crate) workers: Option<WorkerOutlook>,
+    pub(crate) workers: Option<Workers>,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
     /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.
@@ -122,7 +122,7 @@ impl Router {
             )));
         }
         for (position, method) in S::DESCRIPTOR.methods().iter().enumerate() {
-            self.add_route(method, position, false, service.worker_outlook())?;
+            self.add_route(method, position, false, service.forwards_to())?;
         }
         self.services.push(Entry {
             descriptor: Some(S::DESCRIPTOR),
@@ -284,7 +284,7 @@ impl Router {
         method: &Method,
         position: usize,
         raw: bool,
-        workers: Option<WorkerOutlook>,
+        workers: Option<Workers>,
     ) -> Result<(), RpcError> {
         let name = method.full_name();
         // The name of a typed method has the form `Service.method`. rpcnet's own raw methods have no typed callers.

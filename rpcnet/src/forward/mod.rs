@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 
 use crate::{
     Channel, Context, EncodedCall, Reply, RpcError, Service, ServiceDescriptor, reflection::internal::Described,
+    service::Workers,
 };
 pub use relay::ForwardedCall;
 pub use route::RoutedCall;
@@ -55,8 +56,11 @@ struct Forwarder<S, C, D> {
 impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
     const DESCRIPTOR: &'static ServiceDescriptor = S::SERVICE;
 
-    fn worker_outlook(&self) -> Option<crate::service::WorkerOutlook> {
-        Some(outlook::of::<S>(self.channel.clone()))
+    fn forwards_to(&self) -> Option<Workers> {
+        Some(Workers {
+            outlook: outlook::of::<S>(self.channel.clone()),
+            default_timeout: self.channel.default_timeout(),
+        })
     }
 
     #[cfg(feature = "reflection")]

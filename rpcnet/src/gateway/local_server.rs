@@ -49,6 +49,11 @@ impl LocalServer {
         self.0.config().settings().is_for_development
     }
 
+    /// Returns the timeout of the channel to which the server forwards the method `name`.
+    pub fn timeout_of_workers(&self, name: &str) -> Option<Duration> {
+        self.0.timeout_of_workers(crate::call::method_id(name))
+    }
+
     /// Returns the maximum duration of a unary call.
     pub fn timeout_max(&self) -> Duration {
         self.0.config().settings().limits.timeout_max

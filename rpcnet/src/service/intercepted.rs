@@ -7,7 +7,7 @@ use std::{
     task::{Poll, ready},
 };
 
-use super::{EncodedCall, Reply, Service, WorkerOutlook};
+use super::{EncodedCall, Reply, Service, Workers};
 use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
     call::debug_fields,
@@ -35,8 +35,8 @@ impl<S: Service, I: Interceptor> Service for InterceptedService<S, I> {
         S::schema()
     }
 
-    fn worker_outlook(&self) -> Option<WorkerOutlook> {
-        self.service.worker_outlook()
+    fn forwards_to(&self) -> Option<Workers> {
+        self.service.forwards_to()
     }
 
     fn call(self, call: EncodedCall) -> impl Future<Output = Reply> + Send {

@@ -24,7 +24,15 @@ pub use intercepted::InterceptedService;
 pub(crate) use intercepted::intercept;
 pub(crate) use items::{SendItems, response_frames};
 
-/// Returns the outlook of the forwarded method with this id.
+/// The channel to which a service forwards its calls, as its server sees it.
+pub struct Workers {
+    /// Returns the outlook for the method with an id.
+    pub(crate) outlook: WorkerOutlook,
+    pub(crate) default_timeout: std::time::Duration,
+}
+
+crate::call::debug_fields!(Workers {});
+
 pub(crate) type WorkerOutlook = Arc<dyn Fn(u64) -> Outlook + Send + Sync>;
 
 /// A service that a server can provide. `#[rpcnet::service]` implements it for the generated server type, such as
@@ -50,7 +58,7 @@ pub trait Service: Clone + Send + Sync + 'static {
 
     /// Returns the outlook of the workers, if the service forwards its calls.
     #[doc(hidden)]
-    fn worker_outlook(&self) -> Option<WorkerOutlook> {
+    fn forwards_to(&self) -> Option<Workers> {
         None
     }
 

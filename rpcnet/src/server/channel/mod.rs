@@ -144,6 +144,10 @@ impl ServerState for ServerShared {
         &self.host.registry
     }
 
+    fn timeout_of_workers(&self, method_id: u64) -> Option<Duration> {
+        Some(self.host.router.route(method_id)?.workers.as_ref()?.default_timeout)
+    }
+
     fn lifecycle(&self) -> &Lifecycle {
         self.life()
     }

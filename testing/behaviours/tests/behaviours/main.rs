@@ -13,6 +13,7 @@ mod sessions;
 mod settings;
 mod single_logins;
 mod single_routes;
+mod single_timeouts;
 
 use std::{collections::BTreeMap, env};
 
