@@ -14,6 +14,7 @@ mod order;
 mod permit;
 mod pools;
 mod queue;
+mod wait_log;
 mod waiter;
 
 pub(crate) use lease::Lease;

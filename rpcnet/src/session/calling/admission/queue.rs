@@ -17,12 +17,13 @@ use super::{
     line::Line,
     occupancy::{Occupancy, RouteId},
     order::Position,
+    wait_log::WaitLog,
 };
 #[cfg(feature = "metrics")]
 use crate::metrics::QueuedCall;
 use crate::{
-    ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, log_limit::LogLimit,
-    session::calling::Connection, sys::any_executor::timeout_at,
+    ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, session::calling::Connection,
+    sys::any_executor::timeout_at,
 };
 
 const DEFAULT_CALLS_MAX: usize = 10_000;
@@ -94,7 +95,8 @@ impl<K: Ord + Clone> Queue<K> {
         let is_forwarded = Context::current().is_some_and(|context| context.awaits_worker());
         let limits_calls = waits_for_slot || limits.are_set;
         let limits_bytes = limits_calls || is_forwarded;
-        let refuse = |error| self.logged("call refused by the queue", waiter, error);
+        let log = WaitLog { route: &self.name, waiter };
+        let refuse = |error| log.refusal(error);
         let in_calls = limits_calls.then(|| limits.calls.enter(route, position, 1)).transpose().map_err(refuse)?;
         let in_bytes = limits_bytes.then(|| limits.bytes.enter(route, position, bytes)).transpose().map_err(refuse)?;
         let client = Context::client_memory().filter(|_| waits_for_slot || is_forwarded);
@@ -121,17 +123,7 @@ impl<K: Ord + Clone> Queue<K> {
         suppliers: impl FnOnce(&K) -> Vec<Supplier>,
     ) -> Result<Option<(Arc<Connection>, Permit)>, RpcError> {
         let line = self.line(&key, waiter);
-        let found = timeout_at(waiter.starts_by, line.wait(waiter, || suppliers(&key))).await;
-        found.map_err(|_| self.logged("call expired in the queue", waiter, waiter.expired()))
-    }
-
-    #[cold]
-    fn logged(&self, event: &'static str, waiter: &Waiter, error: RpcError) -> RpcError {
-        static LOG: LogLimit = LogLimit::new();
-        if let Some(suppressed) = LOG.next_line(event) {
-            tracing::warn!(method = waiter.method, route = self.name, %error, suppressed, "{event}");
-        }
-        error
+        timeout_at(waiter.starts_by, line.wait(waiter, || suppliers(&key))).await.map_err(|_| waiter.expired())
     }
 
     fn line(&self, key: &K, waiter: &Waiter) -> Arc<Line> {
