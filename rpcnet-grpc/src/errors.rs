@@ -3,7 +3,7 @@
 use base64::Engine;
 use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
 use hyper::header::HeaderValue;
-use rpcnet::{__internal::timing::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::channel::ABANDONED, __internal::timing::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
 use rpcnet_protobuf::{BoundMethod, TranscodeError};
 
 use crate::{budget::Exhausted, metadata::BASE64};
@@ -83,6 +83,8 @@ fn describe(error: &RpcError) -> (ErrorCode, &str) {
     use ErrorKind::{Connection, Draining, Io, NoWorker, Overloaded, Stream, Tls, Truncated};
     let is_refused = error.executed() == Executed::No;
     match error.late_refusal().unwrap_or(error.kind()) {
+        // Clients and proxies repeat calls that fail as `Unavailable`.
+        _ if error.is_abandoned() => (ErrorCode::Internal, ABANDONED),
         ErrorKind::Unauthenticated => (ErrorCode::Unauthenticated, error.message()),
         ErrorKind::PermissionDenied => (ErrorCode::PermissionDenied, error.message()),
         ErrorKind::ResourceExhausted | ErrorKind::MessageTooLarge => (ErrorCode::ResourceExhausted, error.message()),

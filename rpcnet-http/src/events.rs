@@ -131,11 +131,13 @@ impl Encoder {
 
 fn last_event<C>(state: &State<C>, form: Form, error: Option<&Problem>) -> Bytes {
     meters::stream_end(error.map(Problem::kind));
+    // A client that reconnects by itself would get new attempts for an abandoned stream.
+    let id = if error.is_some_and(Problem::is_abandoned) { format!("id: {NO_POSITION}\n") } else { String::new() };
     let text = |error: Option<&Problem>| match (form, error.map(Problem::to_json)) {
         (Form::Events, None) => event("", r#"{"type":"end"}"#),
-        (Form::Events, Some(error)) => event("", &format!(r#"{{"type":"error","error":{error}}}"#)),
+        (Form::Events, Some(error)) => event(&id, &format!(r#"{{"type":"error","error":{error}}}"#)),
         (_, None) => event("event: end\n", "null"),
-        (_, Some(error)) => event("event: error\n", &error),
+        (_, Some(error)) => event(&format!("{id}event: error\n"), &error),
     };
     body::counted(text(error), &state.event_memory).unwrap_or_else(|| text(Some(&Problem::response_discarded())).into())
 }

@@ -8,7 +8,8 @@ use hyper::{
     header::{HeaderValue, WWW_AUTHENTICATE},
 };
 use rpcnet::{
-    __internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind, Executed, InvalidArgument, RpcError,
+    __internal::channel::ABANDONED, __internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind,
+    Executed, InvalidArgument, RpcError,
 };
 use serde_json::{json, value::RawValue};
 use tokio::sync::Semaphore;
@@ -33,6 +34,11 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
+    /// Returns whether the call keeps losing its server, and must not be repeated.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.message == ABANDONED
+    }
+
     /// Creates the error for a request whose method was not called.
     pub(crate) fn new(status: StatusCode, kind: ErrorKind, message: impl Into<String>) -> Self {
         Self {
@@ -157,6 +163,8 @@ impl From<CallError<String>> for Problem {
 fn describe(error: &RpcError) -> (StatusCode, Option<&'static str>) {
     let is_refused = error.executed() == Executed::No;
     match error.kind() {
+        // Proxies repeat requests that fail with 502.
+        _ if error.is_abandoned() => (StatusCode::INTERNAL_SERVER_ERROR, Some(ABANDONED)),
         ErrorKind::Serialization if is_refused => (StatusCode::BAD_REQUEST, None),
         ErrorKind::MessageTooLarge if is_refused => (StatusCode::PAYLOAD_TOO_LARGE, None),
         ErrorKind::Unauthenticated => (StatusCode::UNAUTHORIZED, None),

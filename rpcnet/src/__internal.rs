@@ -5,8 +5,10 @@ pub mod channel {
     pub use crate::{
         call::{
             Encode, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict,
+            visits::Fate,
         },
         channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+        error::ABANDONED,
         proto::Outlook,
     };
 }

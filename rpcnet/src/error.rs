@@ -136,6 +136,7 @@ struct Inner {
     source: Option<Arc<dyn Error + Send + Sync>>,
     refused: bool,
     is_behind_director: bool,
+    is_abandoned: bool,
     /// Whether the message of a missed deadline already describes how the call spent its time.
     explained: bool,
     /// The response that the error was created from. Set only while [interceptors](crate::interceptors) handle the
@@ -143,6 +144,11 @@ struct Inner {
     response: Option<(Status, Bytes)>,
     ended_by: EndedBy,
 }
+
+/// The description of a call that has used up its attempts on servers that were lost.
+#[doc(hidden)]
+pub const ABANDONED: &str =
+    "the call keeps losing its server, and is not repeated: check whether its request crashes the handler";
 
 /// The errors with which a handler blames the caller or its own load, and the statuses that name them on the wire.
 const LATE_REFUSALS: [(ErrorKind, Status); 6] = [
@@ -284,6 +290,7 @@ impl RpcError {
                 source: None,
                 refused: false,
                 is_behind_director: false,
+                is_abandoned: false,
                 explained: false,
                 response: None,
                 ended_by: EndedBy::default(),
@@ -339,6 +346,21 @@ impl RpcError {
     #[doc(hidden)]
     pub fn is_behind_director(&self) -> bool {
         self.inner.is_behind_director
+    }
+
+    /// Marks the error as that of a call that keeps losing its server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn abandoned(mut self) -> Self {
+        self.inner.is_abandoned = true;
+        self.inner.message = format!("{ABANDONED} ({})", self.inner.message).into();
+        self
+    }
+
+    /// Returns whether the call has lost several servers, so that no client, director or gateway may repeat it.
+    #[doc(hidden)]
+    pub fn is_abandoned(&self) -> bool {
+        self.inner.is_abandoned
     }
 
     /// Records that this error was caused by the connection or the server, not by an interceptor.
@@ -431,6 +453,7 @@ impl RpcError {
             Status::Forwarded(_) => {
                 let mut error = Self::from_status(status.plain(), detail).with_executed(executed);
                 error.inner.is_behind_director = status.is_of_worker();
+                error.inner.is_abandoned = status.is_abandoned();
                 return error;
             }
             Status::Ok | Status::Application(_) => (Kind::Protocol, "the response contains no error"),

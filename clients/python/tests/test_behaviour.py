@@ -84,7 +84,8 @@ async def test_idempotent_call_is_retried_twice(api, fragile, key):
     async with fragile:
         client = api.BehaviourClient(fragile)
         assert await client.lose_idempotent(key, 2) == 3
-        await failure_of(client.lose_idempotent(key + "!", 3), ErrorKind.CONNECTION, Executed.MAYBE)
+        error = await failure_of(client.lose_idempotent(key + "!", 3), ErrorKind.CONNECTION, Executed.MAYBE)
+        assert "keeps losing its server" in str(error)
         assert await client.counter(key + "!") == 3
 
 

@@ -1,12 +1,13 @@
 // Makes the attempts of a call. This is the only place that retries.
 
 import { type Connector, USER_CHANGED } from "./connector.js";
-import { cancelled, RpcError } from "./errors.js";
+import { cancelled, RpcError, withExecuted } from "./errors.js";
 import { ATTEMPTS_MAX, verdictOn } from "./lifecycle/retries.js";
 import { Attempt, type Call } from "./session/call.js";
 import type { Caller } from "./session/caller.js";
 import { Stopped } from "./session/statuses.js";
 
+const KEEPS_LOSING = "the call keeps losing its server: ";
 const OVERTAKEN = cancelled(); // Stops the slower attempt, whose error is discarded.
 
 /** The steps of an attempt. */
@@ -43,7 +44,10 @@ export async function repeat<Reply, Result>(call: Call, connector: Connector, st
       if (!(call.caller?.isDraining || error instanceof Stopped) || steps.isRepeatable?.() === false) throw error;
       const verdict = verdictOn(error, idempotent);
       if (verdict === "retry") call.retries++;
-      if (verdict === "fail" || call.retries >= ATTEMPTS_MAX) throw error;
+      if (verdict === "fail") throw error;
+      if (call.retries >= ATTEMPTS_MAX) {
+        throw error.kind === "connection" ? withExecuted(error, error.executed, KEEPS_LOSING) : error;
+      }
       call.noteExecuted(error.executed);
     }
   }

@@ -61,7 +61,8 @@ export async function an_idempotent_call_is_repeated_twice_with_fresh_metadata({
   let attempts = 0;
   const [calls, key] = [await client(languages.fragile_ws, { metadata: () => ({ n: `${++attempts}` }) }), newKey()];
   equal([await calls.loseIdempotent({ key: newKey(), losses: 2 }), attempts], [3, 3]);
-  await fails(calls.loseIdempotent({ key, losses: 3 }), "connection", "maybe");
+  const { message } = await fails(calls.loseIdempotent({ key, losses: 3 }), "connection", "maybe");
+  ensure(message.includes("keeps losing its server"), message);
   equal(await calls.counter({ key }), 3);
 }
 

@@ -83,6 +83,7 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     /// clamped to the range from 1 to 8 ([`TriedWorkers::MAX`](crate::balance::TriedWorkers::MAX)).
     ///
     /// Attempts that were refused by a draining worker, or that failed before anything was sent, do not count.
+    /// A resumable stream ends when it has lost this many workers, but at least three, without progress.
     pub fn with_max_attempts(mut self, attempts: u32) -> Self {
         self.settings.attempts_max = attempts.clamp(1, TriedWorkers::MAX as u32);
         self
@@ -94,9 +95,12 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     /// When the budget is exhausted, failed calls are not retried, so that a failing pool does not get two or three
     /// times the load. There is one budget per filter, shared by all channels with that filter. A worker that matches
     /// ten filters may get ten times `extra_per_second` retries.
+    ///
+    /// The calls of a lost worker need a budget only if it is set with this method.
     pub fn with_retry_budget(mut self, max_ratio: f64, extra_per_second: u32) -> Self {
         self.settings.resilience.retry_share = share(max_ratio);
         self.settings.resilience.retry_floor = extra_per_second.into();
+        self.settings.resilience.losses_need_budget = true;
         self
     }
 

@@ -85,6 +85,8 @@ pub(super) async fn call<'a>(
             // Leaving an overdue worker adds no load to the others, and so needs no permit.
             let permit = match hedge {
                 _ if is_overdue => None,
+                // Each director would make all attempts of the call. It can hedge among its workers instead.
+                _ if health.is_director() || second.connection.health().is_director() => break,
                 Some((hedging, HedgeTimer { began, within, .. })) => match attempts.may_hedge(hedging, began, within) {
                     Some(permit) => Some((hedging, permit)),
                     None => break,

@@ -12,6 +12,7 @@ mod hedge;
 mod hedging_by_method;
 #[cfg(feature = "config")]
 mod loader;
+mod losses;
 mod missing_methods;
 mod observer;
 mod own_slot;

@@ -12,6 +12,7 @@ use crate::{
 /// The retry budget and load shedders that all calls with the same filter share.
 pub(super) struct Resilience {
     retries: RetryBudget,
+    losses_need_budget: bool,
     /// One load shedder for each group of methods, so that an overloaded method rarely affects the calls of
     /// others. `None` if load shedding is disabled.
     shedding: Option<Box<[LoadShedder]>>,
@@ -19,9 +20,13 @@ pub(super) struct Resilience {
 
 impl Resilience {
     pub(super) fn new(settings: &ResilienceSettings, seed: u64) -> Self {
-        let ResilienceSettings { retry_share, retry_floor, shedding } = *settings;
+        let ResilienceSettings { retry_share, retry_floor, losses_need_budget, shedding } = *settings;
         let shedders = || (0..METHOD_GROUPS).map(|group| LoadShedder::new(seed.wrapping_add(group))).collect();
-        Self { retries: RetryBudget::new(retry_share, retry_floor), shedding: shedding.then(shedders) }
+        Self {
+            retries: RetryBudget::new(retry_share, retry_floor),
+            losses_need_budget,
+            shedding: shedding.then(shedders),
+        }
     }
 
     /// Counts a call, or rejects it. `method` is the id of the method and its version.
@@ -42,14 +47,17 @@ impl Resilience {
         Ok(())
     }
 
-    /// Returns whether the retry budget allows another attempt after a failure of this kind.
+    /// Returns whether the retry budget allows another attempt after `failure`.
     ///
     /// A refused call that is retried does not count as refused for load shedding, because other workers may have
     /// capacity.
-    pub(super) fn try_retry(&self, method: u64, now: Time, failure: Option<ErrorKind>) -> bool {
+    pub(super) fn try_retry(&self, method: u64, now: Time, failure: Option<&RpcError>) -> bool {
+        if !self.losses_need_budget && failure.is_some_and(RpcError::is_loss) {
+            return true;
+        }
         let allowed = self.retries.try_retry(now);
         if allowed
-            && failure == Some(ErrorKind::Overloaded)
+            && failure.map(RpcError::kind) == Some(ErrorKind::Overloaded)
             && let Some(shedder) = self.shedder(method)
         {
             shedder.on_retry(now);
@@ -80,12 +88,14 @@ impl Resilience {
 pub(super) struct ResilienceSettings {
     pub(super) retry_share: f64,
     pub(super) retry_floor: f64,
+    /// Whether the budget also limits the calls of lost workers, which may be many more than the default permits.
+    pub(super) losses_need_budget: bool,
     pub(super) shedding: bool,
 }
 
 impl Default for ResilienceSettings {
     fn default() -> Self {
-        Self { retry_share: 0.1, retry_floor: 10.0, shedding: true }
+        Self { retry_share: 0.1, retry_floor: 10.0, losses_need_budget: false, shedding: true }
     }
 }
 

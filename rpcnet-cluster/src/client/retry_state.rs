@@ -93,6 +93,7 @@ impl RetryState {
     pub(super) fn on_failure(&mut self, worker: &Worker, reason: RpcError) {
         let failures = self.failures();
         failures.attempts.record(reason.executed());
+        failures.attempts.count_loss(&reason);
         failures.failed.insert(worker);
         self.skip(worker, reason);
     }
@@ -129,9 +130,14 @@ impl RetryState {
         self.failures.is_none()
     }
 
-    /// Returns the kind of the last error, if there was a failure.
-    pub(super) fn last_failure(&self) -> Option<ErrorKind> {
-        self.failures.as_ref()?.failure.as_ref().map(RpcError::kind)
+    /// Returns the number of workers that were lost while they may have run the call.
+    pub(super) fn losses(&self) -> u32 {
+        self.failures.as_ref().map_or(0, |failures| failures.attempts.losses())
+    }
+
+    /// Returns the last error, if there was a failure.
+    pub(super) fn last_failure(&self) -> Option<&RpcError> {
+        self.failures.as_ref()?.failure.as_ref()
     }
 
     /// Removes and returns the last error, if there was a failure.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rpcnet::{
     __internal::{
-        channel::{Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
+        channel::{Outlook, Phase, RequestSink, ResponseReceiver, StreamObserver, StreamingCall, Verdict},
         connection::silent_error,
         queue::Waiter,
     },
@@ -15,6 +15,7 @@ use tokio::{task::yield_now, time::Instant};
 use super::{
     attempts::Attempts,
     channel::ClusterChannel,
+    losses,
     missing_methods::MissingMethods,
     observer::{AttemptEvent, AttemptResult},
     retry_policy::{is_failure_after_start, outcome_of},
@@ -41,23 +42,38 @@ impl ClusterChannel {
         }
         attempts.resume(call);
         let bytes = first.map_or(0, <[u8]>::len);
+        let attempts_max = self.shared().settings.attempts_max;
+        let may_have_lost_worker = losses::may_have_lost_worker(call);
+        if may_have_lost_worker {
+            let lost = losses::lost_by(call, &group.snapshot());
+            losses::check(losses::broken_by(call), attempts_max)?;
+            Box::pin(losses::scatter(lost, call.start_deadline())).await;
+            attempts.refresh_clock();
+        }
         loop {
             if attempts.are_many() {
                 yield_now().await;
             }
             let Some((picked, admitted)) = self.pick(&mut attempts) else {
+                if group.snapshot().outlook(call.method_id(), call.version_id()) != Outlook::Served {
+                    call.record_outage();
+                }
                 call.timeline().enter(Phase::Connection);
                 Box::pin(self.wait_for_worker(&mut attempts, Waiter::streaming(call), bytes)).await?;
                 continue;
             };
-            // The only attempt beside a silent worker must not go to one that was lost together with it.
-            let is_lost =
-                call.silent_attempts() > 0 && !Box::pin(picked.connection.answers(call.start_deadline())).await;
+            // A worker that was lost together with the previous one must not cost an attempt.
+            let is_lost = (may_have_lost_worker || call.silent_attempts() > 0)
+                && !Box::pin(picked.connection.answers(call.start_deadline())).await;
             if is_lost || picked.connection.health().is_silent() {
                 // A stream that leaves this worker learns of its silence before the snapshot does.
                 attempts.skip(&picked, silent_error());
                 yield_now().await;
                 continue;
+            }
+            if may_have_lost_worker {
+                // Silent workers count only now that another one has answered, which rules out an outage of all.
+                losses::check(losses::lost_by(call, &group.snapshot()), attempts_max)?;
             }
             let permit = match admitted {
                 Some(admitted) => admitted.into_stream_permit(),
@@ -73,6 +89,7 @@ impl ClusterChannel {
             match picked.connection.start_streaming(permit, call, first).await {
                 Ok((sink, receiver)) => {
                     call.record_attempt(picked.worker.key());
+                    losses::record_visit(call, &picked);
                     return Ok((sink, receiver.with_observer(Box::new(watch))));
                 }
                 Err(error) => {
@@ -95,9 +112,7 @@ impl ClusterChannel {
         let tried = TriedWorkers::of_keys(call.failed_at());
         let has_candidates = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
             || (self.wait_for_ready() && tried.is_empty());
-        has_attempts
-            && has_candidates
-            && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure.kind()))
+        has_attempts && has_candidates && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure))
     }
 }
 

@@ -6,6 +6,7 @@
 use rpcnet::{
     __internal::{
         channel::{Encode, Phase, Response, UnaryCall, Verdict},
+        connection::silent_error,
         queue::{CallPermit, Permit, Waiter},
     },
     ErrorKind, RpcError,
@@ -17,6 +18,7 @@ use super::{
     channel::ClusterChannel,
     directors::is_last_refusal,
     hedge::{self, HedgeTimer},
+    losses,
     retry_policy::Decision,
     worker_group::{Member, Picked},
 };
@@ -43,6 +45,15 @@ impl ClusterChannel {
                 Box::pin(self.wait_for_worker(&mut attempts, Waiter::unary(call), bytes)).await?;
                 continue;
             };
+            if attempts.state.losses() > 0 {
+                // A worker that was lost together with the previous one must not cost an attempt.
+                if !Box::pin(picked.connection.answers(call.deadline())).await {
+                    attempts.skip(&picked, silent_error());
+                    yield_now().await;
+                    continue;
+                }
+                attempts.refresh_clock();
+            }
             let Some(permit) = picked.permit(call, admitted.as_mut()) else {
                 call.timeline().enter(Phase::Permit);
                 let request = &mut request;
@@ -92,6 +103,8 @@ impl ClusterChannel {
                 return result.map_err(|error| picked.explain(error, call.timeline()));
             }
             call.timeline().end_attempt();
+            Box::pin(losses::scatter(attempts.state.losses(), call.deadline())).await;
+            attempts.refresh_clock();
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Counts the failed attempts of a call, and tells whether one of them may have run.
 
-use super::{Response, Verdict};
-use crate::{Executed, RpcError};
+use super::{Response, Verdict, retry::resumes};
+use crate::{ErrorKind, Executed, RpcError};
 
 /// The failed attempts of one call.
 #[doc(hidden)]
@@ -11,12 +11,29 @@ pub struct FailedAttempts {
     unanswered: u32,
     /// The number of retries that [`FailedAttempts::permit`] has permitted.
     retries: u32,
+    /// The number of attempts whose server was lost while their handler may have run.
+    losses: u32,
 }
 
 impl FailedAttempts {
     /// Records a failed attempt. `executed` tells whether its handler may have run.
     pub fn record(&mut self, executed: Executed) {
         self.unanswered += u32::from(executed != Executed::No);
+    }
+
+    /// Counts `error` if it means that the server was lost while the handler may have run.
+    pub fn count_loss(&mut self, error: &RpcError) {
+        self.losses += u32::from(error.is_loss());
+    }
+
+    /// Counts an attempt that still runs on a silent server as lost.
+    pub(crate) fn count_silence(&mut self) {
+        self.losses += 1;
+    }
+
+    /// Returns the number of servers that the call has lost.
+    pub fn losses(&self) -> u32 {
+        self.losses
     }
 
     /// Returns whether no attempt may have run.
@@ -42,8 +59,14 @@ impl FailedAttempts {
     /// Returns the error of the whole call, given the error of its last attempt.
     ///
     /// If an earlier attempt may have run the handler, the result is never [`Executed::No`].
+    /// After several losses, no earlier hop may repeat the call, because each repetition would get new attempts here.
     pub fn final_error(&self, last: RpcError) -> RpcError {
-        if self.unanswered > 0 && last.executed() == Executed::No { last.with_executed(Executed::Maybe) } else { last }
+        let error = if self.unanswered > 0 { last.at_least(Executed::Maybe) } else { last };
+        if self.losses > 1 && resumes(&error) && error.kind() != ErrorKind::Application {
+            error.abandoned()
+        } else {
+            error
+        }
     }
 
     /// Returns the result of the whole call, given the response to its last attempt. If the server has refused that
@@ -67,7 +90,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::{ErrorKind, proto::Status};
+    use crate::proto::Status;
 
     fn lost(executed: Executed) -> RpcError {
         RpcError::new(ErrorKind::Connection, executed, "lost")

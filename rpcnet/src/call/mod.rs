@@ -28,6 +28,7 @@ pub(crate) mod ticket;
 pub(crate) mod time_spent;
 mod timeline;
 mod user;
+pub(crate) mod visits;
 
 pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};

@@ -11,6 +11,7 @@ use super::{
     signature::Signature,
     ticket::ticket_in,
     timeline::Timeline,
+    visits::Fate,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -354,8 +355,30 @@ impl StreamingCall {
         self.failed_at.push(server);
     }
 
+    /// Records that a worker has received the stream. `fate` returns the state of that connection.
+    pub fn record_visit(&self, worker: u64, fate: impl Fn() -> Fate + Send + 'static) {
+        self.owner.visits.lock().add(worker, fate);
+    }
+
+    /// Records that no worker is reachable, so that the stream is not blamed for the loss of its own ones.
+    pub fn record_outage(&self) {
+        self.owner.visits.lock().on_outage();
+    }
+
+    /// Returns the workers that have run the stream since its last progress, also in its earlier calls.
+    pub fn visits(&self) -> Vec<(u64, Fate)> {
+        self.owner.visits.lock().fates()
+    }
+
     /// Records that the last attempt has failed.
     pub(crate) fn record_error(&mut self, error: &RpcError) {
+        if let Some(worker) = self.failed_at.last().filter(|_| error.executed() == Executed::No) {
+            self.owner.visits.lock().remove(*worker);
+        }
+        // A stream that has started outlasts failed calls. Only its visits can end it.
+        if !self.is_resumption {
+            self.attempts.count_loss(error);
+        }
         let never_left = error.kind() == ErrorKind::Connection && error.executed() == Executed::No;
         if never_left || error.kind() == ErrorKind::Draining {
             self.failed_at.pop();
@@ -383,6 +406,9 @@ impl StreamingCall {
         // The silent server has not failed the call, and can take it on a new connection.
         call.failed_at.pop();
         call.silent_attempts += 1;
+        if !call.is_resumption {
+            call.attempts.count_silence();
+        }
         call.attempts.record(Executed::Maybe);
         call.attempts.permit(Verdict::Retry).then_some(call)
     }

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::{
     Metadata, debug_fields,
     ticket::{TICKET, TICKET_ONLY, ticket_in},
+    visits::Visits,
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -92,6 +93,7 @@ pub(crate) struct StreamOwner {
     of_call: OnceLock<Bytes>,
     /// The latest ticket for the slot of the stream.
     pub(crate) ticket: Mutex<Option<SlotTicket>>,
+    pub(crate) visits: Mutex<Visits>,
 }
 
 debug_fields!(StreamOwner {});

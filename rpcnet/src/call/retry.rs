@@ -42,7 +42,7 @@ enum Cause {
 impl Cause {
     fn of(error: &RpcError) -> Self {
         match error.kind() {
-            _ if error.is_by_interceptor() => Self::Permanent,
+            _ if error.is_by_interceptor() || error.is_abandoned() => Self::Permanent,
             _ if error.is_superseded() => Self::Superseded,
             ErrorKind::Connection | ErrorKind::Draining | ErrorKind::Io | ErrorKind::Stream | ErrorKind::Truncated => {
                 Self::Lost
@@ -70,6 +70,14 @@ impl Verdict {
             (Cause::Protocol, Executed::Maybe) if is_idempotent => Self::Retry,
             _ => Self::Fail,
         }
+    }
+}
+
+impl RpcError {
+    /// Returns whether the server was lost while the handler may have run.
+    #[doc(hidden)]
+    pub fn is_loss(&self) -> bool {
+        Cause::of(self) == Cause::Lost && self.executed() != Executed::No
     }
 }
 

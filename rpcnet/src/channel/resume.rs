@@ -22,7 +22,11 @@ use super::{
 use crate::{
     ErrorKind, Executed, RpcError,
     backoff::Backoff,
-    call::{StreamingCall, deadline_exceeded, retry::resumes},
+    call::{
+        StreamingCall, deadline_exceeded,
+        retry::resumes,
+        visits::{FAR_APART, Progress},
+    },
     codec::Arguments,
     proto::Encoding,
     sys::any_executor::{sleep, sleep_until},
@@ -133,6 +137,7 @@ pub(super) struct Resumer<C, P> {
     backoff: Backoff,
     /// When the response of the latest call has started.
     started_at: Instant,
+    progress: Progress,
     step: Step,
     /// Whether a director makes the calls for a client, which can resume the stream elsewhere.
     is_forwarded: bool,
@@ -157,6 +162,7 @@ impl<C: Channel, P> Resumer<C, P> {
             position: Some(position),
             backoff,
             started_at: Instant::now(),
+            progress: Progress::NoItem,
             step: Step::Reading,
             is_forwarded: false,
         }
@@ -187,6 +193,13 @@ impl<C: Channel, P> Resumer<C, P> {
         tracing::debug!(method = &*self.method, reason = %error, ?pause, "resuming a stream");
         self.start(stream, request, pause);
         Ok(())
+    }
+
+    /// Forgets the workers before the current one, if its call has lasted long.
+    fn forget_distant_losses(&self) {
+        if self.started_at.elapsed() >= FAR_APART {
+            self.call.owner.visits.lock().on_progress();
+        }
     }
 
     fn request<T>(&self) -> Option<Vec<u8>>
@@ -245,6 +258,9 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
     fn advance(&mut self, item: &T) {
         self.position.take_if(|position| !position.advance(item));
         self.backoff.reset();
+        if self.progress.on_item() {
+            self.call.owner.visits.lock().on_progress();
+        }
     }
 
     fn poll_item(
@@ -260,13 +276,14 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                         *stream = next;
                         self.step = Step::Reading;
                         self.started_at = Instant::now();
+                        self.progress = Progress::NoItem;
                         on_resumed();
                     }
-                    (Err(_), Some(paused)) => {
+                    (Err(error), Some(paused)) if !error.is_abandoned() => {
                         stream.active = Some(*paused);
                         self.watch(stream, MOVE_AGAIN_AFTER);
                     }
-                    (Err(error), None) => {
+                    (Err(error), _) => {
                         // A call that has not started in time is repeated, until the deadline of the stream.
                         let may_resume = resumes(&error) || error.kind() == ErrorKind::DeadlineExceeded;
                         self.resume(stream, error, may_resume)?;
@@ -277,6 +294,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
             match (stream.poll_body(cx), &mut self.step) {
                 (Poll::Ready(Some(Err(error))), _) => {
                     let may_resume = resumes(&error);
+                    self.forget_distant_losses();
                     self.backoff.on_lost(self.started_at.elapsed());
                     self.resume(stream, error, may_resume)?;
                 }
@@ -284,6 +302,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                 (Poll::Pending, _) if stream.active.is_none() => return Poll::Pending,
                 (Poll::Pending, Step::Watching(leaving)) => {
                     ready!(leaving.as_mut().poll(cx));
+                    self.forget_distant_losses();
                     match self.request() {
                         Some(request) => self.start(stream, request, Duration::ZERO),
                         None => self.step = Step::Watching(Box::pin(pending())),

@@ -119,6 +119,7 @@ pub(crate) async fn first_response<T>(
     let mut second = pin!(second);
     let is_final = |result: &Result<T, RpcError>| match result {
         Ok(_) => true,
+        Err(error) if error.is_abandoned() => true,
         Err(error) => error.executed() == Executed::Yes && Verdict::of(error, true) == Verdict::Fail,
     };
     let result = tokio::select! {

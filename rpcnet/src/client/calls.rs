@@ -175,6 +175,7 @@ impl Client {
                 // The connection's tasks may not have noticed yet that the connection can't be used for new calls.
                 connection.drain();
             }
+            attempts.count_loss(&error);
             let has_other_path = !connection.is_open() || is_lost_worker(&error);
             if !has_other_path || !attempts.permit(Verdict::of(&error, call.idempotent)) {
                 let result = with_refusals_as_errors(result).map_err(|error| attempts.final_error(error));

@@ -1,17 +1,18 @@
 //! Chooses the status with which a director reports the failure of a worker's call.
 
-use crate::{Context, ErrorKind, Executed, Reply, RpcError, log_limit::LogLimit, proto::Status};
+use crate::{
+    Context, ErrorKind, Executed, Reply, RpcError, error::ABANDONED, interceptors::TraceContext, log_limit::LogLimit,
+    proto::Status,
+};
 
 /// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.
 pub(super) fn reply(error: &RpcError) -> Reply {
     if let Some(invalid) = error.invalid_argument().filter(|_| error.executed() == Executed::No) {
         return Reply::status(Status::MalformedRequest, invalid.to_string());
     }
-    static LOG: LogLimit = LogLimit::new();
-    if let Some(suppressed) = LOG.next_line("forwarded call failed") {
-        tracing::warn!(suppressed, "forwarded call failed: {error}");
-    }
+    log(error);
     let (status, detail) = match error.executed() {
+        _ if error.is_abandoned() => (Status::abandoned(), ABANDONED),
         Executed::No => refusal(error.kind()),
         Executed::Maybe | Executed::Yes => failure(error),
     };
@@ -26,6 +27,20 @@ pub(super) fn reply(error: &RpcError) -> Reply {
         return Reply::status(status, error.details().clone());
     }
     Reply::status(status, detail)
+}
+
+/// Logs a failure. Abandoned calls have a limit of their own, because the other calls of their workers fail with them.
+fn log(error: &RpcError) {
+    static FAILED_LOG: LogLimit = LogLimit::new();
+    static ABANDONED_LOG: LogLimit = LogLimit::new();
+    let (limit, event) = match error.is_abandoned() {
+        true => (&ABANDONED_LOG, "forwarded call abandoned"),
+        false => (&FAILED_LOG, "forwarded call failed"),
+    };
+    if let Some(suppressed) = limit.next_line(event) {
+        let trace_id = TraceContext::current().map(|trace| format!("{:032x}", trace.trace_id()));
+        tracing::warn!(method = error.method(), trace_id, suppressed, "{event}: {error}");
+    }
 }
 
 /// Describes a call that has reached no handler. The status is never `Draining`, which would make the caller leave

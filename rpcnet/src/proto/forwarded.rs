@@ -21,6 +21,15 @@ impl Status {
         self.with_flags(UNCERTAIN)
     }
 
+    /// Returns the status of a call that keeps losing its worker. Clients that ignore the flag do not repeat it either.
+    pub(crate) fn abandoned() -> Self {
+        Self::Internal.with_flags(ABANDONED)
+    }
+
+    pub(crate) const fn is_abandoned(self) -> bool {
+        self.flags() & ABANDONED != 0
+    }
+
     /// Returns the status of a director's call that no worker is known to have started.
     #[cold]
     pub(crate) fn unconfirmed(self) -> Self {
@@ -64,3 +73,4 @@ impl Status {
 
 const OF_WORKER: u8 = 0x01;
 const UNCERTAIN: u8 = 0x02;
+const ABANDONED: u8 = 0x04;

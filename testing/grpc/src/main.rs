@@ -3,6 +3,7 @@
 //! With a `.proto` file, it starts a gateway without TLS and one with TLS. The certificate is in the current directory,
 //! and the variable `ORIGIN` allows a web page to call.
 
+mod fleet;
 mod model;
 mod shop;
 mod test_service;
@@ -22,7 +23,8 @@ use rpcnet_grpc::{GrpcGateway, GrpcGatewayBuilder, Proto};
 
 use crate::{model::ModelServer, shop::ShopServer, test_service::TestServiceServer};
 
-const USAGE: &str = "usage: grpc-interop test-service|shop|director|cluster|first|compatible|breaking [FOLDER PROTO]";
+const USAGE: &str =
+    "usage: grpc-interop test-service|shop|director|fleet|cluster|first|compatible|breaking [FOLDER PROTO]";
 const FREE_PORT: &str = "127.0.0.1:0";
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
@@ -31,6 +33,10 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 async fn main() -> Outcome {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let (mode, proto) = match arguments.as_slice() {
+        [mode, folder, file] if mode == "fleet" => return fleet::direct(Proto::open([file], [folder])?).await,
+        [mode, method, number, directors @ ..] if mode == "call" => {
+            return fleet::call(method, number.parse()?, directors).await;
+        }
         [mode] => (mode.as_str(), None),
         [mode, folder, file] => (mode.as_str(), Some(Proto::open([file], [folder])?)),
         _ => return Err(USAGE.into()),

@@ -35,7 +35,7 @@ from ._frames import (
 from ._messages import Refusal, pack
 from ._owner import Owner
 from ._reading import decode
-from ._retry import ATTEMPTS_MAX, Verdict, verdict_for
+from ._retry import ATTEMPTS_MAX, KEEPS_LOSING, Verdict, verdict_for
 from .codec import Codec, Fields, Mismatch
 
 T = TypeVar("T")
@@ -251,6 +251,9 @@ class Call:
 
     def failure(self, error: RpcError) -> RpcError:
         """Returns the error of the whole call, given that of its last attempt."""
+        is_loss = error.kind is ErrorKind.CONNECTION and error.executed is not Executed.NO
+        if is_loss and not self._attempts_left and not error.message.startswith(KEEPS_LOSING):
+            error = RpcError(error.kind, error.executed, f"{KEEPS_LOSING}: {error}")
         return error.with_executed(Executed.MAYBE) if self.may_have_run and error.executed is Executed.NO else error
 
     def check(self, status: int, fields: dict[int, bytes], message: bytes) -> bytes:

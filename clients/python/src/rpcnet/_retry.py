@@ -5,6 +5,7 @@ from enum import Enum, auto
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, RpcError
 
 ATTEMPTS_MAX = 3
+KEEPS_LOSING = "the call keeps losing its server"
 _LOST = (ErrorKind.CONNECTION, ErrorKind.DRAINING, ErrorKind.TRUNCATED)
 
 

@@ -14,6 +14,7 @@ use tokio::sync::{Notify, watch};
 use super::permits::CallPermits;
 use crate::{
     ErrorKind, Executed, RpcError,
+    call::visits::Fate,
     carrier::Path,
     proto::{Outlook, Outlooks},
 };
@@ -30,6 +31,7 @@ pub struct Health {
     outlooks: watch::Sender<Outlooks>,
     /// Whether `outlooks` lists a method. Each call of a cluster reads it without a lock.
     lacks_workers: AtomicBool,
+    is_director: bool,
     tolerance: Mutex<Duration>,
     pub(super) probe_requested: Notify,
 }
@@ -53,8 +55,31 @@ impl Health {
             is_overdue: AtomicBool::new(false),
             outlooks: watch::Sender::default(),
             lacks_workers: AtomicBool::new(false),
+            is_director: false,
             tolerance: Mutex::new(tolerance),
             probe_requested: Notify::new(),
+        }
+    }
+
+    pub(super) fn with_director(self, is_director: bool) -> Self {
+        Self { is_director, ..self }
+    }
+
+    /// Returns whether the peer forwards calls to workers.
+    pub fn is_director(&self) -> bool {
+        self.is_director
+    }
+
+    /// Returns whether the connection is usable, or else how it was lost.
+    pub fn fate(&self) -> Fate {
+        if self.is_silent() {
+            Fate::Silent
+        } else if self.is_open() {
+            Fate::Open
+        } else if self.permits.is_broken() {
+            Fate::Broken
+        } else {
+            Fate::Drained
         }
     }
 

@@ -26,6 +26,8 @@ pub(crate) struct CallPermits {
     streams: AtomicUsize,
     /// Set when `permits` is closed, to wake [`CallPermits::closed`].
     closed: Latch,
+    /// Set if the connection has failed while it accepted calls.
+    broken: OnceLock<()>,
     /// The reason why the permits were closed, unless the server is shutting down.
     reason: OnceLock<Box<RpcError>>,
 }
@@ -62,6 +64,7 @@ impl CallPermits {
             streams: AtomicUsize::new(0),
             closed: Latch::default(),
             reason: OnceLock::new(),
+            broken: OnceLock::new(),
         }
     }
 
@@ -115,6 +118,19 @@ impl CallPermits {
     pub(crate) fn close_with(&self, reason: RpcError) {
         self.reason.get_or_init(|| Box::new(reason.with_executed(Executed::No)));
         self.close();
+    }
+
+    /// Issues no more permits, because the connection has failed with `error`.
+    pub(crate) fn close_after(&self, error: &RpcError) {
+        if !self.is_closed() && error.kind() != ErrorKind::Draining {
+            self.broken.get_or_init(|| ());
+        }
+        self.close();
+    }
+
+    /// Returns whether the connection has failed without an earlier drain.
+    pub(crate) fn is_broken(&self) -> bool {
+        self.broken.get().is_some()
     }
 
     /// Returns the error of a call that gets no permit.

@@ -127,6 +127,7 @@ impl Connection {
         let watch = Box::pin(watch(Arc::clone(&permits)));
         let stream_permits = StreamPermits::new(carrier.streams_max());
         let health = Health::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
+        let health = health.with_director(hello.has_outlooks());
         health.set_outlooks(outlooks);
         let shared = Arc::new(Shared {
             carrier,

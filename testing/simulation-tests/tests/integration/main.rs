@@ -7,6 +7,7 @@ mod forward;
 mod long_path;
 mod outages;
 mod own_slot;
+mod poison;
 mod restarts;
 mod resume;
 mod seeds;

@@ -94,7 +94,7 @@ impl Lane {
             drop(state);
             // The permits are closed here because the caller checks them next, and the task that closes the lane may
             // not have closed them yet.
-            self.permits.close();
+            self.permits.close_after(&error);
             return Err(error);
         }
         // The permit stays in use until the id of the call is free again.
@@ -244,7 +244,7 @@ impl Lane {
         self.state.lock().close_reason.get_or_insert_with(|| error.clone());
         // The permits are closed after the reason was set, because tasks that wait until the permits are closed then
         // read the reason.
-        self.permits.close();
+        self.permits.close_after(error);
     }
 
     /// Returns whether the server has dropped the connection because it was idle.
