@@ -33,6 +33,7 @@ fn queue(metrics: &str) -> Value {
         "waited_seconds": total(metrics, "rpcnet_client_queue_duration_seconds_sum"),
         "slots": total(metrics, "rpcnet_client_slots") as u64,
         "used_slots": total(metrics, "rpcnet_client_used_slots") as u64,
+        "stuck_slots": total(metrics, "rpcnet_client_stuck_slots") as u64,
     })
 }
 
@@ -64,6 +65,7 @@ fn server(server: &ServerMonitor) -> Value {
         "max_calls": load.max_calls,
         "slots": load.slots,
         "used_slots": load.used_slots,
+        "stuck_slots": load.stuck_slots,
         "connections": load.connections,
         "max_connections": load.max_connections,
         "streams": load.streaming_calls,

@@ -26,8 +26,15 @@ use rpcnet_admin::Metrics;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 
-#[tokio::main]
-async fn main() -> anyhow::Result<()> {
+fn main() -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let result = runtime.block_on(run());
+    // `#[tokio::main]` would wait for the thread of a stuck handler.
+    runtime.shutdown_background();
+    result
+}
+
+async fn run() -> anyhow::Result<()> {
     // Installs the signal handlers first, because the first process of a container ignores signals that have no
     // handler.
     let mut terminate = signal(SignalKind::terminate())?;

@@ -34,7 +34,7 @@ function recent(series) {
   return { calls, failed: sum(rate) ? sum(errors) / sum(rate) : 0, p50: latency(series.p50), p99: latency(series.p99) };
 }
 
-function showHeader({ name, ready, reasons, servers }) {
+function showHeader({ name, ready, reasons, servers, queue }) {
   byId("name").textContent = name || "rpcnet";
   document.title = (name ? name + " · " : "") + "rpcnet";
   const pill = byId("ready");
@@ -42,6 +42,9 @@ function showHeader({ name, ready, reasons, servers }) {
   pill.className = "pill " + (ready ? "good" : "bad");
   byId("about").textContent = servers.map(server => `${server.address} · up ${format.duration(server.uptime_seconds)}`).join("   ");
   const notices = reasons.map(({ component, reason }) => `${component}: ${reason}`);
+  const stuck = sum(servers.map(server => server.stuck_slots ?? 0));
+  if (stuck) notices.push(`Stuck slots: ${stuck}. The log names the handlers.`);
+  if (queue?.stuck_slots) notices.push(`Stuck slots of workers: ${queue.stuck_slots}. Their logs name the handlers.`);
   if (!data.status.has_metrics) notices.push("There are no charts, because the endpoint was started without metrics.");
   byId("notice").textContent = notices.join(" · ");
   byId("notice").hidden = !notices.length;

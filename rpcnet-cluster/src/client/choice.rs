@@ -24,7 +24,7 @@ impl ClusterChannel {
     /// Returns the preference of a call whose worker has no slot for it.
     pub(super) fn preference(&self, picked: &Picked, attempts: &Attempts<'_>, waiter: &Waiter) -> Option<Preference> {
         let connection = &picked.connection;
-        let slot_interval = connection.slot_interval(waiter)?;
+        let slot_interval = connection.slot_interval(waiter).filter(|_| !connection.is_stuck_for(waiter))?;
         let strategy = self.balancer().as_built_in();
         let recall_time = RECALL_TIME + RECALL_ROUND_TRIPS * connection.health().round_trip();
         let patience = match strategy {

@@ -105,7 +105,9 @@ definitions! {
     CLIENT_SLOTS: gauge("rpcnet.client.slots", &[])
         "Slots of the servers that the clients are connected to";
     CLIENT_USED_SLOTS: gauge("rpcnet.client.used_slots", &[])
-        "Slots that the calls of all clients use";
+        "Slots that the calls of all clients use, and stuck slots";
+    CLIENT_STUCK_SLOTS: gauge("rpcnet.client.stuck_slots", &[])
+        "Slots that the connected servers report as stuck";
     CLIENT_CONNECTIONS: gauge("rpcnet.client.connections", &[])
         "Open connections of all clients";
     CLIENT_CARRIER_CONNECTIONS: gauge("rpcnet.client.carrier.connections", &["carrier"])
@@ -128,6 +130,8 @@ definitions! {
         "Slots in all pools of a server";
     SERVER_USED_SLOTS: gauge("rpcnet.server.used_slots", &["server.port"])
         "Slots of a server that calls, or the work of cancelled calls, use";
+    SERVER_STUCK_SLOTS: gauge("rpcnet.server.stuck_slots", &["server.port"])
+        "Slots of a server whose work has outlived its deadline by 5 s";
     SERVER_MEMORY: bytes("rpcnet.server.memory", &["server.port"])
         "Memory of a server for requests and unacknowledged responses";
     SERVER_RECEIVED: bytes_total("rpcnet.server.received", &["server.port"])

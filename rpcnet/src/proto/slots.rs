@@ -94,6 +94,8 @@ pub(crate) struct Transfer {
     /// The priority and the waiting time of the first waiting call.
     pub(crate) priority: i16,
     pub(crate) waited_ms: u32,
+    /// The number of the pool's stuck slots, in an offer.
+    pub(crate) stuck: u32,
 }
 
 impl Transfer {
@@ -104,6 +106,9 @@ impl Transfer {
         out.put_u32_le(self.waiting_calls);
         out.put_i16_le(self.priority);
         out.put_u32_le(self.waited_ms);
+        if self.stuck > 0 {
+            out.put_u32_le(self.stuck);
+        }
         frame::end_frame(out, start, kind);
     }
 
@@ -116,6 +121,7 @@ impl Transfer {
             waiting_calls: payload.try_get_u32_le().map_err(short)?,
             priority: payload.try_get_i16_le().map_err(short)?,
             waited_ms: payload.try_get_u32_le().map_err(short)?,
+            stuck: payload.try_get_u32_le().unwrap_or(0),
         })
     }
 }
@@ -126,7 +132,7 @@ mod tests {
 
     #[test]
     fn transfer_has_the_documented_layout() {
-        let transfer = Transfer { pool: 1, slots: 2, waiting_calls: 3, priority: -1, waited_ms: 4 };
+        let transfer = Transfer { pool: 1, slots: 2, waiting_calls: 3, priority: -1, waited_ms: 4, stuck: 0 };
         let mut out = BytesMut::new();
         transfer.put(FrameKind::Offer, &mut out);
         assert_eq!(out[..], [6, 15, 0, 0, 1, 2, 0, 0, 0, 3, 0, 0, 0, 255, 255, 4, 0, 0, 0]);

@@ -81,6 +81,7 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     }
     #[cfg(not(feature = "tcp"))]
     drop(listeners);
+    shared.watch_pools();
     Ok(())
 }
 

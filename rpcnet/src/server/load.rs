@@ -27,6 +27,9 @@ pub struct ServerLoad {
     pub slots: usize,
     /// The number of slots that are in use.
     pub used_slots: usize,
+    /// The number of used slots whose work has outlived its deadline by 5 s, or its cancellation if it has no deadline.
+    /// The server is not ready while all slots of a pool are stuck.
+    pub stuck_slots: usize,
     /// Whether the server is shutting down.
     pub draining: bool,
     /// The number of open connections.
@@ -149,6 +152,7 @@ impl ServerMonitor {
         ServerLoad {
             slots: pools.iter().map(|pool| pool.size()).sum(),
             used_slots: pools.iter().map(|pool| pool.used()).sum(),
+            stuck_slots: pools.iter().map(|pool| pool.stuck()).sum(),
             calls_in_flight: self.shared.calls_in_flight(),
             max_calls: limits.max_calls,
             draining: self.shared.life().is_draining(),
@@ -254,8 +258,11 @@ impl ServerMonitor {
 
 impl ServerShared {
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
-        let own =
+        let mut own =
             if self.life().is_draining() { vec![("server".to_owned(), "shutting down".to_owned())] } else { vec![] };
+        if self.has_stuck_pool() {
+            own.push(("slots".to_owned(), "all slots of a pool are stuck".to_owned()));
+        }
         match self.hooks.readiness() {
             Err(NotReady { reasons }) => Err(NotReady { reasons: [own, reasons].concat() }),
             Ok(()) if own.is_empty() => Ok(()),

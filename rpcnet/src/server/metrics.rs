@@ -9,7 +9,7 @@ use crate::metrics::SERVER_SCHEMA_CALLS;
 use crate::metrics::{
     SERVER_AUTHORITY_EXPIRY, SERVER_CALLS, SERVER_CARRIER_CONNECTIONS, SERVER_CERTIFICATE_EXPIRY, SERVER_CONNECTIONS,
     SERVER_MEMORY, SERVER_METHOD_REFUSALS, SERVER_RECEIVED, SERVER_REFUSALS, SERVER_SENT, SERVER_SLOTS, SERVER_STREAMS,
-    SERVER_USED_SLOTS,
+    SERVER_STUCK_SLOTS, SERVER_USED_SLOTS,
 };
 
 impl ServerMonitor {
@@ -26,6 +26,7 @@ impl ServerMonitor {
             (SERVER_CALLS, load.calls_in_flight),
             (SERVER_SLOTS, load.slots),
             (SERVER_USED_SLOTS, load.used_slots),
+            (SERVER_STUCK_SLOTS, load.stuck_slots),
             (SERVER_MEMORY, load.memory_for_messages),
         ];
         for (metric, value) in gauges {

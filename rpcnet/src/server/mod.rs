@@ -15,6 +15,7 @@ mod peers;
 mod shutdown;
 #[cfg(feature = "tcp")]
 mod streams;
+mod stuck;
 #[cfg(feature = "websocket")]
 mod upgrade;
 mod users;

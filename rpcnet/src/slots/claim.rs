@@ -54,7 +54,7 @@ impl Claim {
     pub(crate) fn transfer(claim: Option<Self>, pool: u8, slots: u32, now: Instant) -> Transfer {
         let Some(Self { calls, rank }) = claim else { return Transfer { pool, slots, ..Transfer::default() } };
         let waited_ms = u32::try_from(now.saturating_duration_since(rank.since).as_millis()).unwrap_or(u32::MAX);
-        Transfer { pool, slots, waiting_calls: calls, priority: rank.priority.0, waited_ms }
+        Transfer { pool, slots, waiting_calls: calls, priority: rank.priority.0, waited_ms, stuck: 0 }
     }
 
     /// Returns the claim of the calls of both.

@@ -128,6 +128,11 @@ impl Ledger {
         mem::take(&mut account.is_offer_due).then(|| (mem::take(&mut account.granted), account.rivals))
     }
 
+    /// Returns the rivals of a connection, as in its last offer.
+    pub(super) fn rivals_of(&self, holder: Holder) -> Option<Claim> {
+        self.accounts.get(&holder)?.rivals
+    }
+
     /// Grants the free slots to the first of `claims`, and returns how many claims got some.
     fn grant(&mut self, claims: &[(Holder, Claim)]) -> usize {
         let mut free = self.free();

@@ -12,6 +12,7 @@ mod pool;
 #[cfg(test)]
 mod schedules;
 mod semaphore;
+mod stuck;
 
 pub(crate) use borrower::Borrower;
 pub(crate) use claim::{Claim, Rank, priority_of, priority_of_stream};

@@ -1,8 +1,8 @@
 //! The slots of a server, and their use by calls.
 
 use std::{
-    collections::HashMap,
-    fmt,
+    collections::BTreeMap,
+    fmt, ptr,
     sync::{Arc, Weak},
     task::{self, Poll, ready},
 };
@@ -19,6 +19,7 @@ use super::{
     handover::SeatedStreams,
     ledger::Ledger,
     semaphore::{PrioritySemaphore, Ticket},
+    stuck::RunningWork,
 };
 use crate::{
     Context,
@@ -34,19 +35,27 @@ pub(crate) struct Pool {
     permits: Arc<PrioritySemaphore>,
     state: Mutex<State>,
     pub(super) streams: SeatedStreams,
+    work: RunningWork,
 }
 
 struct State {
     ledger: Ledger,
     /// Wakes each borrowing connection when an offer is due.
-    borrowers: HashMap<Holder, Arc<Notify>>,
+    borrowers: BTreeMap<Holder, Arc<Notify>>,
 }
 
 impl Pool {
     pub(crate) fn new(size: u32, methods: Vec<u64>) -> Self {
-        let state = State { ledger: Ledger::new(size, Instant::now()), borrowers: HashMap::new() };
+        let state = State { ledger: Ledger::new(size, Instant::now()), borrowers: BTreeMap::new() };
         let permits = PrioritySemaphore::new(size as usize);
-        Self { size, methods, permits, state: Mutex::new(state), streams: SeatedStreams::default() }
+        Self {
+            size,
+            methods,
+            permits,
+            state: Mutex::new(state),
+            streams: SeatedStreams::default(),
+            work: RunningWork::default(),
+        }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -57,10 +66,30 @@ impl Pool {
         self.size() - self.permits.available_permits()
     }
 
+    pub(crate) fn stuck(&self) -> usize {
+        self.work.stuck() as usize
+    }
+
+    pub(crate) fn find_stuck_work(&self) {
+        let found = self.work.check(Instant::now());
+        // The slot of a handler that blocks its task still counts for its connection.
+        found.iter().filter_map(|slot| slot.0.upgrade()).for_each(|turn| Slot(turn).linger());
+        if !found.is_empty() {
+            self.wake_borrowers();
+        }
+    }
+
+    fn wake_borrowers(&self) {
+        self.state.lock().borrowers.values().for_each(|offer_due| offer_due.notify_one());
+    }
+
     /// Starts lending to a connection. `offer_due` is notified when [`Pool::take_offer`] has a result.
     pub(crate) fn join(&self, holder: Holder, offer_due: &Arc<Notify>) -> AnnouncedPool {
         self.state.lock().borrowers.insert(holder, Arc::clone(offer_due));
         let granted = self.change(|ledger| ledger.join(holder));
+        if self.stuck() > 0 {
+            offer_due.notify_one();
+        }
         AnnouncedPool { size: self.size, granted, methods: self.methods.clone() }
     }
 
@@ -80,14 +109,20 @@ impl Pool {
         self.change(|ledger| ledger.check(claimant, Instant::now()))
     }
 
-    /// Returns the offer that is due. `number` is the number of this pool.
-    pub(crate) fn take_offer(&self, holder: Holder, number: u8) -> Option<Transfer> {
-        let (granted, rivals) = self.state.lock().ledger.take_offer(holder)?;
-        Some(Claim::transfer(rivals, number, granted, Instant::now()))
+    /// Returns the offer that is due. `number` is the number of this pool, and `known_stuck` is from the last offer.
+    pub(crate) fn take_offer(&self, holder: Holder, number: u8, known_stuck: u32) -> Option<Transfer> {
+        let stuck = self.work.stuck();
+        let ledger = &mut self.state.lock().ledger;
+        let (granted, rivals) = match ledger.take_offer(holder) {
+            Some(offer) => offer,
+            None if stuck != known_stuck => (0, ledger.rivals_of(holder)),
+            None => return None,
+        };
+        Some(Transfer { stuck, ..Claim::transfer(rivals, number, granted, Instant::now()) })
     }
 
     pub(crate) fn has_slot_of(&self, stream: &SlotLookup) -> bool {
-        self.streams.contains(stream)
+        self.streams.contains(stream) && !self.work.is_stuck(stream)
     }
 
     /// Joins the server's queue at once, and returns the wait for a slot.
@@ -134,6 +169,7 @@ impl Pool {
 pub struct Slot(Arc<Turn>);
 
 /// A reference to a slot that does not keep it in use.
+#[derive(Clone)]
 pub(crate) struct WeakSlot(Weak<Turn>);
 
 /// The use of a slot by the work of one call.
@@ -163,6 +199,13 @@ impl Slot {
         Self(Arc::new(Turn { occupied, _guard: guard }))
     }
 
+    /// Gives the slot to the handler of a call.
+    fn start_work(&self, context: &Context) {
+        let slot = context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&self.0)));
+        let Occupied { pool, stream, .. } = &*self.0.occupied;
+        pool.work.insert(Arc::as_ptr(&self.0).addr(), context.clone(), slot.clone(), *stream);
+    }
+
     /// Stops counting the slot for its connection, whose call is over.
     fn linger(&self) {
         self.0.occupied.count_for(None);
@@ -180,6 +223,15 @@ pub(crate) fn current_ticket() -> Option<SlotTicket> {
 impl fmt::Debug for Slot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Slot").finish_non_exhaustive()
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        let was_stuck = self.occupied.pool.work.remove(ptr::from_ref::<Self>(self).addr());
+        if was_stuck {
+            self.occupied.pool.wake_borrowers();
+        }
     }
 }
 
@@ -231,7 +283,7 @@ impl SlotUse {
         if let Self::Waiting(acquire) = self {
             let slot = ready!(acquire.as_mut().poll(cx));
             if let Some(slot) = &slot {
-                context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&slot.0)));
+                slot.start_work(context);
             }
             *self = slot.map_or(Self::Refused, Self::Running);
         }

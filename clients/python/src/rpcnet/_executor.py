@@ -4,10 +4,11 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import ParamSpec, TypeVar
 from weakref import WeakSet
 
-from ._call import keep_slot
+from ._call import CURRENT, Context, keep_slot
 from ._threads import call_soon
 
 P = ParamSpec("P")
@@ -27,6 +28,11 @@ def watch_default_executor(slots: int) -> None:
         loop.set_default_executor(_Watching(executor))
 
 
+def run_for(context: Context | None, function: Callable[[], T]) -> T:
+    """Leaves `context` on the thread's stack, where the search for a stuck handler finds it."""
+    return function()
+
+
 class _Watching(ThreadPoolExecutor):
     """Passes all work on to another executor. asyncio demands this base class."""
 
@@ -35,7 +41,7 @@ class _Watching(ThreadPoolExecutor):
         self._executor = executor
 
     def submit(self, function: Callable[P, T], /, *arguments: P.args, **keywords: P.kwargs) -> Future[T]:
-        work = self._executor.submit(function, *arguments, **keywords)
+        work = self._executor.submit(run_for, CURRENT.get(), partial(function, *arguments, **keywords))
         # Work can also be submitted while the loop does not run, but not by a handler.
         with suppress(RuntimeError):
             loop = asyncio.get_running_loop()

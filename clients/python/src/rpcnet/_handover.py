@@ -50,6 +50,13 @@ class StreamCall:
         self._users += 1
         return self._remove_user
 
+    def is_used(self) -> bool:
+        """Returns whether the call or its work continues."""
+        return self._users > 0
+
+    def is_stuck(self) -> bool:
+        return self._slot in self._pool.stuck
+
     def end(self, was_interrupted: bool) -> None:
         """Ends the call. After an interruption, the slot waits for the next call."""
         if self._slot and was_interrupted and not self.is_superseded:

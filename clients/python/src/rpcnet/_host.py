@@ -10,6 +10,7 @@ from ._call import Method, Service
 from ._config import DEFAULT_MAX_CALLS, Config
 from ._places import place_of
 from ._slots import Pool
+from ._stuck import AbandonedWork
 
 log = logging.getLogger("rpcnet")
 # A key is a name or a tuple of names. Key types are invariant, so that union would refuse a `dict[str, int]`.
@@ -43,6 +44,7 @@ class Host:
         self.handlers: dict[int, Handler] = {}
         self.pools: list[Pool] = []
         self.unanswered = 0
+        self.abandoned = AbandonedWork()
         # The handler of a `no_cancel` method can outlast its connection.
         self.tasks: set[asyncio.Task[None]] = set()
         for service in services:
@@ -65,6 +67,10 @@ class Host:
             self._add_pool(config.max_calls, others)
         if len(self.pools) > _POOLS_MAX or sum(len(pool.method_ids) for pool in self.pools) > _POOLED_METHODS_MAX:
             raise ValueError(f"invalid `slots`: the limits are {_POOLS_MAX} pools and {_POOLED_METHODS_MAX} methods")
+
+    def has_stuck_pool(self) -> bool:
+        pools = (handler.pool or handler.threads for handler in self.handlers.values())
+        return any(len(pool.stuck) == pool.size for pool in pools)
 
     def _make_public(self, config: Config) -> None:
         for handler in self._select("public", config.public):

@@ -22,6 +22,8 @@ from ._mux import QUEUED_BYTES, Stream
 from ._places import Place
 from ._requests import RequestStream
 from ._slots import Pool, Slot
+from ._stacks import stack_of_call
+from ._stuck import Work
 from ._threads import WorkThread
 from .codec import Codec
 
@@ -60,6 +62,8 @@ class _Stage(Enum):
 class Incoming:
     """Serves one call. `reader` reads its stream, unless it is on a lane."""
 
+    _is_watched = False
+
     def __init__(self, session: "Session", request: bytes, reader: Reader | None = None) -> None:
         self._id, time_left_ms, method_id = wire.unpack(wire.REQUEST_HEAD, request)
         fields, self._message = wire.read_fields(request, wire.REQUEST_HEAD.size)
@@ -91,6 +95,8 @@ class Incoming:
         if self._status or self._stage is _Stage.ENDED:
             return
         self._status = status
+        if self._stage is not _Stage.WAITING:
+            self._watch()
         if self._entry:
             self._entry.queue.cancel(self._entry, self._slot.keep() if self._slot else lambda: None)
         if not self._context._runs_to_end:
@@ -101,6 +107,24 @@ class Incoming:
             self._slot.detach()
         if self._reader:
             self._reader.stream.drop()
+
+    def _watch(self) -> None:
+        """Lets the host report the call's work if it does not end."""
+        if self._handler and not self._is_watched:
+            self._is_watched = True
+            slot = self._stream_call._slot if self._stream_call else self._slot
+            work = Work(self._handler.method.name, self._context.deadline, slot, self._is_working, self._stack)
+            self._session.host.abandoned.add(work)
+
+    def _is_working(self) -> bool:
+        if use := self._stream_call or self._slot:
+            return use.is_used()
+        if self._entry:
+            return self._entry in self._entry.queue._running
+        return self._stage is not _Stage.ENDED
+
+    def _stack(self) -> str:
+        return stack_of_call(self._context, self._task)
 
     def try_join_batch(self) -> asyncio.Future[object] | None:
         """Starts a call on a lane without a task, if its handler is batched, and nothing delays or refuses it.
@@ -216,6 +240,8 @@ class Incoming:
             self._slot.end_call()
         if self._stream_call:
             self._stream_call.end(was_interrupted=self._session.mux.error is not None)
+        if (self._slot or self._stream_call) and self._is_working():
+            self._watch()
 
     def _check(self, is_streaming: bool) -> Handler:
         """Returns the handler, if the call may run."""

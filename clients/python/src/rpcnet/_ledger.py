@@ -114,6 +114,11 @@ class Ledger:
         account.is_offer_due = False
         return offer
 
+    def rivals_of(self, holder: Hashable) -> Claim | None:
+        """Returns the rivals of a connection, as in its last offer."""
+        account = self._accounts.get(holder)
+        return account.rivals if account else None
+
     def _is_uncontested(self) -> bool:
         """Returns whether one connection holds the whole pool, and nothing is due. This spares most calls the rest."""
         if len(self._accounts) != 1 or self._lingering:

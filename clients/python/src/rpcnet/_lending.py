@@ -26,6 +26,7 @@ class Lending:
         self._holder = holder
         self._control = control
         self._offer_due = asyncio.Event()
+        self._stuck = [0] * len(pools)  # As in the last offer of each pool.
         payload = b""
         for pool in pools:
             granted = pool.join(holder, self._offer_due.set)
@@ -45,7 +46,8 @@ class Lending:
     def on_lookup(self, payload: bytes) -> None:
         """Answers whether a stream has a slot here. Raises `Violation` for an invalid frame."""
         method_id, ticket = wire.unpack(_LOOKUP, payload)
-        is_found = any((method_id, ticket) in pool.streams for pool in self._pools)
+        calls = (pool.streams.get((method_id, ticket)) for pool in self._pools)
+        is_found = any(call and not call.is_stuck() for call in calls)
         self._control.write(wire.frame(wire.LOOKUP, bytes([is_found])))
 
     def end(self) -> None:
@@ -60,8 +62,16 @@ class Lending:
             await self._offer_due.wait()
             self._offer_due.clear()
             for number, pool in enumerate(self._pools):
-                if offer := pool.ledger.take_offer(self._holder):
-                    self._control.write(wire.frame(wire.OFFER, _offer(number, *offer)))
+                self._send_offer_if_due(number, pool)
+
+    def _send_offer_if_due(self, number: int, pool: Pool) -> None:
+        offer = pool.ledger.take_offer(self._holder)
+        stuck = len(pool.stuck)
+        if offer or stuck != self._stuck[number]:
+            self._stuck[number] = stuck
+            granted, rivals = offer or (0, pool.ledger.rivals_of(self._holder))
+            payload = _offer(number, granted, rivals) + (wire.U32.pack(stuck) if stuck else b"")
+            self._control.write(wire.frame(wire.OFFER, payload))
 
 
 def _offer(pool: int, granted: int, rivals: Claim | None) -> bytes:

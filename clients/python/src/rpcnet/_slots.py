@@ -20,6 +20,7 @@ class Pool:
         self.method_ids = method_ids
         self.ledger = Ledger(size)
         self.streams: dict[tuple[int, bytes], StreamCall] = {}  # The latest call of each method id and ticket.
+        self.stuck: set[Slot] = set()
         self._used = 0
         self._waiting: OrderedDict[Slot, asyncio.Future[None]] = OrderedDict()
         self._borrowers: dict[Hashable, Callable[[], None]] = {}
@@ -41,6 +42,8 @@ class Pool:
     def join(self, holder: Hashable, on_offer_due: Callable[[], None]) -> int:
         """Adds a connection that borrows slots. Returns the number that it is granted."""
         self._borrowers[holder] = on_offer_due
+        if self.stuck:
+            on_offer_due()
         return self.ledger.join(holder)
 
     def leave(self, holder: Hashable) -> None:
@@ -85,6 +88,7 @@ class Pool:
             case _State.LINGERING:
                 self.ledger.end_lingering()
         self._used -= 1
+        self._set_stuck(slot, False)
         # The claims come first, so that callers that do not borrow cannot starve them.
         self._settle()
         while self._waiting and self._used < self.size:
@@ -92,6 +96,12 @@ class Pool:
             if not turn.cancelled():
                 turn.set_result(None)
                 self._start(following)
+
+    def _set_stuck(self, slot: "Slot", is_stuck: bool) -> None:
+        if is_stuck != (slot in self.stuck):
+            self.stuck ^= {slot}
+            for on_offer_due in self._borrowers.values():
+                on_offer_due()
 
     def _settle(self) -> None:
         for holder in self.ledger.settle():
@@ -130,6 +140,12 @@ class Slot:
         """Keeps the slot until the returned function is called."""
         self._users += 1
         return self._remove_user
+
+    def is_used(self) -> bool:
+        return self._users > 0
+
+    def set_stuck(self, is_stuck: bool) -> None:
+        self._pool._set_stuck(self, is_stuck)
 
     def detach(self) -> None:
         """Counts the slot apart from its connection, because the caller no longer waits for the work."""

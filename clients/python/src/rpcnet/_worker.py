@@ -2,9 +2,10 @@
 
 import asyncio
 import contextvars
+import inspect
 import itertools
 import secrets
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import dataclass
 from math import inf
 from time import monotonic
@@ -17,14 +18,17 @@ from ._connection import Connection
 from ._contract import check_options
 from ._dial import each_address
 from ._errors import ErrorKind, RpcError
+from ._forced_exit import ForcedExit
 from ._forks import on_stop_signal
 from ._host import Host, Slots
 from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
+from ._probes import serve_probes
 from ._reconnect import Reconnector
 from ._serving import log
 from ._signal import Signal, jitter, wait
 from ._target import Target
-from ._threads import on_thread
+from ._threads import call_soon, on_thread
+from ._watchdog import Watchdog
 from .codec import STR, U64, Field, Fields, map_of
 
 _ARGUMENTS = {"name": STR, "run": U64, "connection": U64, "tags": map_of(STR, STR)}
@@ -93,6 +97,8 @@ class Worker:
     registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
     worker. At its end, the calls in flight get `shutdown_timeout` to finish.
 
+    `probe_address` is a host and a port for HTTP probes: `/readyz` reports the `readiness`, and `/livez` succeeds.
+
     `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
     mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
     """
@@ -106,6 +112,7 @@ class Worker:
         *,
         tags: Mapping[str, str] | None = None,
         metadata: MetadataSource | None = None,
+        probe_address: tuple[str, int] | None = None,
         shutdown_timeout: float = 30.0,
         slots: Slots | None = None,
     ) -> None:
@@ -120,6 +127,10 @@ class Worker:
         self._tags = dict(tags or {})
         self._options = Options(metadata=metadata if callable(metadata) else dict(metadata or {}))
         self._shutdown_timeout = shutdown_timeout
+        self._probe_address = probe_address
+        self._probes: asyncio.Server | None = None
+        self._checks: dict[str, Callable[[], bool]] = {}
+        self._watchdog: Watchdog | None = None
         self._run = 0
         self._connection_numbers = itertools.count()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -127,6 +138,9 @@ class Worker:
 
     async def __aenter__(self) -> Self:
         if not self._tasks:
+            if self._probe_address:
+                self._probes = await serve_probes(self._probe_address, self.readiness)
+            self._watchdog = Watchdog(self._name, self._host)
             # The worker may have been created before a fork, or have run on another loop.
             self._run = secrets.randbits(64)
             self._directors = []
@@ -138,6 +152,15 @@ class Worker:
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        try:
+            await self._shut_down()
+        finally:
+            if self._watchdog:
+                self._watchdog.stop()
+            if self._probes:
+                self._probes.close()
+
+    async def _shut_down(self) -> None:
         while self._tasks:
             self._tasks.pop().cancel()
         self._changed = Signal()
@@ -155,14 +178,69 @@ class Worker:
 
     async def ready(self) -> None:
         """Waits until a director has accepted the worker."""
-        await self._changed.until(lambda: any(it.lease and it.lease.is_valid() for it in self._directors))
+        await self._changed.until(self._is_registered)
 
-    async def run(self) -> None:
-        """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process."""
+    def _is_registered(self) -> bool:
+        return any(it.lease and it.lease.is_valid() for it in self._directors)
+
+    def add_readiness_check(self, name: str, check: Callable[[], bool]) -> None:
+        """Adds a check that fails by returning false or raising. It must not block, and does not stop calls."""
+        if not callable(check) or inspect.iscoroutinefunction(check):
+            raise TypeError("invalid `check`: use a plain function that returns whether the component is ready")
+        self._checks[name] = check
+
+    def readiness(self) -> dict[str, str]:
+        """Returns the components that are not ready, with the reasons. The result is empty if the worker is ready."""
+        reasons = {}
+        if not self._tasks:
+            reasons["worker"] = "not running, or shutting down"
+        elif self._watchdog and self._watchdog.is_loop_blocked():
+            reasons["worker"] = "the event loop is stuck"
+        elif not self._is_registered():
+            reasons["directors"] = "not registered with any director"
+        if self._host.has_stuck_pool():
+            reasons["slots"] = "all slots of a pool are stuck"
+        for name, check in list(self._checks.items()):
+            try:
+                if not check():
+                    reasons[name] = "the check has failed"
+            except Exception as error:  # noqa: BLE001 - a check can raise anything.
+                reasons[name] = repr(error)
+        return reasons
+
+    async def run(self, *, exit_when_stuck_for: float | None = None) -> None:
+        """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process.
+
+        If a whole pool of slots or the event loop stays stuck for `exit_when_stuck_for` seconds, the worker shuts down
+        and raises `SystemExit`. If a handler holds the process beyond `shutdown_timeout`, it ends with the status 1.
+        """
+        limit = inf if exit_when_stuck_for is None else exit_when_stuck_for
+        if isinstance(limit, bool) or not limit >= 0:
+            raise ValueError("invalid `exit_when_stuck_for`: use a number of seconds")
+        loop = asyncio.get_running_loop()
         stop = asyncio.Event()
-        async with self:
-            with on_stop_signal(stop.set):
-                await stop.wait()
+        forced_exit = ForcedExit(self._name, self._shutdown_timeout, self._host.abandoned)
+        has_given_up = False
+
+        def on_stuck(duration: float) -> None:
+            nonlocal has_given_up
+            if duration >= limit and not has_given_up:
+                has_given_up = True
+                log.error("%s shuts down: it has been stuck for %g s", self._name, limit)
+                forced_exit.arm()
+                call_soon(loop, stop.set)
+
+        try:
+            async with self:
+                assert self._watchdog
+                self._watchdog.on_stuck = on_stuck
+                with on_stop_signal(stop.set), forced_exit.armed_by_signals():
+                    await stop.wait()
+                forced_exit.arm()
+        finally:
+            forced_exit.has_shut_down = True
+        if has_given_up:
+            raise SystemExit(1)
 
     async def _follow(self, name: _Name) -> None:
         """Serves the directors at all addresses of a name. Keeps them while lookups fail."""

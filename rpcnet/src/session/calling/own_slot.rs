@@ -94,7 +94,7 @@ impl Connection {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let permit = self.acquire_stream(call.start_deadline).await?;
+        let permit = self.acquire_stream(call.start_deadline).await?.with_lease(self.lease_by_ticket(call.method_id));
         call.metadata.insert(TICKET_ONLY, "")?;
         let started = self.start_streaming(permit, call, first).await;
         // A further attempt may have a borrowed slot.

@@ -18,6 +18,8 @@ pub(super) struct Lender<'a> {
     offer_due: Arc<Notify>,
     /// When to look for silent holders, while this connection has a claim.
     check_at: Option<Instant>,
+    /// The number of stuck slots in the last offer of each pool.
+    stuck: Vec<u32>,
 }
 
 impl<'a> Lender<'a> {
@@ -25,7 +27,7 @@ impl<'a> Lender<'a> {
     pub(super) fn start(pools: &'a [Arc<Pool>], holder: Holder, out: &mut BytesMut) -> Self {
         let offer_due = Arc::default();
         AnnouncedPool::put_all(pools.iter().map(|pool| pool.join(holder, &offer_due)), out);
-        Self { pools, holder, offer_due, check_at: None }
+        Self { pools, holder, offer_due, check_at: None, stuck: vec![0; pools.len()] }
     }
 
     pub(super) fn on_demand(&mut self, payload: &[u8]) -> Result<(), ProtocolError> {
@@ -55,8 +57,9 @@ impl<'a> Lender<'a> {
             let claims = self.pools.iter().filter(|pool| pool.check(self.holder)).count();
             self.check_at = (claims > 0).then(|| Instant::now() + CHECK_INTERVAL);
         }
-        for (pool, number) in self.pools.iter().zip(0..=u8::MAX) {
-            if let Some(offer) = pool.take_offer(self.holder, number) {
+        for ((pool, stuck), number) in self.pools.iter().zip(&mut self.stuck).zip(0..=u8::MAX) {
+            if let Some(offer) = pool.take_offer(self.holder, number, *stuck) {
+                *stuck = offer.stuck;
                 offer.put(FrameKind::Offer, out);
             }
         }

@@ -11,7 +11,7 @@ use tokio::{sync::Notify, time::Instant};
 
 use super::{Permit, Waiter, line::Supply};
 #[cfg(feature = "metrics")]
-use crate::metrics::{CLIENT_SLOTS, CLIENT_USED_SLOTS, Counted};
+use crate::metrics::{CLIENT_SLOTS, CLIENT_STUCK_SLOTS, CLIENT_USED_SLOTS, Counted};
 use crate::{
     proto::{AnnouncedPool, Status, Transfer},
     slots::{Borrower, Claim},
@@ -33,14 +33,21 @@ struct State {
     borrower: Borrower,
     lines: Vec<Weak<Supply>>,
     durations: BTreeMap<u64, Estimate>,
+    /// The number of stuck slots in the last offer.
+    stuck: u32,
+    #[cfg(feature = "metrics")]
+    _counted_stuck: Option<[Counted; 2]>,
 }
 
 impl BorrowedPool {
     /// `demand_due` is notified when [`BorrowedPool::take_demand`] has a result.
     pub(super) fn new(pool: &AnnouncedPool, demand_due: Arc<Notify>) -> Self {
+        let mut state = State { borrower: Borrower::new(pool.size, pool.granted), ..State::default() };
+        // This registers the gauges.
+        state.set_stuck(0);
         Self {
             demand_due,
-            state: Mutex::new(State { borrower: Borrower::new(pool.size, pool.granted), ..State::default() }),
+            state: Mutex::new(state),
             #[cfg(feature = "metrics")]
             _counted: CLIENT_SLOTS.count_by(&[], pool.size),
         }
@@ -52,6 +59,11 @@ impl BorrowedPool {
 
     pub(super) fn is_filled(&self) -> bool {
         self.state.lock().borrower.is_filled()
+    }
+
+    pub(super) fn is_stuck(&self) -> bool {
+        let state = self.state.lock();
+        state.stuck == state.borrower.size()
     }
 
     pub(super) fn slot_interval(&self, method_id: u64) -> Duration {
@@ -76,6 +88,9 @@ impl BorrowedPool {
 
     pub(super) fn on_offer(self: &Arc<Self>, offer: &Transfer) {
         let mut state = self.state.lock();
+        if offer.stuck != state.stuck {
+            state.set_stuck(offer.stuck);
+        }
         state.borrower.on_offer(offer.slots, Claim::of(offer, Instant::now()));
         self.settle(state);
     }
@@ -113,6 +128,13 @@ impl BorrowedPool {
         }
     }
 
+    /// Counts a slot that a stream takes over with its ticket.
+    pub(super) fn lease_by_ticket(self: &Arc<Self>, method_id: u64) -> Lease {
+        let mut lease = self.lease(method_id);
+        lease.call = Progress::NotBorrowed;
+        lease
+    }
+
     fn lease(self: &Arc<Self>, method_id: u64) -> Lease {
         Lease {
             pool: Arc::clone(self),
@@ -125,6 +147,14 @@ impl BorrowedPool {
 }
 
 impl State {
+    fn set_stuck(&mut self, stuck: u32) {
+        self.stuck = stuck.min(self.borrower.size());
+        #[cfg(feature = "metrics")]
+        {
+            self._counted_stuck = Some([CLIENT_USED_SLOTS, CLIENT_STUCK_SLOTS].map(|it| it.count_by(&[], self.stuck)));
+        }
+    }
+
     /// Returns the line with the first call, and the claim of all lines.
     fn waiting_in<'a>(&self, lines: &'a [Arc<Supply>]) -> Option<(&'a Supply, Claim)> {
         let claims = lines.iter().filter_map(|line| Some((&**line, line.claim(self.duration_of(line.method_id))?)));
@@ -167,6 +197,8 @@ pub(crate) struct Lease {
 }
 
 enum Progress {
+    /// The call has its stream's slot, which the connection does not hold.
+    NotBorrowed,
     Unsent,
     Sent(Instant),
     /// The handler has returned after this time.
@@ -175,7 +207,9 @@ enum Progress {
 
 impl Lease {
     pub(crate) fn on_sent(&mut self) {
-        self.call = Progress::Sent(Instant::now());
+        if matches!(self.call, Progress::Unsent) {
+            self.call = Progress::Sent(Instant::now());
+        }
     }
 
     pub(crate) fn end(mut self, status: Status) {
@@ -189,6 +223,7 @@ impl Drop for Lease {
     fn drop(&mut self) {
         let mut state = self.pool.state.lock();
         match self.call {
+            Progress::NotBorrowed => return,
             Progress::Unsent => state.borrower.release(),
             Progress::Sent(_) => state.borrower.abandon(),
             Progress::Returned(duration) => {

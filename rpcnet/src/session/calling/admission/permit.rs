@@ -71,6 +71,15 @@ impl Connection {
         self.pool_of(waiter.method_id).is_some_and(|pool| !pool.is_filled())
     }
 
+    /// Returns whether the server reports all slots for the call as stuck.
+    pub fn is_stuck_for(&self, waiter: &Waiter) -> bool {
+        self.pool_of(waiter.method_id).is_some_and(|pool| pool.is_stuck())
+    }
+
+    pub(in crate::session::calling) fn lease_by_ticket(&self, method_id: u64) -> Option<Lease> {
+        Some(self.pool_of(method_id)?.lease_by_ticket(method_id))
+    }
+
     /// Returns whether the call could start now.
     pub fn can_admit(&self, waiter: &Waiter) -> bool {
         self.pool_of(waiter.method_id).is_none_or(|pool| pool.has_idle()) && self.try_reserve(waiter).is_some()

@@ -41,6 +41,22 @@ fn duration(random: &mut StdRng) -> u64 {
 }
 
 #[test]
+fn session_leaves_a_stuck_worker_at_once_and_returns_when_it_recovers() {
+    workers(WORKERS, 1).0.run(async |cluster| {
+        let client = session(&callers(&cluster, 1).await[0], 0);
+        let home = client.work(0, 2000).await?;
+        client.clone().with_timeout(millis(5000)).detached(0, 20_000).await.expect_err("too slow");
+        sleep(millis(7000)).await;
+        let start = Instant::now();
+        assert_ne!(client.work(0, 0).await?, home);
+        assert!(start.elapsed() < millis(100), "{:?}", start.elapsed());
+        sleep(millis(9000)).await;
+        assert_eq!(client.work(0, 0).await?, home);
+        Ok(())
+    });
+}
+
+#[test]
 fn most_calls_reach_their_session_at_70_percent_load() {
     const CALLS: usize = 400;
     for (slots, caller_count) in [(1, 1), (4, 3)] {
