@@ -189,7 +189,7 @@ where
 
     async fn run_batch(shared: &Shared<I, O, E>, batch: Vec<Entry<I, O, E>>) {
         let (inputs, callers, slots): (Vec<_>, Vec<_>, Vec<_>) =
-            batch.into_iter().map(|entry| (entry.input, entry.result, entry.slot)).collect();
+            batch.into_iter().map(|entry| (entry.input, entry.result, entry.slot.map(Slot::into_batched))).collect();
         let result = Self::compute(shared, inputs).await;
         // A slot must be free when its call responds.
         drop(slots);

@@ -19,7 +19,7 @@ from rpcnet import _frames as wire
 
 
 @pytest.fixture(autouse=True)
-def impatient(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
+def frequent_checks(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
     monkeypatch.setattr("rpcnet._stuck.CHECK_INTERVAL", 0.01)
     caplog.set_level(logging.INFO)
 
@@ -58,9 +58,12 @@ class Model:
         self.plain()
         return inputs
 
+    async def calls_batch(self) -> None:
+        await self.batch(None)
+
 
 FORMS = [
-    *((name, UNARY) for name in ("plain", "to_thread", "gives_up", "batch")),
+    *((name, UNARY) for name in ("plain", "to_thread", "gives_up", "batch", "calls_batch")),
     ("waiting", replace(UNARY, no_cancel=True)),
     ("generator", ITEMS),
     ("generator", replace(ITEMS, resume="at")),
@@ -74,7 +77,7 @@ async def test_stuck_handler_is_logged_and_reported_until_it_ends(
 ) -> None:
     monkeypatch.setattr("rpcnet._stuck.STUCK_AFTER", 0.05)
     model = Model()
-    async with directors([(method, getattr(model, form))], 1, wire.SLOTS) as (caller, other):
+    async with directors([(method, getattr(model, form))], 3, wire.SLOTS) as (caller, other):
         await other.read(CONTROL, wire.HELLO)
         await other.read(CONTROL, wire.POOLS)
         if method.streams_responses:
@@ -85,7 +88,7 @@ async def test_stuck_handler_is_logged_and_reported_until_it_ends(
             caller.call(0)
             await until(lambda: model.has_started)
             caller.cancel(0)
-        assert (await other.read(CONTROL, wire.OFFER))[TRANSFER.size :] == wire.U32.pack(1)
+        assert (await other.read(CONTROL, wire.OFFER))[TRANSFER.size :] == wire.U32.pack(3 if "batch" in form else 1)
         assert f"{method.name} is stuck" in caplog.text and "self.may_end" in caplog.text
         model.may_end.set()
         assert len(await other.read(CONTROL, wire.OFFER)) == TRANSFER.size
@@ -113,7 +116,7 @@ async def test_probe_reads_the_checks_and_the_stuck_slots(targets: dict[str, str
         assert await get("/readyz") == "503 model: the check has failed\n"
         state["loaded"] = True
         assert await get("/readyz") == "200 ok\n"
-        worker._host.pools[0].request("director").set_stuck(True)
+        worker._host.pools[0].request("director").set_stuck(is_in_batch=False)
         assert await get("/readyz") == "503 slots: all slots of a pool are stuck\n"
         assert await get("/livez") == "200 ok\n"
         assert (await get("")).startswith("404")

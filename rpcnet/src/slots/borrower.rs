@@ -32,7 +32,11 @@ impl Borrower {
 
     /// Returns whether the calls of this connection use all slots of the pool.
     pub(crate) fn is_filled(&self) -> bool {
-        self.held - self.idle >= self.size
+        self.in_use() >= self.size
+    }
+
+    pub(crate) fn in_use(&self) -> u32 {
+        self.held - self.idle
     }
 
     /// Takes an idle slot. If there is none, claims one, so that slots move to the callers that prefer this server.

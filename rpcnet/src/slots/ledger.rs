@@ -59,6 +59,11 @@ impl Ledger {
         Self { size, accounts: BTreeMap::new(), lingering: 0, checked_at: None, recall: Rank::new(i16::MAX, now) }
     }
 
+    /// Sets the number of slots to lend. Surplus ones are recalled.
+    pub(super) fn resize(&mut self, size: u32) {
+        self.size = size;
+    }
+
     /// Grants the free slots to a new connection, and returns their number.
     pub(super) fn join(&mut self, holder: Holder) -> u32 {
         let free = self.free();

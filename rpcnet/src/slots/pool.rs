@@ -40,13 +40,14 @@ pub(crate) struct Pool {
 
 struct State {
     ledger: Ledger,
+    stuck: u32,
     /// Wakes each borrowing connection when an offer is due.
     borrowers: BTreeMap<Holder, Arc<Notify>>,
 }
 
 impl Pool {
     pub(crate) fn new(size: u32, methods: Vec<u64>) -> Self {
-        let state = State { ledger: Ledger::new(size, Instant::now()), borrowers: BTreeMap::new() };
+        let state = State { ledger: Ledger::new(size, Instant::now()), stuck: 0, borrowers: BTreeMap::new() };
         let permits = PrioritySemaphore::new(size as usize);
         Self {
             size,
@@ -67,20 +68,26 @@ impl Pool {
     }
 
     pub(crate) fn stuck(&self) -> usize {
-        self.work.stuck() as usize
+        self.state.lock().stuck as usize
     }
 
     pub(crate) fn find_stuck_work(&self) {
         let found = self.work.check(Instant::now());
         // The slot of a handler that blocks its task still counts for its connection.
         found.iter().filter_map(|slot| slot.0.upgrade()).for_each(|turn| Slot(turn).linger());
-        if !found.is_empty() {
-            self.wake_borrowers();
-        }
+        self.update_stuck();
     }
 
-    fn wake_borrowers(&self) {
-        self.state.lock().borrowers.values().for_each(|offer_due| offer_due.notify_one());
+    /// Tells all borrowers if the number of stuck slots has changed. A stuck pool lends nothing.
+    fn update_stuck(&self) {
+        let mut state = self.state.lock();
+        let stuck = self.work.stuck(self.size);
+        if stuck != state.stuck {
+            state.stuck = stuck;
+            state.ledger.resize(if stuck == self.size { 0 } else { self.size });
+            state.ledger.settle().for_each(drop);
+            state.borrowers.values().for_each(|offer_due| offer_due.notify_one());
+        }
     }
 
     /// Starts lending to a connection. `offer_due` is notified when [`Pool::take_offer`] has a result.
@@ -111,8 +118,7 @@ impl Pool {
 
     /// Returns the offer that is due. `number` is the number of this pool, and `known_stuck` is from the last offer.
     pub(crate) fn take_offer(&self, holder: Holder, number: u8, known_stuck: u32) -> Option<Transfer> {
-        let stuck = self.work.stuck();
-        let ledger = &mut self.state.lock().ledger;
+        let State { ref mut ledger, stuck, .. } = *self.state.lock();
         let (granted, rivals) = match ledger.take_offer(holder) {
             Some(offer) => offer,
             None if stuck != known_stuck => (0, ledger.rivals_of(holder)),
@@ -122,7 +128,7 @@ impl Pool {
     }
 
     pub(crate) fn has_slot_of(&self, stream: &SlotLookup) -> bool {
-        self.streams.contains(stream) && !self.work.is_stuck(stream)
+        self.streams.contains(stream) && (self.stuck() == 0 || !self.work.is_stuck(stream))
     }
 
     /// Joins the server's queue at once, and returns the wait for a slot.
@@ -142,7 +148,7 @@ impl Pool {
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
-        let State { ledger, borrowers } = &mut *self.state.lock();
+        let State { ledger, borrowers, .. } = &mut *self.state.lock();
         let result = change(ledger);
         ledger.settle().filter_map(|holder| borrowers.get(&holder)).for_each(|offer_due| offer_due.notify_one());
         result
@@ -172,6 +178,15 @@ pub struct Slot(Arc<Turn>);
 #[derive(Clone)]
 pub(crate) struct WeakSlot(Weak<Turn>);
 
+/// A slot whose call has an input in a running batch.
+pub(crate) struct BatchedSlot(Slot);
+
+impl Drop for BatchedSlot {
+    fn drop(&mut self) {
+        self.0.count_batched(-1);
+    }
+}
+
 /// The use of a slot by the work of one call.
 struct Turn {
     occupied: Arc<Occupied>,
@@ -197,6 +212,15 @@ impl Slot {
 
     pub(super) fn new(occupied: Arc<Occupied>, guard: Option<OwnedMutexGuard<()>>) -> Self {
         Self(Arc::new(Turn { occupied, _guard: guard }))
+    }
+
+    pub(crate) fn into_batched(self) -> BatchedSlot {
+        self.count_batched(1);
+        BatchedSlot(self)
+    }
+
+    fn count_batched(&self, change: i32) {
+        self.0.occupied.pool.work.count_batched(Arc::as_ptr(&self.0).addr(), change);
     }
 
     /// Gives the slot to the handler of a call.
@@ -230,7 +254,7 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let was_stuck = self.occupied.pool.work.remove(ptr::from_ref::<Self>(self).addr());
         if was_stuck {
-            self.occupied.pool.wake_borrowers();
+            self.occupied.pool.update_stuck();
         }
     }
 }

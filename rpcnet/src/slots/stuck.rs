@@ -9,19 +9,13 @@ use super::WeakSlot;
 use crate::{Context, log_limit::LogLimit, proto::SlotLookup};
 
 /// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
-const STUCK_AFTER: Duration = Duration::from_secs(5);
+pub(crate) const STUCK_AFTER: Duration = Duration::from_secs(5);
 
 static LOG: LogLimit = LogLimit::new();
 
 /// The work in the slots of a pool. Another task checks it, because a blocked handler cannot report itself.
 #[derive(Default)]
-pub(super) struct RunningWork(Mutex<State>);
-
-#[derive(Default)]
-struct State {
-    work: BTreeMap<WorkId, Work>,
-    stuck: u32,
-}
+pub(super) struct RunningWork(Mutex<BTreeMap<WorkId, Work>>);
 
 /// The address of the work's turn in its slot.
 pub(super) type WorkId = usize;
@@ -31,6 +25,8 @@ struct Work {
     slot: WeakSlot,
     stream: Option<SlotLookup>,
     stage: Stage,
+    /// The number of its inputs in running batches.
+    batched: u32,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,43 +38,45 @@ enum Stage {
 
 impl RunningWork {
     pub(super) fn insert(&self, id: WorkId, context: Context, slot: WeakSlot, stream: Option<SlotLookup>) {
-        self.0.lock().work.insert(id, Work { context, slot, stream, stage: Stage::InTime });
+        self.0.lock().insert(id, Work { context, slot, stream, stage: Stage::InTime, batched: 0 });
     }
 
     /// Removes work that has ended. Returns whether it was stuck.
     pub(super) fn remove(&self, id: WorkId) -> bool {
-        let mut state = self.0.lock();
-        let Some(work) = state.work.remove(&id) else { return false };
+        let Some(work) = self.0.lock().remove(&id) else { return false };
         let was_stuck = work.stage == Stage::Stuck;
-        state.stuck -= u32::from(was_stuck);
-        drop(state);
         if was_stuck && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "stuck handler has ended") {
             tracing::info!(method = work.context.method(), suppressed, "stuck handler has ended");
         }
         was_stuck
     }
 
-    pub(super) fn stuck(&self) -> u32 {
-        self.0.lock().stuck
+    pub(super) fn count_batched(&self, id: WorkId, change: i32) {
+        if let Some(work) = self.0.lock().get_mut(&id) {
+            work.batched = work.batched.saturating_add_signed(change);
+        }
+    }
+
+    /// Returns the number of stuck slots among `size`. A stuck batch counts for all, since further calls wait for it.
+    pub(super) fn stuck(&self, size: u32) -> u32 {
+        let all = self.0.lock();
+        let stuck = all.values().filter(|work| work.stage == Stage::Stuck);
+        if stuck.clone().any(|work| work.batched > 0) { size } else { stuck.count() as u32 }
     }
 
     pub(super) fn is_stuck(&self, stream: &SlotLookup) -> bool {
-        let state = self.0.lock();
-        state.stuck > 0 && state.work.values().any(|work| work.stage == Stage::Stuck && work.stream == Some(*stream))
+        self.0.lock().values().any(|work| work.stage == Stage::Stuck && work.stream == Some(*stream))
     }
 
     /// Logs the work that has become stuck, and returns its slots.
     pub(super) fn check(&self, now: Instant) -> Vec<WeakSlot> {
         let mut found = Vec::new();
-        let mut state = self.0.lock();
-        for work in state.work.values_mut().filter(|work| work.stage != Stage::Stuck) {
+        for work in self.0.lock().values_mut().filter(|work| work.stage != Stage::Stuck) {
             work.stage = work.stage_at(now);
             if work.stage == Stage::Stuck {
                 found.push((work.context.clone(), work.slot.clone()));
             }
         }
-        state.stuck += found.len() as u32;
-        drop(state);
         found.iter().for_each(|(context, _)| log_stuck(context));
         found.into_iter().map(|(_, slot)| slot).collect()
     }

@@ -13,7 +13,7 @@ from time import monotonic
 from types import MethodType
 from typing import Any, Protocol, TypeVar, overload
 
-from ._call import keep_slot
+from ._call import CURRENT, keep_slot
 from ._places import Place, place_of
 from ._signal import Signal, wait
 from ._threads import on_thread
@@ -70,6 +70,8 @@ def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
                 return await entry.outcome
             except asyncio.CancelledError:
                 entry.queue.cancel(entry, keep_slot())
+                if entry.is_running() and (context := CURRENT.get()):
+                    context._is_in_batch = entry.is_running
                 raise
 
         batcher.decorated = call
@@ -103,6 +105,9 @@ class Entry:
     inputs: tuple[object, ...]
     outcome: asyncio.Future[object]
     starts_by: float
+
+    def is_running(self) -> bool:
+        return self in self.queue._running
 
 
 class _Batcher:

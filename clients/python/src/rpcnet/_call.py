@@ -130,6 +130,7 @@ class Context:
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
+        self._is_in_batch: Callable[[], bool] | None = None
         self._keep_slot: Callable[[], Callable[[], None]] | None = None
 
     @staticmethod

@@ -113,15 +113,18 @@ class Incoming:
         if self._handler and not self._is_watched:
             self._is_watched = True
             slot = self._stream_call._slot if self._stream_call else self._slot
-            work = Work(self._handler.method.name, self._context.deadline, slot, self._is_working, self._stack)
+            name = self._handler.method.name
+            work = Work(name, self._context.deadline, slot, self._is_working, self._is_in_batch, self._stack)
             self._session.host.abandoned.add(work)
 
     def _is_working(self) -> bool:
         if use := self._stream_call or self._slot:
             return use.is_used()
-        if self._entry:
-            return self._entry in self._entry.queue._running
-        return self._stage is not _Stage.ENDED
+        return self._stage is not _Stage.ENDED or self._is_in_batch()
+
+    def _is_in_batch(self) -> bool:
+        is_running = self._entry.is_running if self._entry else self._context._is_in_batch
+        return is_running is not None and is_running()
 
     def _stack(self) -> str:
         return stack_of_call(self._context, self._task)

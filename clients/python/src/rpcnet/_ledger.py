@@ -52,6 +52,10 @@ class Ledger:
         self._accounts: dict[Hashable, _Account] = {}
         self._lingering = 0  # The slots whose work has outlived its call.
 
+    def resize(self, size: int) -> None:
+        """Sets the number of slots to lend. Surplus ones are recalled."""
+        self._size = size
+
     def join(self, holder: Hashable) -> int:
         """Grants the free slots to a new connection, and returns their number."""
         free = self._free()

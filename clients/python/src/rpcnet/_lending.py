@@ -66,7 +66,7 @@ class Lending:
 
     def _send_offer_if_due(self, number: int, pool: Pool) -> None:
         offer = pool.ledger.take_offer(self._holder)
-        stuck = len(pool.stuck)
+        stuck = pool.stuck_count
         if offer or stuck != self._stuck[number]:
             self._stuck[number] = stuck
             granted, rivals = offer or (0, pool.ledger.rivals_of(self._holder))

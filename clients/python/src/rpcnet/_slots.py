@@ -20,7 +20,8 @@ class Pool:
         self.method_ids = method_ids
         self.ledger = Ledger(size)
         self.streams: dict[tuple[int, bytes], StreamCall] = {}  # The latest call of each method id and ticket.
-        self.stuck: set[Slot] = set()
+        self.stuck: dict[Slot, int] = {}  # The number of slots that each stuck one makes useless.
+        self.stuck_count = 0
         self._used = 0
         self._waiting: OrderedDict[Slot, asyncio.Future[None]] = OrderedDict()
         self._borrowers: dict[Hashable, Callable[[], None]] = {}
@@ -88,7 +89,7 @@ class Pool:
             case _State.LINGERING:
                 self.ledger.end_lingering()
         self._used -= 1
-        self._set_stuck(slot, False)
+        self._set_stuck(slot, 0)
         # The claims come first, so that callers that do not borrow cannot starve them.
         self._settle()
         while self._waiting and self._used < self.size:
@@ -97,11 +98,16 @@ class Pool:
                 turn.set_result(None)
                 self._start(following)
 
-    def _set_stuck(self, slot: "Slot", is_stuck: bool) -> None:
-        if is_stuck != (slot in self.stuck):
-            self.stuck ^= {slot}
-            for on_offer_due in self._borrowers.values():
-                on_offer_due()
+    def _set_stuck(self, slot: "Slot", count: int) -> None:
+        if count:
+            self.stuck[slot] = count
+        elif not self.stuck.pop(slot, 0):
+            return
+        self.stuck_count = min(sum(self.stuck.values()), self.size)
+        self.ledger.resize(0 if self.stuck_count == self.size else self.size)
+        self._settle()
+        for on_offer_due in self._borrowers.values():
+            on_offer_due()
 
     def _settle(self) -> None:
         for holder in self.ledger.settle():
@@ -144,8 +150,12 @@ class Slot:
     def is_used(self) -> bool:
         return self._users > 0
 
-    def set_stuck(self, is_stuck: bool) -> None:
-        self._pool._set_stuck(self, is_stuck)
+    def set_stuck(self, is_in_batch: bool) -> None:
+        """A stuck batch counts for the whole pool, because further calls wait for it."""
+        self._pool._set_stuck(self, self._pool.size if is_in_batch else 1)
+
+    def clear_stuck(self) -> None:
+        self._pool._set_stuck(self, 0)
 
     def detach(self) -> None:
         """Counts the slot apart from its connection, because the caller no longer waits for the work."""

@@ -25,6 +25,7 @@ class Work:
     deadline: float | None
     slot: Slot | None
     is_running: Callable[[], bool]
+    is_in_batch: Callable[[], bool]
     stack: Callable[[], str]
 
 
@@ -67,7 +68,7 @@ class AbandonedWork:
     def _report(self, work: Work, now: float) -> None:
         self._stuck.add(work)
         if work.slot:
-            work.slot.set_stuck(True)
+            work.slot.set_stuck(work.is_in_batch())
         if now >= self._logged_at.get(work.method, -inf) + _LOG_INTERVAL:
             self._logged_at[work.method] = now
             self._logged.add(work)
@@ -78,7 +79,7 @@ class AbandonedWork:
     def _remove(self, work: Work) -> None:
         del self._stuck_at[work]
         if work.slot and work in self._stuck:
-            work.slot.set_stuck(False)
+            work.slot.clear_stuck()
         if work in self._logged:
             log.info("the stuck handler of %s has ended", work.method)
         self._stuck.discard(work)

@@ -105,8 +105,8 @@ impl Connection {
             send.finish()?;
         }
         let dropped = Arc::new(Latch::default());
-        let (demands, send) = match pools.clone() {
-            Some(pools) => (Some(Box::pin(pools.send_demands(send, Arc::clone(&dropped)))), None),
+        let (borrowing, send) = match pools.clone() {
+            Some(pools) => (Some((pools, send)), None),
             None => (None, Some(send)),
         };
         let offers = pools.clone();
@@ -142,6 +142,8 @@ impl Connection {
             ended: Latch::default(),
         });
         shared.spawn_lane(driver, &runtime);
+        let demands =
+            borrowing.map(|(pools, send)| Box::pin(pools.run(send, Arc::clone(&dropped), Arc::clone(&shared.health))));
         let (task, lanes, lane_runtime) = (Arc::clone(&shared), settings.lanes, runtime.clone());
         let probing = settings.probing;
         #[cfg(feature = "metrics")]

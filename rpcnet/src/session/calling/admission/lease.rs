@@ -34,7 +34,8 @@ struct State {
     lines: Vec<Weak<Supply>>,
     durations: BTreeMap<u64, Estimate>,
     /// The number of stuck slots in the last offer.
-    stuck: u32,
+    offered_stuck: u32,
+    is_silent: bool,
     #[cfg(feature = "metrics")]
     _counted_stuck: Option<[Counted; 2]>,
 }
@@ -44,7 +45,7 @@ impl BorrowedPool {
     pub(super) fn new(pool: &AnnouncedPool, demand_due: Arc<Notify>) -> Self {
         let mut state = State { borrower: Borrower::new(pool.size, pool.granted), ..State::default() };
         // This registers the gauges.
-        state.set_stuck(0);
+        state.count_stuck();
         Self {
             demand_due,
             state: Mutex::new(state),
@@ -63,7 +64,13 @@ impl BorrowedPool {
 
     pub(super) fn is_stuck(&self) -> bool {
         let state = self.state.lock();
-        state.stuck == state.borrower.size()
+        state.stuck() == state.borrower.size()
+    }
+
+    pub(super) fn set_silent(&self, is_silent: bool) {
+        let mut state = self.state.lock();
+        state.is_silent = is_silent;
+        state.count_stuck();
     }
 
     pub(super) fn slot_interval(&self, method_id: u64) -> Duration {
@@ -88,8 +95,9 @@ impl BorrowedPool {
 
     pub(super) fn on_offer(self: &Arc<Self>, offer: &Transfer) {
         let mut state = self.state.lock();
-        if offer.stuck != state.stuck {
-            state.set_stuck(offer.stuck);
+        if offer.stuck != state.offered_stuck {
+            state.offered_stuck = offer.stuck;
+            state.count_stuck();
         }
         state.borrower.on_offer(offer.slots, Claim::of(offer, Instant::now()));
         self.settle(state);
@@ -122,7 +130,10 @@ impl BorrowedPool {
         }
     }
 
-    fn unlock(&self, state: MutexGuard<'_, State>) {
+    fn unlock(&self, mut state: MutexGuard<'_, State>) {
+        if state.stuck() > 0 {
+            state.count_stuck();
+        }
         if state.borrower.is_demand_due() {
             self.demand_due.notify_one();
         }
@@ -147,11 +158,18 @@ impl BorrowedPool {
 }
 
 impl State {
-    fn set_stuck(&mut self, stuck: u32) {
-        self.stuck = stuck.min(self.borrower.size());
+    fn stuck(&self) -> u32 {
+        if self.is_silent { self.borrower.size() } else { self.offered_stuck.min(self.borrower.size()) }
+    }
+
+    /// Updates the gauges.
+    fn count_stuck(&mut self) {
         #[cfg(feature = "metrics")]
         {
-            self._counted_stuck = Some([CLIENT_USED_SLOTS, CLIENT_STUCK_SLOTS].map(|it| it.count_by(&[], self.stuck)));
+            // The slots of running calls count as used already.
+            let others = self.borrower.size().saturating_sub(self.borrower.in_use());
+            let used = CLIENT_USED_SLOTS.count_by(&[], self.stuck().min(others));
+            self._counted_stuck = Some([used, CLIENT_STUCK_SLOTS.count_by(&[], self.stuck())]);
         }
     }
 

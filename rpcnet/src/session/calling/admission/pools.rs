@@ -1,8 +1,8 @@
 //! The pools of a connection's server, and the frames about them on the control stream.
 
-use std::{collections::BTreeMap, future::pending, sync::Arc};
+use std::{collections::BTreeMap, convert::Infallible, future::pending, sync::Arc};
 
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::timeout};
 
 use super::{Queue, lease::BorrowedPool};
 use crate::{
@@ -10,7 +10,8 @@ use crate::{
     carrier::SendStream,
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
-    session::calling::own_slot::Lookups,
+    session::calling::{health::Health, own_slot::Lookups},
+    slots::STUCK_AFTER,
     sys::Latch,
 };
 
@@ -47,12 +48,34 @@ impl Pools {
         Ok(())
     }
 
-    /// Sends demands until `dropped` is closed, and then ends the stream. Returns only if the stream fails.
-    pub(in crate::session::calling) async fn send_demands(
+    /// Does the background work of the pools. Returns only if the control stream fails.
+    pub(in crate::session::calling) async fn run(
         self: Arc<Self>,
-        mut control: SendStream,
+        control: SendStream,
         dropped: Arc<Latch>,
+        health: Arc<Health>,
     ) -> Result<(), RpcError> {
+        tokio::select! {
+            biased;
+            result = self.send_demands(control, dropped) => result,
+            never = self.follow_silence(&health) => match never {},
+        }
+    }
+
+    /// Counts all slots as stuck during a long silence, because a worker with a blocked event loop reports nothing.
+    async fn follow_silence(&self, health: &Health) -> Infallible {
+        loop {
+            health.silent().await;
+            if timeout(STUCK_AFTER, health.heard()).await.is_err() {
+                self.pools.iter().for_each(|pool| pool.set_silent(true));
+                health.heard().await;
+                self.pools.iter().for_each(|pool| pool.set_silent(false));
+            }
+        }
+    }
+
+    /// Sends demands until `dropped` is closed, and then ends the stream. Returns only if the stream fails.
+    async fn send_demands(&self, mut control: SendStream, dropped: Arc<Latch>) -> Result<(), RpcError> {
         loop {
             tokio::select! {
                 () = self.demand_due.notified() => {}

@@ -2,7 +2,7 @@
 
 use futures::future::{join_all, try_join_all};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
-use rpcnet::{prelude::*, stream};
+use rpcnet::{Batcher, prelude::*, stream};
 use rpcnet_cluster::{
     ClusterChannel, ClusterClient, TestCluster,
     balance::{Balancer, Candidates, PickRequest, Worker},
@@ -17,6 +17,17 @@ use super::{ModelClient, caller, ideal_queue::show, millis, source, workers};
 const WORKERS: usize = 4;
 const SESSIONS: usize = 200;
 const MEAN_MS: f64 = 280.0;
+
+#[rpcnet::service]
+trait Batched {
+    async fn work(&self, ms: u64) -> Result<u64, String>;
+}
+
+impl Batched for Batcher<u64, u64> {
+    async fn work(&self, ms: u64) -> Result<u64, String> {
+        self.call(ms).await
+    }
+}
 
 async fn callers(cluster: &TestCluster, count: usize) -> Vec<ClusterChannel> {
     join_all((0..count).map(|_| caller(cluster, WORKERS, cluster.node().client_config()))).await
@@ -38,6 +49,27 @@ async fn homes(channel: &ClusterChannel, sessions: usize) -> Vec<String> {
 /// One call in ten takes five times as long as the others.
 fn duration(random: &mut StdRng) -> u64 {
     if random.random_bool(0.1) { 1000 } else { random.random_range(100..300) }
+}
+
+#[test]
+fn stuck_batch_keeps_new_calls_at_their_caller() {
+    let builder = TestCluster::builder().with_node("w0", async |node| {
+        let batcher = Batcher::<u64, u64>::new(4, async |durations: Vec<u64>| {
+            sleep(millis(durations[0])).await;
+            Ok(durations)
+        });
+        let server = Server::builder(node.server_config().build()?).service(BatchedServer::new(batcher));
+        node.serve(&server.slots(4, ["Batched"]).start().await?).await
+    });
+    builder.run(async |cluster| {
+        let client = BatchedClient::new(caller(&cluster, 1, cluster.node().client_config()).await);
+        let hasty = client.clone().with_timeout(millis(1000));
+        hasty.work(20_000).await.expect_err("too slow");
+        sleep(millis(7000)).await;
+        assert!(matches!(hasty.work(0).await, Err(CallError::Rpc(error)) if error.executed() == rpcnet::Executed::No));
+        assert_eq!(client.work(0).await?, 0);
+        Ok(())
+    });
 }
 
 #[test]
