@@ -32,6 +32,8 @@ use crate::{Slot, call::debug_fields};
 pub struct Batcher<I, O, E = String> {
     shared: Arc<Shared<I, O, E>>,
     delay: Duration,
+    weight_max: usize,
+    weigh: Arc<dyn Fn(&I) -> usize + Send + Sync>,
 }
 
 /// The failure of a batch whose function has returned neither its outputs nor an error.
@@ -73,8 +75,37 @@ struct Shared<I, O, E> {
 struct State<I, O, E> {
     /// The waiting calls by their ids, which ascend.
     waiting: BTreeMap<u64, Entry<I, O, E>>,
+    /// The sum of the weights in `waiting`.
+    weight: u128,
     next_id: u64,
     has_task: bool,
+}
+
+impl<I, O, E> State<I, O, E> {
+    fn has_full_batch(&self, size_max: usize) -> bool {
+        let oldest = self.waiting.values().next();
+        self.waiting.len() >= size_max || oldest.is_some_and(|oldest| self.weight >= oldest.weight_max)
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Entry<I, O, E>> {
+        let entry = self.waiting.remove(&id)?;
+        self.weight -= entry.weight;
+        Some(entry)
+    }
+
+    /// Removes the oldest entry, and as many of the next ones as fit the limits.
+    fn take_batch(&mut self, size_max: usize) -> Vec<Entry<I, O, E>> {
+        let mut batch: Vec<Entry<I, O, E>> = Vec::new();
+        let mut weight = 0;
+        while let Some((&id, next)) = self.waiting.first_key_value() {
+            weight += next.weight;
+            if batch.len() == size_max || batch.first().is_some_and(|oldest| weight > oldest.weight_max) {
+                break;
+            }
+            batch.extend(self.remove(id));
+        }
+        batch
+    }
 }
 
 struct Entry<I, O, E> {
@@ -83,6 +114,8 @@ struct Entry<I, O, E> {
     slot: Option<Slot>,
     arrived_at: Instant,
     delay: Duration,
+    weight: u128,
+    weight_max: u128,
 }
 
 impl<I, O, E> Batcher<I, O, E>
@@ -104,10 +137,10 @@ where
         let shared = Shared {
             size_max: max_size,
             function: Mutex::new(Box::new(move |inputs| function(inputs).boxed())),
-            state: Mutex::new(State { waiting: BTreeMap::new(), next_id: 0, has_task: false }),
+            state: Mutex::new(State { waiting: BTreeMap::new(), weight: 0, next_id: 0, has_task: false }),
             filled: Notify::new(),
         };
-        Self { shared: Arc::new(shared), delay: Duration::ZERO }
+        Self { shared: Arc::new(shared), delay: Duration::ZERO, weight_max: usize::MAX, weigh: Arc::new(|_| 0) }
     }
 
     /// Creates a batcher for a function that computes or blocks, with batches of up to `max_size` inputs. The function
@@ -135,6 +168,21 @@ where
         self
     }
 
+    /// Limits the sum of the weights of a batch's inputs, such as their bytes or tokens (default: no limit).
+    ///
+    /// `weight` runs once in each call. An input that exceeds the limit by itself runs alone.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `max_weight` is zero.
+    #[must_use]
+    pub fn with_max_weight(mut self, max_weight: usize, weight: impl Fn(&I) -> usize + Send + Sync + 'static) -> Self {
+        assert!(max_weight > 0, "the maximum weight of a batch must be at least 1");
+        self.weight_max = max_weight;
+        self.weigh = Arc::new(weight);
+        self
+    }
+
     /// Adds `input` to a batch, and returns its output.
     ///
     /// # Errors
@@ -151,7 +199,15 @@ where
     /// of its calls in use.
     pub async fn call(&self, input: I) -> Result<O, E> {
         let (result, received) = oneshot::channel();
-        let entry = Entry { input, result, slot: Slot::current(), arrived_at: Instant::now(), delay: self.delay };
+        let entry = Entry {
+            weight: (self.weigh)(&input) as u128,
+            weight_max: self.weight_max as u128,
+            input,
+            result,
+            slot: Slot::current(),
+            arrived_at: Instant::now(),
+            delay: self.delay,
+        };
         let _place = self.enqueue(entry);
         received.await.unwrap_or_else(|_| Err(BatchError::Stopped.into()))
     }
@@ -161,8 +217,9 @@ where
         let mut state = self.shared.state.lock();
         let id = state.next_id;
         state.next_id += 1;
+        state.weight += entry.weight;
         state.waiting.insert(id, entry);
-        let is_full = state.waiting.len() == self.shared.size_max;
+        let is_full = state.has_full_batch(self.shared.size_max);
         let had_task = mem::replace(&mut state.has_task, true);
         drop(state);
         if !had_task {
@@ -231,11 +288,10 @@ impl<I, O, E> Shared<I, O, E> {
             return Step::Finish;
         };
         let delay = oldest.delay.saturating_sub(oldest.arrived_at.elapsed());
-        if state.waiting.len() < self.size_max && !delay.is_zero() {
+        if !state.has_full_batch(self.size_max) && !delay.is_zero() {
             return Step::Wait(delay);
         }
-        let entries = iter::from_fn(|| state.waiting.pop_first()).map(|(_, entry)| entry);
-        Step::Run(entries.take(self.size_max).collect())
+        Step::Run(state.take_batch(self.size_max))
     }
 }
 
@@ -248,7 +304,7 @@ struct Place<'a, I, O, E> {
 impl<I, O, E> Drop for Place<'_, I, O, E> {
     fn drop(&mut self) {
         // The input is dropped after the lock is released.
-        let _entry = self.shared.state.lock().waiting.remove(&self.id);
+        let _entry = self.shared.state.lock().remove(self.id);
     }
 }
 
@@ -263,6 +319,7 @@ impl<I, O, E> Drop for TaskGuard<I, O, E> {
         if !self.has_finished {
             let mut state = self.shared.state.lock();
             state.has_task = false;
+            state.weight = 0;
             let _entries = mem::take(&mut state.waiting);
             drop(state);
         }
@@ -271,7 +328,12 @@ impl<I, O, E> Drop for TaskGuard<I, O, E> {
 
 impl<I, O, E> Clone for Batcher<I, O, E> {
     fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared), delay: self.delay }
+        Self {
+            shared: Arc::clone(&self.shared),
+            delay: self.delay,
+            weight_max: self.weight_max,
+            weigh: Arc::clone(&self.weigh),
+        }
     }
 }
 

@@ -41,6 +41,22 @@ async fn delay_counts_from_the_oldest_input_and_ends_with_a_full_batch() {
     assert_eq!(schedule(batches().with_delay(Duration::MAX), &[0, 10, 20]).await, [(3, 1020); 3]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn weight_limits_a_batch_and_a_heavier_input_runs_alone() {
+    let batcher = batches().with_max_weight(10, |&input| if input == 99 { usize::MAX } else { input as usize });
+    let outputs = join_all([4, 6, 1, 99, 99, 0, 1, 2, 3].map(|input| batcher.call(input))).await;
+    let sizes: Vec<_> = outputs.into_iter().map(|batch| batch.expect("a batch").len()).collect();
+    assert_eq!(sizes, [2, 2, 1, 1, 1, 3, 3, 3, 1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn weight_of_the_waiting_inputs_ends_the_delay() {
+    let batcher = batches().with_delay(60 * SECOND).with_max_weight(30, |&input| input as usize);
+    assert!(timeout(SECOND, batcher.call(25)).await.is_err());
+    assert_eq!(schedule(batcher.clone(), &[10, 20]).await, [(2, 1020); 2]);
+    assert_eq!(schedule(batcher, &[10, 25]).await, [(1, 1025), (1, 61_025)]);
+}
+
 #[tokio::test]
 async fn failure_affects_only_its_batch() {
     let double = |inputs: Vec<u32>| match inputs[0] {
