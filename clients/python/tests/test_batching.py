@@ -107,3 +107,27 @@ def test_invalid_settings_are_refused():
     for function in (lambda: [1], lambda self: [], lambda *inputs: []):
         with pytest.raises(TypeError, match="cannot batch"):
             rpcnet.batched(max_size=1)(function)
+
+
+async def test_weight_limits_a_batch_and_a_heavier_call_runs_alone():
+    sizes = rpcnet.batched(max_size=3, max_weight=10, weight=abs)(lambda inputs: [len(inputs)] * len(inputs))
+    assert await asyncio.gather(*map(sizes, [4, 6, 1, 99, 99, 0, 1, 2, 3])) == [2, 2, 1, 1, 1, 3, 3, 3, 1]
+
+
+async def test_weight_of_the_waiting_calls_ends_the_delay():
+    join = rpcnet.batched(max_size=9, delay=3600, max_weight=4, weight=len)(lambda it: ["".join(it)] * len(it))
+    cancelled = asyncio.create_task(join("xxx"))
+    await asyncio.sleep(0)
+    cancelled.cancel()
+    first = asyncio.create_task(join("ab"))
+    await asyncio.sleep(0.01)
+    assert [await join("cd"), await first] == ["abcd"] * 2
+
+
+async def test_invalid_weight_fails_only_its_call():
+    echo = rpcnet.batched(max_size=9, max_weight=9, weight=lambda it: it)(lambda inputs: inputs)
+    results = await asyncio.gather(*map(echo, [1, -1, float("nan"), 2]), return_exceptions=True)
+    assert [*map(type, results)] == [int, ValueError, TypeError, int]
+    for settings in ({"max_weight": 1}, {"weight": len}, {"max_weight": 0, "weight": len}):
+        with pytest.raises(ValueError, match="invalid"):
+            rpcnet.batched(max_size=1, **settings)

@@ -7,7 +7,9 @@ from ._classes import is_set
 from ._client import Client, Stub
 from ._config import Config
 from ._errors import ApplicationError, ErrorClass, ErrorKind, Executed, InvalidArgument, RpcError
-from ._interceptors import Interceptor, OutgoingCall, Proceed, log_calls
+from ._handler_chain import IncomingCall, WorkerInterceptor
+from ._intercepted import Proceed, log_calls
+from ._interceptors import Interceptor, OutgoingCall
 from ._messages import Pairs, Some, UnknownVariant
 from ._requests import RequestStream
 from ._streaming import ResponseStream
@@ -15,6 +17,6 @@ from ._worker import Worker
 
 __all__ = ["BlockingClient", "BlockingStream", "BlockingStub", "Client", "Config", "ResponseStream", "Stub"]
 __all__ += ["RequestStream", "batched"]
-__all__ += ["Interceptor", "OutgoingCall", "Proceed", "log_calls"]
+__all__ += ["IncomingCall", "Interceptor", "OutgoingCall", "Proceed", "WorkerInterceptor", "log_calls"]
 __all__ += ["ApplicationError", "ErrorClass", "ErrorKind", "Executed", "InvalidArgument", "RpcError"]
 __all__ += ["Context", "Method", "Pairs", "Schema", "Service", "Some", "UnknownVariant", "Worker", "is_set"]

@@ -4,8 +4,10 @@ import asyncio
 import contextvars
 import functools
 import inspect
+import operator
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from itertools import islice
 from math import inf
@@ -23,6 +25,17 @@ T = TypeVar("T")
 R = TypeVar("R")
 _Results = Iterable[R | Exception] | Awaitable[Iterable[R | Exception]]
 _ATTRIBUTE = "_rpcnet_batcher"
+
+
+@dataclass(frozen=True)
+class BatchTrace:
+    """The span of a call, and a function that opens a batch's span from its name, its size and its calls' spans."""
+
+    span: object
+    open_batch: Callable[[str, int, list[Any]], AbstractContextManager[None]]
+
+
+BATCH_TRACE = contextvars.ContextVar[BatchTrace | None]("rpcnet.batch_trace", default=None)
 
 
 class _Decorator(Protocol):
@@ -45,12 +58,17 @@ class _Decorator(Protocol):
     def __call__(self, function: Callable[..., _Results[R]], /) -> Callable[..., Coroutine[Any, Any, R]]: ...
 
 
-def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
+def batched(
+    *, max_size: int, delay: float = 0.0, max_weight: int | None = None, weight: Callable[..., int] | None = None
+) -> _Decorator:
     """Turns a function from a list of inputs to their results into a coroutine function for one input.
 
     A function with several parameters gets a list for each. One batch runs at a time, for each `self` of a method. It
     starts when the function is free, with up to `max_size` calls. If it is not full, its first call waits for `delay`
     seconds. A plain function runs on a thread. A batch belongs to no call, so it has no `Context`.
+
+    `weight` returns the size of one call's arguments, such as their bytes or tokens, and must not block. The weights of
+    a batch add up to at most `max_weight`. A heavier call runs alone.
 
     An exception among the results is raised for its call. Raising one, or returning the wrong number of results, fails
     the calls of that batch.
@@ -59,9 +77,12 @@ def batched(*, max_size: int, delay: float = 0.0) -> _Decorator:
         raise ValueError("invalid `max_size`: use a whole number above 0")
     if not 0 <= delay < inf:
         raise ValueError("invalid `delay`: use a number of seconds, or 0")
+    has_weights = max_weight is not None or weight is not None
+    if has_weights and not (isinstance(max_weight, int) and max_weight > 0 and callable(weight)):
+        raise ValueError("invalid `max_weight` or `weight`: use a whole number above 0, and a function such as `len`")
 
     def decorate(function: Callable[..., Any], /) -> Any:
-        batcher = _Batcher(function, max_size, delay)
+        batcher = _Batcher(function, max_size, delay, max_weight or inf, weight)
 
         @functools.wraps(function)
         async def call(*arguments: object, **keywords: object) -> object:
@@ -105,6 +126,8 @@ class Entry:
     inputs: tuple[object, ...]
     outcome: asyncio.Future[object]
     starts_by: float
+    weight: int
+    trace: BatchTrace | None
 
     def is_running(self) -> bool:
         return self in self.queue._running
@@ -113,12 +136,21 @@ class Entry:
 class _Batcher:
     """A batched function, with a queue for each loop and each `self`."""
 
-    def __init__(self, function: Callable[..., Any], max_size: int, delay: float) -> None:
+    def __init__(
+        self,
+        function: Callable[..., Any],
+        max_size: int,
+        delay: float,
+        max_weight: float,
+        weigh: Callable[..., int] | None,
+    ) -> None:
         self.function = function
         self.decorated: object = None
         self.place = place_of(function)
         self.max_size = max_size
         self.delay = delay
+        self.max_weight = max_weight
+        self._weigh = weigh
         self._signature = inspect.signature(function)
         self._names = list(self._signature.parameters)
         self._first_input = 1 if self._names[:1] in (["self"], ["cls"]) else 0
@@ -133,10 +165,14 @@ class _Batcher:
             bound = self._signature.bind(*arguments, **keywords)
             bound.apply_defaults()
             arguments = bound.args
+        inputs = arguments[self._first_input :]
+        weight = operator.index(self._weigh(*inputs)) if self._weigh else 0
+        if weight < 0:
+            raise ValueError(f"`weight` returned {weight}: return 0 or more")
         key = (asyncio.get_running_loop(), id(arguments[0]) if self._first_input else None)
         if key not in self._queues:
             self._queues[key] = _Queue(self, arguments[: self._first_input], lambda: self._queues.pop(key))
-        return self._queues[key].add(arguments[self._first_input :])
+        return self._queues[key].add(inputs, weight)
 
 
 class _Queue:
@@ -148,14 +184,17 @@ class _Queue:
         self._on_end: Callable[[], object] | None = on_end
         self._loop = asyncio.get_running_loop()
         self._waiting: OrderedDict[Entry, None] = OrderedDict()
+        self._waiting_weight = 0
         self._running: list[Entry] = []
         self._kept_slots: list[Callable[[], None]] = []  # Those of the cancelled calls in the running batch.
         self._changed = Signal()
         self._task = self._loop.create_task(self._run(), context=contextvars.Context())
         self._task.add_done_callback(lambda _: self._end())
 
-    def add(self, inputs: tuple[object, ...]) -> Entry:
-        entry = Entry(self, inputs, self._loop.create_future(), monotonic() + self._batcher.delay)
+    def add(self, inputs: tuple[object, ...], weight: int) -> Entry:
+        starts_by = monotonic() + self._batcher.delay
+        entry = Entry(self, inputs, self._loop.create_future(), starts_by, weight, BATCH_TRACE.get())
+        self._waiting_weight += weight
         self._waiting[entry] = None
         if self._batcher.delay and self._is_full():
             self._changed.set()
@@ -164,24 +203,45 @@ class _Queue:
     def cancel(self, entry: Entry, release_slot: Callable[[], None]) -> None:
         """Drops a call. Releases its slot as soon as no batch works on it."""
         entry.outcome.cancel()
-        self._waiting.pop(entry, None)
+        if entry in self._waiting:
+            self._remove(entry)
         if entry in self._running:
             self._kept_slots.append(release_slot)
         else:
             release_slot()
 
     def _is_full(self) -> bool:
-        return len(self._waiting) >= self._batcher.max_size
+        return len(self._waiting) >= self._batcher.max_size or self._waiting_weight >= self._batcher.max_weight
+
+    def _remove(self, entry: Entry) -> None:
+        del self._waiting[entry]
+        self._waiting_weight -= entry.weight
+
+    def _take_batch(self) -> None:
+        """Takes the oldest call, and as many of the next ones as fit the limits."""
+        weight = 0
+        while self._waiting and len(self._running) < self._batcher.max_size:
+            entry = next(iter(self._waiting))
+            if not entry.outcome.cancelled():
+                weight += entry.weight
+                if self._running and weight > self._batcher.max_weight:
+                    return
+                self._running.append(entry)
+            self._remove(entry)
+
+    def _span(self) -> AbstractContextManager[None]:
+        traces = [entry.trace for entry in self._running if entry.trace]
+        if not traces:
+            return nullcontext()
+        name = getattr(self._batcher.function, "__name__", "function")
+        return traces[0].open_batch(name, len(self._running), [trace.span for trace in traces])
 
     async def _run(self) -> None:
         while self._waiting:
             time_left = next(iter(self._waiting)).starts_by - monotonic()
             if time_left > 0:
                 await wait(self._changed.until(self._is_full), time_left)
-            while self._waiting and len(self._running) < self._batcher.max_size:
-                entry, _ = self._waiting.popitem(last=False)
-                if not entry.outcome.cancelled():
-                    self._running.append(entry)
+            self._take_batch()
             if self._running:
                 self._deliver(await self._compute())
         self._end()
@@ -196,8 +256,9 @@ class _Queue:
             return results if inspect.isawaitable(results) else _checked(results, count)
 
         try:
-            results = await on_thread(start) if self._batcher.place is Place.THREAD else start()
-            return _checked(await results, count) if inspect.isawaitable(results) else list(results)
+            with self._span():
+                results = await on_thread(start) if self._batcher.place is Place.THREAD else start()
+                return _checked(await results, count) if inspect.isawaitable(results) else list(results)
         except Exception as error:  # noqa: BLE001 - the calls raise it.
             return [error] * count
         except asyncio.CancelledError:

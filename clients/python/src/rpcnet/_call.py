@@ -1,7 +1,8 @@
 """The parts of a call: the method, the stub's options and the context of the handler."""
 
-from collections.abc import Callable, Iterable, MutableMapping, Sequence
-from contextlib import suppress
+import re
+from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from math import inf
@@ -29,6 +30,7 @@ from ._frames import (
     TICKET_ONLY_ENTRY,
     U32_MAX,
     Metadata,
+    read_fields,
     read_metadata,
     write_fields,
 )
@@ -43,6 +45,7 @@ CURRENT: ContextVar["Context | None"] = ContextVar("rpcnet.context", default=Non
 MetadataSource = Metadata | Callable[[], Metadata]
 _TIMEOUT_MAX = 30 * 86_400
 _FAILURES = (ValueError, TypeError, OverflowError, RecursionError)
+_TRACEPARENT = re.compile(rb"(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?")
 _CLASSES = {bytes([error_class]): error_class for error_class in ErrorClass}
 
 
@@ -140,6 +143,42 @@ class Context:
             return context
         raise LookupError("there is no current call: `Context.current` works only in a handler")
 
+    @staticmethod
+    @contextmanager
+    def for_test(
+        *,
+        metadata: Metadata | None = None,
+        propagated: Metadata | None = None,
+        timeout: float | None = None,
+        user_id: str | None = None,
+    ) -> Iterator["Context"]:
+        """Makes a context current in a `with` block, so that a test can call a handler. `timeout` cancels nothing."""
+        fields, _ = read_fields(write_fields(metadata or {}, propagated), 0)
+        context = Context(*read_metadata(fields), None if timeout is None else monotonic() + timeout, user_id=user_id)
+        token = CURRENT.set(context)
+        try:
+            yield context
+        finally:
+            context.has_ended = True
+            CURRENT.reset(token)
+
+    @property
+    def text_metadata(self) -> dict[str, str]:
+        """A copy of the entries of `metadata` that are UTF-8, in the form that OpenTelemetry's `extract` takes."""
+        texts = {}
+        for name, value in self.metadata.items():
+            with suppress(UnicodeDecodeError):
+                texts[name] = value.decode()
+        return texts
+
+    @property
+    def trace_id(self) -> str | None:
+        """The 32 hexadecimal digits of the call's trace, if it has a W3C `traceparent`."""
+        entry = self.metadata.get("traceparent", b"")
+        # OpenTelemetry's `inject` writes text.
+        parts = _TRACEPARENT.fullmatch(entry if isinstance(entry, bytes) else str(entry).encode())
+        return parts[1].decode() if parts else None
+
     def time_left(self) -> float | None:
         """Returns the seconds until the deadline, if there is one."""
         return None if self.deadline is None else max(0.0, self.deadline - monotonic())
@@ -211,6 +250,10 @@ class Call:
         self.start_deadline = min(self.deadline, monotonic() + start_timeout)
         self.may_have_run = False
         self._attempts_left = ATTEMPTS_MAX - 1
+
+    def inherit(self, propagated: Metadata) -> None:
+        """Adds propagated entries for `renew_metadata`. They are left out if the metadata is full."""
+        self._inherited = {**self._inherited, **propagated}
 
     def renew_metadata(self, added: Metadata) -> None:
         """Gives further attempts the current metadata, with the entries of interceptors."""

@@ -14,7 +14,8 @@ from ._config import Config
 from ._errors import ErrorKind, Executed, RpcError
 from ._frames import Metadata
 from ._host import Host
-from ._interceptors import Chain, Interceptor, check_interceptors
+from ._intercepted import check_interceptors
+from ._interceptors import Chain, Interceptor
 from ._links import Links
 from ._owner import Owner
 from ._reconnect import Reconnector

@@ -122,6 +122,14 @@ class Status(IntEnum):
     INTERNAL, CANCELLED, DEADLINE_EXCEEDED, RESPONSE_TOO_LARGE, STOPPED, DISCARDED, LOGIN_ENDED = range(0x20, 0x27)
 
 
+class Failed(Exception):
+    """Ends an incoming call with a status."""
+
+    def __init__(self, status: Status, description: str = "") -> None:
+        self.status = status
+        self.description = description
+
+
 _FAILURES: dict[int, tuple[ErrorKind, str]] = {
     Status.UNKNOWN_METHOD: (ErrorKind.UNKNOWN_METHOD, "the server has no such method: check its version"),
     Status.OVERLOADED: (ErrorKind.OVERLOADED, "the server is at its limit of calls or memory: retry later"),

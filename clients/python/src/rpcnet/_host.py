@@ -8,6 +8,7 @@ from typing import Any
 from ._batching import batch_size_of, submitter_of
 from ._call import Method, Service
 from ._config import DEFAULT_MAX_CALLS, Config
+from ._handler_chain import WorkerInterceptor
 from ._places import place_of
 from ._slots import Pool
 from ._stuck import AbandonedWork
@@ -42,6 +43,7 @@ class Host:
 
     def __init__(self, services: Iterable[Service], config: Config, slots: Slots | None = None) -> None:
         self.handlers: dict[int, Handler] = {}
+        self.interceptors: list[WorkerInterceptor] = []
         self.pools: list[Pool] = []
         self.unanswered = 0
         self.abandoned = AbandonedWork()

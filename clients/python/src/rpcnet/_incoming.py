@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import logging
-from collections.abc import AsyncIterable, Callable, Generator, Iterable
+from collections.abc import AsyncIterable, Awaitable, Callable, Generator, Iterable
 from contextlib import aclosing, nullcontext, suppress
 from enum import Enum, auto
 from math import inf
@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any
 from . import _frames as wire
 from ._batching import Entry
 from ._call import CURRENT, Context, Method, keep_slot
-from ._errors import ApplicationError, RpcError, Status
+from ._errors import ApplicationError, Failed, RpcError, Status, from_status
 from ._frames import Reader, frame
+from ._handler_chain import HandlerChain, IncomingCall
 from ._handover import StreamCall
 from ._host import Handler
 from ._identity import is_allowed
@@ -44,14 +45,6 @@ _DESCRIPTION_BYTES_MAX = 1024
 _START_DELAY = 1.0
 
 
-class _Failed(Exception):
-    """Ends a call with a status."""
-
-    def __init__(self, status: Status, description: str = "") -> None:
-        self.status = status
-        self.description = description
-
-
 class _Stage(Enum):
     WAITING = auto()  # For the request or a slot.
     RUNNING = auto()
@@ -75,6 +68,7 @@ class Incoming:
         self._context = Context(*wire.read_metadata(fields), deadline)
         self._claimed_user = fields.get(wire.USER_FIELD)
         self._handler = session.host.handlers.get(method_id)
+        self._intercepted: IncomingCall | None = None
         self._stage = _Stage.WAITING
         self._slot: Slot | None = None
         self._stream_call: StreamCall | None = None  # Replaces `_slot` for a resumable stream.
@@ -135,7 +129,7 @@ class Incoming:
         Once the result is done, `try_respond` or else `serve_lane` completes the call.
         """
         handler = self._handler
-        if not handler or not handler.submit or handler.method.no_cancel:
+        if not handler or not handler.submit or handler.method.no_cancel or self._session.host.interceptors:
             return None
         if handler.pool and not handler.pool.has_free_slot():
             return None
@@ -205,34 +199,47 @@ class Incoming:
         self._task = asyncio.current_task()
         CURRENT.set(self._context)
         fields = wire.NO_FIELDS
+        returned: ApplicationError[object] | None = None
         try:
             handler = self._check(is_streaming)
             error_class = None
             try:
-                message = await self._run(handler)
+                message = await self._intercept(handler)
                 status = Status.OK
             except ApplicationError as error:
                 if error._received_from not in (None, handler.method.name):
                     raise
                 status = Status.APPLICATION
                 error_class = error.error_class
+                returned = ApplicationError(error.error, error_class)
                 message = self._encode(handler.method, handler.method.error, error.error)
             fields = wire.write_fields(self._context.response_metadata, error_class=error_class)
-        except _Failed as failure:
+        except Failed as failure:
             status = failure.status
             message = failure.description.encode(errors="replace")[:_DESCRIPTION_BYTES_MAX]
         except (Exception, asyncio.CancelledError) as error:
             status = self._status or Status.INTERNAL
             message = b""
             if not self._status or (self._context._runs_to_end and isinstance(error, Exception)):
-                log.exception("the handler of %s failed", self._handler and self._handler.method.name)
+                name = self._handler and self._handler.method.name
+                log.exception("the handler of %s failed%s", name, _in_trace(self._context))
         if self._stream_call and self._stream_call.is_superseded:
             status = Status.STOPPED
             message = wire.SUPERSEDED
         elif self._stage is _Stage.WAITING:
             status = _BEFORE_START.get(status, status)
         self._end()
+        if self._intercepted:
+            has_result = status in (Status.OK, Status.APPLICATION)
+            self._intercepted._end(returned if has_result else from_status(status, message))
         return wire.RESPONSE_HEAD.pack(self._id, status) + fields, message
+
+    def _intercept(self, handler: Handler) -> Awaitable[bytes]:
+        interceptors = self._session.host.interceptors
+        if not interceptors:
+            return self._run(handler)
+        self._intercepted = IncomingCall(handler.method.name, self._context)
+        return HandlerChain(interceptors, self._intercepted, lambda: self._run(handler)).run()
 
     def _end(self) -> None:
         self._stage = _Stage.ENDED
@@ -249,16 +256,16 @@ class Incoming:
     def _check(self, is_streaming: bool) -> Handler:
         """Returns the handler, if the call may run."""
         if self._status:
-            raise _Failed(self._status)
+            raise Failed(self._status)
         if not self._handler:
-            raise _Failed(Status.UNKNOWN_METHOD)
+            raise Failed(Status.UNKNOWN_METHOD)
         method = self._handler.method
         if self._session.config.trusted_directors:
             self._context.user_id = self._authenticate(self._handler)
         if method.allow and not is_allowed(self._session.mux.peer_names, method.allow):
-            raise _Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
+            raise Failed(Status.PERMISSION_DENIED, f"`allow` of {method.name} has none of the caller's names")
         if is_streaming != (method.streams_responses or method.requests is not None):
-            raise _Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
+            raise Failed(Status.MALFORMED, f"{method.name} is {'no' if is_streaming else 'a'} streaming method")
         return self._handler
 
     def _authenticate(self, handler: Handler) -> str | None:
@@ -266,14 +273,14 @@ class Incoming:
         user = None
         if self._claimed_user is not None:
             if not is_allowed(self._session.mux.peer_names, self._session.config.trusted_directors):
-                raise _Failed(Status.PERMISSION_DENIED, "`trusted_directors` has none of the caller's names")
+                raise Failed(Status.PERMISSION_DENIED, "`trusted_directors` has none of the caller's names")
             user = wire.read_user(self._claimed_user)
             if user is None:
-                raise _Failed(Status.PERMISSION_DENIED, "the id of the forwarded user is invalid")
+                raise Failed(Status.PERMISSION_DENIED, "the id of the forwarded user is invalid")
         elif not handler.is_public:
-            raise _Failed(Status.UNAUTHENTICATED, f"{handler.method.name} requires a login")
+            raise Failed(Status.UNAUTHENTICATED, f"{handler.method.name} requires a login")
         if self._context.metadata.get(wire.OWNER_ENTRY) not in (None, self._claimed_user):
-            raise _Failed(Status.UNAUTHENTICATED, "the stream belongs to another user")
+            raise Failed(Status.UNAUTHENTICATED, "the stream belongs to another user")
         return user
 
     async def _run(self, handler: Handler) -> bytes:
@@ -293,7 +300,7 @@ class Incoming:
                 await self._slot.turn
             self._context._keep_slot = self._slot.keep
         if self._context.time_left() == 0:
-            raise _Failed(Status.EXPIRED)
+            raise Failed(Status.EXPIRED)
         self._stage = _Stage.RUNNING
         self._context._runs_to_end = method.no_cancel
 
@@ -322,7 +329,7 @@ class Incoming:
         call = StreamCall(pool, method.id, metadata.get(wire.TICKET_ENTRY, b""), lambda: self.cancel(Status.STOPPED))
         self._stream_call = call
         if not await call.acquire(self._session, has_passed_queue=wire.TICKET_ONLY_ENTRY in metadata):
-            raise _Failed(Status.OVERLOADED, "the stream no longer has a slot")
+            raise Failed(Status.OVERLOADED, "the stream no longer has a slot")
         self._context._keep_slot = call.keep
         self._context.response_metadata[wire.TICKET_ENTRY] = call.ticket
 
@@ -336,19 +343,19 @@ class Incoming:
 
     def _decode(self, method: Method[Any], message: bytes) -> list[object]:
         if len(message) > self._session.config.max_message_size:
-            raise _Failed(Status.REQUEST_TOO_LARGE)
+            raise Failed(Status.REQUEST_TOO_LARGE)
         try:
             return list(method.decode(method.arguments, message))
         except RpcError as error:
-            raise _Failed(Status.MALFORMED, error.message) from None
+            raise Failed(Status.MALFORMED, error.message) from None
 
     async def _read_arguments(self, method: Method[Any], reader: Reader) -> list[object]:
         try:
             kind, message = await reader.read(wire.MESSAGE)
         except RpcError as error:
-            raise _Failed(Status.MALFORMED, error.message) from None
+            raise Failed(Status.MALFORMED, error.message) from None
         if kind == wire.TOO_LARGE:
-            raise _Failed(Status.REQUEST_TOO_LARGE)
+            raise Failed(Status.REQUEST_TOO_LARGE)
         arguments = self._decode(method, message)
         if method.requests:
             # The caller may send its first request only after the start.
@@ -382,7 +389,7 @@ class Incoming:
                 if self._status and not method.no_cancel:
                     break
         if self._status:
-            raise _Failed(self._status)
+            raise Failed(self._status)
         self._start()
         return b""
 
@@ -399,7 +406,7 @@ class Incoming:
     def _encode(self, method: Method[Any], codec: Codec, value: object) -> bytes:
         message = method.encode(codec, value)
         if len(message) > self._session.response_bytes_max:
-            raise _Failed(Status.RESPONSE_TOO_LARGE)
+            raise Failed(Status.RESPONSE_TOO_LARGE)
         return message
 
 
@@ -418,4 +425,8 @@ def _close(method: Method[Any], generator: Generator[object, Any, object]) -> No
     try:
         generator.close()
     except Exception:
-        log.exception("the handler of %s failed while it was closed", method.name)
+        log.exception("the handler of %s failed while it was closed%s", method.name, _in_trace(Context.current()))
+
+
+def _in_trace(context: Context) -> str:
+    return f" in the trace {context.trace_id}" if context.trace_id else ""

@@ -1,10 +1,8 @@
 """The application's code around outgoing calls."""
 
 import asyncio
-import logging
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from inspect import iscoroutinefunction, isfunction
 from math import inf
 from time import monotonic
 from typing import Generic, TypeVar
@@ -12,58 +10,21 @@ from typing import Generic, TypeVar
 from ._attempts import Attempt
 from ._call import Call
 from ._errors import ErrorKind, Executed, RpcError, expired
+from ._intercepted import InterceptedCall, Proceed
 
 A = TypeVar("A", bound=Attempt)
-_log = logging.getLogger("rpcnet.calls")
 
 
-class OutgoingCall:
+class OutgoingCall(InterceptedCall):
     """A call, as an interceptor sees it. Entries that are added to `metadata` replace those of the stub."""
 
     def __init__(self, method: str) -> None:
-        self.method = method
+        super().__init__(method)
         self.metadata: dict[str, str | bytes] = {}
-        self._callbacks: list[Callable[[BaseException | None], object]] = []
-
-    def on_end(self, callback: Callable[[BaseException | None], object]) -> None:
-        """Passes the error, or `None`, to `callback` when the call has ended, including its stream."""
-        self._callbacks.append(callback)
-
-    def _end(self, error: BaseException | None) -> None:
-        while self._callbacks:
-            callback = self._callbacks.pop()
-            try:
-                callback(error)
-            except Exception:  # noqa: BLE001
-                _log.exception("the `on_end` callback of %s failed", self.method)
+        self.propagated: dict[str, str | bytes] = {}  # Servers pass these on. They replace only inherited entries.
 
 
-Proceed = Callable[[], Awaitable[None]]
 Interceptor = Callable[[OutgoingCall, Proceed], Awaitable[None]]
-
-
-async def log_calls(call: OutgoingCall, proceed: Proceed) -> None:
-    """Logs the method, outcome and duration of each call to `rpcnet.calls`, but no values or metadata."""
-    start = monotonic()
-
-    def log(error: BaseException | None) -> None:
-        _log.info("%s: %s in %.0f ms", call.method, _outcome(error), (monotonic() - start) * 1000)
-
-    call.on_end(log)
-    await proceed()
-
-
-def _outcome(error: BaseException | None) -> str:
-    if error is None:
-        return "OK"
-    return error.kind.name if isinstance(error, RpcError) else ErrorKind.CANCELLED.name
-
-
-def check_interceptors(interceptors: Sequence[Interceptor]) -> None:
-    """Refuses plain functions, in which `proceed()` would silently do nothing."""
-    for interceptor in interceptors:
-        if not callable(interceptor) or (isfunction(interceptor) and not iscoroutinefunction(interceptor)):
-            raise TypeError("invalid interceptor: use `async def`, also for a blocking client")
 
 
 class Chain(Generic[A]):
@@ -118,7 +79,8 @@ class Chain(Generic[A]):
             raise self._failure
         if monotonic() >= call.start_deadline:
             raise expired(self._executed(), "the request was not sent")
-        if self._failure or self.outgoing.metadata:
+        if self._failure or self.outgoing.metadata or self.outgoing.propagated:
+            call.inherit(self.outgoing.propagated)
             call.renew_metadata(self.outgoing.metadata)
         self._expire_at(inf)
         try:

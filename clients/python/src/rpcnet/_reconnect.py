@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+from collections.abc import Callable
 from time import monotonic
 
 from ._config import Config
@@ -34,6 +35,7 @@ class Reconnector:
         self.connection: Connection | None = None  # The newest one.
         self.failure: RpcError | None = None  # The error of the last attempt.
         self.closed = asyncio.Event()
+        self.on_state: Callable[[State], None] = self._log
         self._usable: Connection | None = None
         self._host = host
         self._connections: list[Connection] = []
@@ -223,7 +225,7 @@ class Reconnector:
         if self._usable or state is State.CLOSED:
             self._cancel_attempts()
         if state is not before:
-            self._log(state)
+            self.on_state(state)
         self._changed.set()
 
     def _cancel_attempts(self) -> None:

@@ -17,11 +17,14 @@ from ._config import Config
 from ._connection import Connection
 from ._contract import check_options
 from ._dial import each_address
+from ._director_log import DirectorLog
 from ._errors import ErrorKind, RpcError
 from ._forced_exit import ForcedExit
 from ._forks import on_stop_signal
+from ._handler_chain import WorkerInterceptor
 from ._host import Host, Slots
-from ._lifecycle import REPEAT_MAX, REPEAT_MIN, Backoff
+from ._intercepted import check_interceptors
+from ._lifecycle import REPEAT_MAX, REPEAT_MIN, USABLE_STATES, Backoff, State
 from ._probes import serve_probes
 from ._reconnect import Reconnector
 from ._serving import log
@@ -72,13 +75,23 @@ class _Name:
 class _Director:
     """The state of the registration with one director."""
 
-    def __init__(self, name: _Name, reconnector: Reconnector) -> None:
+    def __init__(self, name: _Name, reconnector: Reconnector, log: DirectorLog) -> None:
         self.name = name
         self.reconnector = reconnector
         self.has_registered = False
         self.lease: _Lease | None = None
         self.backoff = Backoff(REPEAT_MIN, REPEAT_MAX)
         self.reported = ""  # The last error in the log.
+        self.log = log
+        reconnector.on_state = self._log_state
+
+    def _log_state(self, state: State) -> None:
+        if not self.lease or state is State.CLOSED:
+            return
+        if state not in USABLE_STATES:
+            self.log.lost(str(self.lease.connection.refusal or "no answer to a ping has arrived"))
+        elif self.lease.connection is self.reconnector.connection and self.lease.is_valid():
+            self.log.registered()
 
     def is_unused_address(self) -> bool:
         """Returns whether nothing has ever answered here while another address works, as often for `::1`."""
@@ -98,6 +111,7 @@ class Worker:
     worker. At its end, the calls in flight get `shutdown_timeout` to finish.
 
     `probe_address` is a host and a port for HTTP probes: `/readyz` reports the `readiness`, and `/livez` succeeds.
+    `interceptors` run around each handler, including its stream. The first one is the outermost.
 
     `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
     mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
@@ -110,6 +124,7 @@ class Worker:
         services: Iterable[Service],
         config: Config | None = None,
         *,
+        interceptors: Iterable[WorkerInterceptor] = (),
         tags: Mapping[str, str] | None = None,
         metadata: MetadataSource | None = None,
         probe_address: tuple[str, int] | None = None,
@@ -123,6 +138,8 @@ class Worker:
             raise ValueError("a worker needs at least one director and one service")
         self._host = Host(services, self._config, slots)
         self._directors: list[_Director] = []
+        self._host.interceptors = list(interceptors)
+        check_interceptors(self._host.interceptors)
         self._name = name
         self._tags = dict(tags or {})
         self._options = Options(metadata=metadata if callable(metadata) else dict(metadata or {}))
@@ -161,6 +178,7 @@ class Worker:
                 self._probes.close()
 
     async def _shut_down(self) -> None:
+        log.info("%s is draining, with %d calls in flight", self._name, self._host.unanswered)
         while self._tasks:
             self._tasks.pop().cancel()
         self._changed = Signal()
@@ -269,12 +287,13 @@ class Worker:
                 self._spawn(self._leave(director))
 
     def _join(self, name: _Name, target: Target) -> None:
-        director = _Director(name, Reconnector(target, self._config, self._host))
+        director = _Director(name, Reconnector(target, self._config, self._host), DirectorLog(self._name, target.name))
         self._directors.append(director)
         name.directors[director] = self._spawn(self._serve(director))
 
     async def _leave(self, director: _Director) -> None:
         """Lets the calls in flight complete. The director stays listed until then, so that a shutdown includes it."""
+        director.log.left()
         director.reconnector.release()
         await director.reconnector.sockets_closed()
         self._directors.remove(director)
@@ -308,9 +327,9 @@ class Worker:
                 director.backoff.reset()
                 director.reported = ""
                 self._changed.set()
+                director.log.registered()
                 if not director.has_registered:
                     director.has_registered = True
-                    log.info("%s is registered with the director %s", self._name, director.reconnector.target.name)
                     methods = [handler.method for handler in self._host.handlers.values()]
                     self._spawn(check_options(connection, methods, self._options))
                 if is_unlimited:
@@ -332,6 +351,5 @@ class Worker:
         reason = error.message if isinstance(error, RpcError) else f"its metadata failed: {error!r}"
         if reason != director.reported and not director.is_unused_address():
             director.reported = reason
-            target = director.reconnector.target.name
-            log.warning("%s cannot register with the director %s: %s", self._name, target, reason)
+            director.log.failed(reason)
         return max(director.backoff.next_pause(), REPEAT_MIN) * jitter()

@@ -1,0 +1,83 @@
+"""Creates OpenTelemetry spans for calls and batches. Only this module needs the package `opentelemetry-api`."""
+
+# A copy of the runtime also passes mypy without the package.
+# mypy: disable-error-code="import-not-found"
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+
+from opentelemetry import context, propagate, trace
+
+from ._batching import BATCH_TRACE, BatchTrace
+from ._errors import ApplicationError, ErrorClass, RpcError
+from ._handler_chain import IncomingCall
+from ._intercepted import Proceed, outcome_name
+from ._interceptors import OutgoingCall
+
+__all__ = ["trace_calls"]
+_tracer = trace.get_tracer("rpcnet")
+_CALLER_FAULTS = (ErrorClass.INVALID, ErrorClass.NOT_FOUND, ErrorClass.CONFLICT, ErrorClass.DENIED)
+
+
+async def trace_calls(call: IncomingCall | OutgoingCall, proceed: Proceed) -> None:
+    """An interceptor for clients and workers, which creates a span for each call and passes the trace on."""
+    if isinstance(call, OutgoingCall):
+        with _call_span(call, trace.SpanKind.CLIENT, context.get_current()):
+            call.propagated.update(_entries())
+            await proceed()
+        return
+    with _call_span(call, trace.SpanKind.SERVER, propagate.extract(call.context.text_metadata)) as span:
+        entries = _entries()
+        call.context.metadata.update(entries)
+        call.context.propagated.update(entries)
+        token = BATCH_TRACE.set(BatchTrace(span.get_span_context(), _batch_span))
+        try:
+            await proceed()
+        finally:
+            BATCH_TRACE.reset(token)
+
+
+def _entries() -> dict[str, bytes]:
+    """Returns the metadata that continues the current trace."""
+    headers: dict[str, str] = {}
+    propagate.inject(headers)
+    return {name.lower(): value.encode() for name, value in headers.items()}
+
+
+@contextmanager
+def _call_span(
+    call: IncomingCall | OutgoingCall, kind: trace.SpanKind, parent: context.Context
+) -> Iterator[trace.Span]:
+    """The span is current in the block, and ends with the call."""
+    span = _tracer.start_span(call.method, parent, kind, {"rpc.system.name": "rpcnet", "rpc.method": call.method})
+    call.on_end(partial(_end, span))
+    token = context.attach(trace.set_span_in_context(span, parent))
+    try:
+        yield span
+    except Exception as error:
+        if not isinstance(error, RpcError):
+            span.record_exception(error)
+        raise
+    finally:
+        context.detach(token)
+
+
+def _end(span: trace.Span, error: BaseException | None) -> None:
+    outcome = outcome_name(error)
+    span.set_attributes({"rpc.status_code": outcome, "rpc.response.status_code": outcome})
+    if error is not None:
+        span.set_attribute("error.type", outcome)
+        if not isinstance(error, ApplicationError) or error.error_class not in _CALLER_FAULTS:
+            span.set_status(trace.StatusCode.ERROR)
+    span.end()
+
+
+@contextmanager
+def _batch_span(name: str, size: int, calls: list[trace.SpanContext]) -> Iterator[None]:
+    """A span has one parent, so the batch joins the trace of its first sampled call, and links to all its calls."""
+    first = next((call for call in calls if call.trace_flags.sampled), calls[0])
+    parent = trace.set_span_in_context(trace.NonRecordingSpan(first))
+    links = [trace.Link(call) for call in calls]
+    with _tracer.start_as_current_span(f"batch {name}", parent, attributes={"rpcnet.batch.size": size}, links=links):
+        yield
