@@ -1,60 +1,60 @@
-"""Kills a worker under load, and compares all vectors with a direct run: `check.py DIRECTOR`."""
+"""Kills a worker under load, compares all vectors with a direct run, and checks readiness and the drains."""
 
 import asyncio
-import sys
-from contextlib import AsyncExitStack, suppress
+from contextlib import AsyncExitStack
+from http import HTTPStatus
 
 import model
 import numpy
 from embedder import EmbedderClient
+from programs import CONFIG, TIMEOUT, start_director, start_worker, until_logged
 from search import QUESTIONS, SENTENCES, search
 
 import rpcnet
 
-TIMEOUT = 120
 CALLS = 600
 CALLS_BEFORE_KILL = 100
+LINES = 100
 # The other texts of a batch change the rounding.
 TOLERANCE = 1e-5
-WORKER_WITH_LOG = "import logging, sys; logging.basicConfig(level=logging.INFO, stream=sys.stdout); import worker"
 
 
-async def start_worker(name: str, director: str, cleanup: AsyncExitStack) -> asyncio.subprocess.Process:
-    """Returns the process of a worker once it is registered."""
-
-    async def stop() -> None:
-        with suppress(ProcessLookupError):
-            worker.kill()
-        await worker.wait()
-
-    command = [sys.executable, "-c", WORKER_WITH_LOG, name, director]
-    worker = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE)
-    cleanup.push_async_callback(stop)
-    assert worker.stdout
-    async with asyncio.timeout(TIMEOUT):
-        async for line in worker.stdout:
-            if b"is registered" in line:
-                return worker
-    raise RuntimeError(f"the worker {name} has ended before it was registered")
+async def check_drain(process: asyncio.subprocess.Process, embedder: EmbedderClient, texts: list[str]) -> None:
+    async with embedder.embed_lines("\n".join(texts[:LINES])) as vectors:
+        process.terminate()
+        assert len([vector async for vector in vectors]) == LINES
+    assert await process.wait() == 0
 
 
-async def main(director: str) -> None:
+async def main() -> None:
     texts = [f"{number}. {SENTENCES[number % len(SENTENCES)]}" for number in range(CALLS)]
-    config = rpcnet.Config(development=True, timeout=TIMEOUT)
-    async with AsyncExitStack() as cleanup, rpcnet.Client(director, config) as client:
+    async with AsyncExitStack() as cleanup, asyncio.timeout(TIMEOUT):
+        director = await start_director(cleanup)
+        assert await director.status("/") == HTTPStatus.OK
+        await director.until_readiness_is(HTTPStatus.SERVICE_UNAVAILABLE)
+        client = await cleanup.enter_async_context(rpcnet.Client(director.target, CONFIG))
         embedder = EmbedderClient(client)
         victim = await start_worker("victim", director, cleanup)
         assert await search(embedder, QUESTIONS) == SENTENCES[: len(QUESTIONS)]
-        await start_worker("survivor", director, cleanup)
+        await director.until_readiness_is(HTTPStatus.OK)
+        survivor = await start_worker("survivor", director, cleanup)
         # These calls fill the slots of both workers.
         calls = [asyncio.create_task(embedder.embed(text)) for text in texts]
         await asyncio.gather(*calls[:CALLS_BEFORE_KILL])
         victim.kill()
         unanswered = sum(not call.done() for call in calls)
         vectors = await asyncio.gather(*calls)
+
+        await check_drain(survivor, embedder, texts)
+        await until_logged(survivor, "survivor is draining")
+        await director.until_readiness_is(HTTPStatus.SERVICE_UNAVAILABLE)
+        last = await start_worker("last", director, cleanup)
+        await check_drain(director.process, embedder, texts)
+        await until_logged(last, "last has lost the director")
     assert unanswered, "the load had ended before the kill"
     numpy.testing.assert_allclose(vectors, model.embed(texts), atol=TOLERANCE, strict=True)
     print(f"ok: all {CALLS} vectors match a direct run; {unanswered} calls were unanswered when a worker was killed")
+    print("ok: readiness follows the workers, and a worker and the director complete a stream after SIGTERM")
 
 
-asyncio.run(main(sys.argv[1]))
+asyncio.run(main())

@@ -4,7 +4,9 @@ import asyncio
 import sys
 
 import numpy
+import telemetry
 from embedder import EmbedderClient
+from rpcnet.opentelemetry import trace_calls
 
 import rpcnet
 
@@ -27,10 +29,13 @@ async def search(embedder: EmbedderClient, questions: list[str]) -> list[str]:
 
 
 async def main(director: str, questions: list[str]) -> None:
-    async with rpcnet.Client(director, rpcnet.Config(development=True, timeout=120)) as client:
+    config = rpcnet.Config(development=True, timeout=120)
+    async with rpcnet.Client(director, config, interceptors=[trace_calls]) as client:
         for question, answer in zip(questions, await search(EmbedderClient(client), questions), strict=True):
             print(f"{question}\n    {answer}")
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1], sys.argv[2:] or QUESTIONS))
+    telemetry.start("search")
+    with telemetry.tracer.start_as_current_span("search"):
+        asyncio.run(main(sys.argv[1], sys.argv[2:] or QUESTIONS))

@@ -1,20 +1,42 @@
-"""Serves the model in batches: `worker.py NAME DIRECTOR`."""
+"""Serves the model in batches until SIGTERM: `worker.py NAME DIRECTOR`."""
 
 import asyncio
 import sys
+from collections.abc import Iterator
 
 import model
+import telemetry
 from embedder import EmbedderServer
+from rpcnet.opentelemetry import trace_calls
 
 import rpcnet
 
 
 class Embedder:
-    @rpcnet.batched(max_size=16)
+    # A batch has up to 16 texts, with up to 8,000 characters in all.
+    @rpcnet.batched(max_size=16, max_weight=8000, weight=len)
     def embed(self, texts: list[str]) -> list[model.Vector]:
+        return compute(texts)
+
+    def embed_lines(self, document: str) -> Iterator[model.Vector]:
+        for line in document.splitlines():
+            yield from compute([line])
+
+
+def compute(texts: list[str]) -> list[model.Vector]:
+    with telemetry.tracer.start_as_current_span("model"):
         return model.embed(texts)
 
 
-# With slots for two batches, the next one gathers while the model computes.
-config = rpcnet.Config(development=True)
-asyncio.run(rpcnet.Worker(sys.argv[1], sys.argv[2], [EmbedderServer(Embedder())], config, slots=32).run())
+name, director = sys.argv[1:]
+telemetry.start(name)
+worker = rpcnet.Worker(
+    name,
+    director,
+    [EmbedderServer(Embedder())],
+    rpcnet.Config(development=True),
+    # With slots for two batches, the next one gathers while the model computes.
+    slots={"Embedder.embed": 32, "Embedder.embed_lines": 1},
+    interceptors=[trace_calls],
+)
+asyncio.run(worker.run())

@@ -1,6 +1,6 @@
 //! The contract of the callers, the director and the workers.
 
-use rpcnet::Tensor;
+use rpcnet::{Tensor, prelude::*};
 
 /// Turns texts into vectors, which are close to each other if the texts have similar meanings.
 #[rpcnet::service]
@@ -8,4 +8,7 @@ pub(crate) trait Embedder {
     /// Returns the vector of a text.
     #[rpc(idempotent)]
     async fn embed(&self, text: String) -> Result<Tensor<f32>, String>;
+
+    /// Returns the vector of each line of a document.
+    async fn embed_lines(&self, document: String) -> Result<impl Stream<Item = Result<Tensor<f32>, String>>, String>;
 }

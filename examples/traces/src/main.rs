@@ -64,7 +64,7 @@ async fn run_all() -> anyhow::Result<()> {
 
 /// Runs one program. The customer ends after its call, and the others run until their standard input is closed.
 async fn run(program: &str, needs: &[SocketAddr]) -> anyhow::Result<()> {
-    let spans = telemetry::start(program)?;
+    let spans = telemetry::start(program, tracing::Level::ERROR)?;
     let mut out = std::io::stdout();
     if let ("customer", &[gateway]) = (program, needs) {
         let shop = ShopClient::new(shop::connect(gateway).await?);

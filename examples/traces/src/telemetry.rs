@@ -1,26 +1,31 @@
-//! Exports spans to OpenTelemetry. Copy this file to your own program.
+//! Writes logs, and exports spans to OpenTelemetry. Copy this file to your own program.
 
 use opentelemetry::trace::{SpanContext, TraceContextExt, TraceFlags, TraceState, TracerProvider};
 use opentelemetry_otlp::{SpanExporter, WithHttpConfig};
 use opentelemetry_sdk::{Resource, trace::SdkTracerProvider};
 use rpcnet::interceptors::{TraceCalls, TraceContext};
-use tracing::Span;
+use tracing::{Level, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::{Layer, filter::Targets, layer::SubscriberExt, util::SubscriberInitExt};
 
 use crate::http::OnRuntime;
 
-/// Starts the export to the collector at `OTEL_EXPORTER_OTLP_ENDPOINT` (default: `http://localhost:4318`). Call
-/// `shutdown` on the result before the program ends, so that the last spans are exported.
-pub(crate) fn start(program: &str) -> anyhow::Result<SdkTracerProvider> {
-    // `with_http_client` is not necessary if `opentelemetry-otlp` has its default features: see `http.rs`.
-    let exporter = SpanExporter::builder().with_http().with_http_client(OnRuntime::new()).build()?;
+/// Logs to the standard error, and exports spans if `OTEL_EXPORTER_OTLP_ENDPOINT` names a collector, such as
+/// `http://localhost:4318`. Call `shutdown` on the result before the program ends, so that the last spans are exported.
+pub(crate) fn start(program: &str, log_level: Level) -> anyhow::Result<SdkTracerProvider> {
     let resource = Resource::builder().with_service_name(program.to_owned()).build();
-    let provider = SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
-    let spans = tracing_opentelemetry::layer().with_tracer(provider.tracer("rpcnet"));
-    // Exports the spans of calls and of this program, but not the ones that the exporter creates itself.
-    let exported = Targets::new().with_targets([("rpcnet", tracing::Level::INFO), ("traces", tracing::Level::INFO)]);
-    tracing_subscriber::registry().with(spans.with_filter(exported)).try_init()?;
+    let mut provider = SdkTracerProvider::builder().with_resource(resource);
+    if std::env::var_os("OTEL_EXPORTER_OTLP_ENDPOINT").is_some() {
+        // `with_http_client` is not necessary if `opentelemetry-otlp` has its default features: see `http.rs`.
+        let exporter = SpanExporter::builder().with_http().with_http_client(OnRuntime::new()).build()?;
+        provider = provider.with_batch_exporter(exporter);
+    }
+    let provider = provider.build();
+    // Selects rpcnet and this program, but not the spans that the exporter creates itself.
+    let up_to = |level: Level| Targets::new().with_targets([("rpcnet", level), (env!("CARGO_CRATE_NAME"), level)]);
+    let spans = tracing_opentelemetry::layer().with_tracer(provider.tracer("rpcnet")).with_filter(up_to(Level::INFO));
+    let logs = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_filter(up_to(log_level));
+    tracing_subscriber::registry().with(spans).with(logs).try_init()?;
     Ok(provider)
 }
 
