@@ -220,7 +220,7 @@ impl Connector {
     fn log_loss(&self, reason: &RpcError) {
         let worker = &self.endpoint.id;
         if reason.kind() == ErrorKind::Draining {
-            log_change!(INFO, "a worker drains its connection", %worker);
+            log_change!(INFO, "the connection to a worker drains", %worker);
         } else {
             log_change!(WARN, "connection to a worker lost", %worker, %reason);
         }

@@ -56,10 +56,10 @@ pub(super) fn socket_error(error: io::Error) -> RpcError {
         return error;
     }
     match error.kind() {
-        UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => {
-            lost("connection lost: the peer or a proxy closed the socket; the peer may have ended, or be at a limit")
-                .by_refusal()
-        }
+        UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => lost(
+            "connection lost: the peer or a proxy closed the socket; check that the peer runs, and is not at a limit",
+        )
+        .by_refusal(),
         _ => lost(format!("connection lost: {error}")).with_source(error),
     }
 }
