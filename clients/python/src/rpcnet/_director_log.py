@@ -16,7 +16,7 @@ class _Standing(Enum):
 
 
 class DirectorLog:
-    """Of the lines that exceed the rate, the latest follows at the end of the period. So the log ends with the truth."""
+    """Omits lines that exceed the rate, except the latest one, which follows at the end of the period."""
 
     def __init__(self, worker: str, director: str) -> None:
         self._worker = worker

@@ -106,12 +106,13 @@ class Worker:
 
     A host name stands for the directors at all its addresses, and is resolved again every 5 s.
 
+    `interceptors` run around each handler, including its stream. The first one is the outermost.
+
     The worker keeps trying if a director is unreachable or refuses it, and logs the reason. `metadata` is sent with the
     registrations. It can be a function, which runs for each of them, and must not block. `async with` starts the
     worker. At its end, the calls in flight get `shutdown_timeout` to finish.
 
     `probe_address` is a host and a port for HTTP probes: `/readyz` reports the `readiness`, and `/livez` succeeds.
-    `interceptors` run around each handler, including its stream. The first one is the outermost.
 
     `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
     mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
@@ -178,10 +179,10 @@ class Worker:
                 self._probes.close()
 
     async def _shut_down(self) -> None:
-        log.info("%s is draining, with %d calls in flight", self._name, self._host.unanswered)
         while self._tasks:
             self._tasks.pop().cancel()
         self._changed = Signal()
+        log.info("%s is draining, with %d calls in flight", self._name, self._host.unanswered)
         timeout = self._shutdown_timeout
         ends_at = monotonic() + timeout
         await asyncio.gather(*(director.reconnector.finish(timeout, None) for director in self._directors))
