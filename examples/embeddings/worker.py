@@ -39,4 +39,5 @@ worker = rpcnet.Worker(
     slots={"Embedder.embed": 32, "Embedder.embed_lines": 1},
     interceptors=[trace_calls],
 )
-asyncio.run(worker.run())
+# A model that hangs ends the process, so that systemd or Kubernetes restarts it.
+asyncio.run(worker.run(exit_when_stuck_for=60))
