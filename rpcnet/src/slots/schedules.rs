@@ -68,17 +68,18 @@ impl System {
             Step::CancelRunning => {
                 caller.running = caller.running.checked_sub(1)?;
                 caller.borrower.abandon();
-                self.ledger.linger(caller.id);
+                self.ledger.end_call(Some(caller.id));
+                self.ledger.start_call(None);
                 self.lingering += 1;
             }
             Step::Finish => {
                 caller.running = caller.running.checked_sub(1)?;
                 caller.borrower.release();
-                self.ledger.end_call(caller.id);
+                self.ledger.end_call(Some(caller.id));
             }
             Step::EndLingering => {
                 self.lingering = self.lingering.checked_sub(1)?;
-                self.ledger.end_lingering();
+                self.ledger.end_call(None);
             }
             Step::SendDemand => caller.demands.push_back(caller.borrower.take_demand()?),
             Step::ReceiveDemand => {
@@ -95,7 +96,7 @@ impl System {
         while caller.borrower.settle(claim_of(&caller.waiting)) {
             caller.waiting.remove(0);
             caller.running += 1;
-            self.ledger.start_call(caller.id);
+            self.ledger.start_call(Some(caller.id));
         }
         self.ledger.settle().for_each(drop);
         assert!(self.used() <= self.size, "seed {}: more calls than slots", self.seed);
