@@ -81,6 +81,7 @@ enum Way {
 
 const WAYS: [Way; 4] = [Way::Cluster, Way::Intercepted, Way::Client, Way::SecondDirector];
 
+#[expect(clippy::print_stdout, reason = "a failed test shows which variant it has run")]
 fn two_directors(way: Way) -> TestClusterBuilder {
     println!("{way:?}");
     TestCluster::builder()

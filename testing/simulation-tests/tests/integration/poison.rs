@@ -93,6 +93,7 @@ impl Fleet {
     }
 }
 
+#[expect(clippy::print_stdout, reason = "a failed test shows which variant it has run")]
 fn run(entrance: &'static [&str], test: impl AsyncFnOnce(Fleet, ModelClient<ClusterChannel>) -> Outcome + 'static) {
     println!("{entrance:?}");
     let (sender, crashes) = unbounded_channel();
