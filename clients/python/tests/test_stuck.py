@@ -111,7 +111,7 @@ async def test_probe_reads_the_checks_and_the_stuck_slots(targets: dict[str, str
     async with worker:
         assert "directors" in worker.readiness()
         await worker.ready()
-        assert await get("/readyz") == "503 model: KeyError('loaded')\n"
+        assert await get("/readyz") == "503 model: its check has raised KeyError\n"
         state["loaded"] = False
         assert await get("/readyz") == "503 model: the check has failed\n"
         state["loaded"] = True
@@ -141,7 +141,13 @@ async def loop(text):
 rpcnet._stuck.CHECK_INTERVAL = 0.05
 services = [languages.CallbackServer(types.SimpleNamespace(shout=globals()[form]))]
 worker = rpcnet.Worker(name, target, services, tags={"test": name}, slots=int(slots) or None, shutdown_timeout=0.1)
-asyncio.run(worker.run(exit_when_stuck_for=0.1 if end == "limit" else None))
+async def with_cleanup():
+    await asyncio.gather(worker.run())
+    # Outlasts the grace before a forced exit.
+    await asyncio.sleep(2.5)
+    print("saved", file=sys.stderr)
+limit = 0.1 if end == "limit" else None
+asyncio.run(with_cleanup() if end == "cleanup_after_signal" else worker.run(exit_when_stuck_for=limit))
 """
 
 
@@ -167,6 +173,7 @@ async def test_stuck_worker_exits_after_sigterm_or_its_limit(
     async with rpcnet.Client(targets["unix"]) as client:
         await asyncio.gather(
             check("plain-1-signal", 0, ""),
+            check("plain-1-cleanup_after_signal", 0, "saved"),
             check("thread-1-signal", 1, "by force"),
             check("thread-0-signal", 1, "by force"),
             check("loop-1-signal", 1, "by force"),

@@ -20,7 +20,7 @@ _SIGNALS_PER_READ = 64
 
 
 class ForcedExit:
-    """Belongs to the task of `Worker.run`. Never cuts off the code with which that task continues."""
+    """Belongs to the task of `Worker.run`. Never cuts off the code with which the program continues."""
 
     def __init__(self, name: str, timeout: float, work: AbandonedWork) -> None:
         self.has_shut_down = False
@@ -29,6 +29,7 @@ class ForcedExit:
         self._work = work
         self._loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
+        self._program_tasks = asyncio.all_tasks()
         self._armed = threading.Lock()
 
     def arm(self) -> None:
@@ -83,6 +84,9 @@ class ForcedExit:
     def _waits_for_work(self) -> bool:
         if not self._task or not self._task.done() or not self._loop.is_running():
             return False
+        # `asyncio.run` cancels all tasks when its main one has returned. Until then, the program may be cleaning up.
+        if not all(task.cancelling() for task in self._program_tasks if not task.done()):
+            return False
         # Without slots, the threads of `asyncio.to_thread` are unknown. asyncio has no public way to read this.
         joins_threads = getattr(self._loop, "_executor_shutdown_called", False)
-        return self._work.is_running() or (self._work.was_used and joins_threads)
+        return self._work.is_running() or (self._work.had_work_without_slot and joins_threads)

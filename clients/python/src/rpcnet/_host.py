@@ -72,7 +72,7 @@ class Host:
 
     def has_stuck_pool(self) -> bool:
         pools = (handler.pool or handler.threads for handler in self.handlers.values())
-        return any(pool.stuck_count == pool.size for pool in pools)
+        return self.abandoned.has_stuck_batch() or any(pool.stuck_count == pool.size for pool in pools)
 
     def _make_public(self, config: Config) -> None:
         for handler in self._select("public", config.public):

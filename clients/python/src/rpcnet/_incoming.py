@@ -320,8 +320,12 @@ class Incoming:
             with _thread_with_slot() as thread:
                 return await self._send_from_thread(method, result, thread)
         # The stream starts when the generator first yields or waits. Before, it can still fail or set metadata.
-        self._session.mux.loop.call_soon(self._start)
-        return await self._send(method, result)
+        start = self._session.mux.loop.call_soon(self._start)
+        try:
+            return await self._send(method, result)
+        finally:
+            # An interceptor may wait after the generator has failed.
+            start.cancel()
 
     async def _acquire_stream_slot(self, pool: Pool, method: Method[Any]) -> None:
         """Waits for the slot of a resumable stream, and tells the caller its ticket."""

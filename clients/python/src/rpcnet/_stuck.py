@@ -33,7 +33,7 @@ class AbandonedWork:
     """Watches work until it ends. Calls that complete in time never get here."""
 
     def __init__(self) -> None:
-        self.was_used = False
+        self.had_work_without_slot = False
         self._stuck_at: dict[Work, float] = {}
         self._stuck: set[Work] = set()
         self._logged: set[Work] = set()
@@ -41,13 +41,18 @@ class AbandonedWork:
         self._checking_loop: asyncio.AbstractEventLoop | None = None
 
     def add(self, work: Work) -> None:
-        self.was_used = True
+        if not work.slot:
+            self.had_work_without_slot = True
         self._stuck_at[work] = (work.deadline or monotonic()) + STUCK_AFTER
         self._check_later()
 
     def is_running(self) -> bool:
         """Can be called on any thread."""
         return any(work.is_running() for work in list(self._stuck_at))
+
+    def has_stuck_batch(self) -> bool:
+        """Returns whether all further calls of some method would wait, also without slots."""
+        return any(work.is_in_batch() for work in list(self._stuck))
 
     def _check_later(self) -> None:
         loop = asyncio.get_running_loop()

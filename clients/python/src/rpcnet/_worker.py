@@ -224,7 +224,8 @@ class Worker:
                 if not check():
                     reasons[name] = "the check has failed"
             except Exception as error:  # noqa: BLE001 - a check can raise anything.
-                reasons[name] = repr(error)
+                # Probes need no login, and the error's text may contain a secret.
+                reasons[name] = f"its check has raised {type(error).__name__}"
         return reasons
 
     async def run(self, *, exit_when_stuck_for: float | None = None) -> None:
