@@ -83,7 +83,7 @@ fn synchronize(project: &Project, mode: Mode) -> Result<Vec<PathBuf>, Box<dyn Er
     Ok(paths)
 }
 
-/// Updates the runtimes of one package. Returns those that were missing or outdated.
+/// Updates the runtimes of one package. Returns the runtimes that were missing or outdated.
 fn write_runtimes(project: &Project) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let plan = outputs::plan_runtimes(&project.folder, &project.outputs)?;
     plan.values().flatten().try_for_each(Change::apply)?;

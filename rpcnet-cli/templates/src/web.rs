@@ -7,7 +7,7 @@ use rpcnet::Server;
 use tokio::{net::TcpListener, sync::oneshot, task::JoinHandle, time::timeout};
 use tower_http::services::ServeDir;
 
-/// The addresses of the page in development mode: those of Vite, and of this server.
+/// The addresses at which Vite and this server provide the page in development mode.
 pub const DEVELOPMENT_ORIGINS: [&str; 4] = [
     "http://127.0.0.1:5173",
     "http://localhost:5173",

@@ -70,7 +70,7 @@ impl ClusterChannel {
         Self { inner: Arc::new(Inner { key, balancer, ..Inner::clone(&self.inner) }) }
     }
 
-    /// Returns a channel to those of this channel's workers whose tag `name` is `value`.
+    /// Returns a channel to this channel's workers whose tag `name` is `value`.
     ///
     /// Unlike the text of a [`Filter`], `value` is not parsed, so it may come from a request.
     #[must_use]

@@ -38,7 +38,7 @@ impl Snapshot {
             && self.members().iter().any(|other| serves(other) && !request.avoids(&other.worker))
     }
 
-    /// Returns the keys that `request` excludes, and those of the directors that lack workers.
+    /// Returns the keys that `request` excludes, and the keys of the directors that lack workers.
     #[cold]
     pub(super) fn unable_to_serve(&self, method_id: u64, request: &PickRequest<'_>) -> Vec<u64> {
         let lacking = self.members().iter().filter(|member| member.lacks_workers(method_id));

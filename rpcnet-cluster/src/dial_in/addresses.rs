@@ -15,7 +15,7 @@ use tokio::{
 pub(super) struct Tasks(Vec<(Target, JoinSet<()>)>);
 
 impl Tasks {
-    /// Starts the missing tasks, and aborts those of other targets, which closes their connections after their calls.
+    /// Starts the missing tasks, and aborts the tasks of other targets, whose connections close after their calls.
     pub(super) fn set<F>(&mut self, wanted: &[Target], start: impl Fn(Target) -> F)
     where
         F: Future<Output = ()> + Send + 'static,

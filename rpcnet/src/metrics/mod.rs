@@ -107,7 +107,7 @@ definitions! {
     CLIENT_USED_SLOTS: gauge("rpcnet.client.used_slots", &[])
         "Slots that the calls of all clients use, and stuck slots";
     CLIENT_STUCK_SLOTS: gauge("rpcnet.client.stuck_slots", &[])
-        "Slots that the connected servers report as stuck, and those of servers that have been silent for 5 s";
+        "Slots that the connected servers report as stuck, and all slots of servers that have been silent for 5 s";
     CLIENT_CONNECTIONS: gauge("rpcnet.client.connections", &[])
         "Open connections of all clients";
     CLIENT_CARRIER_CONNECTIONS: gauge("rpcnet.client.carrier.connections", &["carrier"])
