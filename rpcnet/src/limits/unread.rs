@@ -52,7 +52,7 @@ impl Share {
 
     /// Releases the memory of data that has been read since the last [`Share::reserve_unread`]. It would otherwise
     /// count twice, since it also counts for its request. Returns the number of released bytes.
-    pub(super) fn release_read(&self) -> usize {
+    pub(crate) fn release_read(&self) -> usize {
         if self.unread.reserved() == 0 { 0 } else { self.limit_unread(self.link.unread_bytes()) }
     }
 

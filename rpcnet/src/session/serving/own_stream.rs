@@ -126,6 +126,8 @@ async fn read_request(
     };
     // From here on, any delay is caused by the handler, not by the client.
     permit.memory.wait_for_server();
+    // Other clients could be refused while the request also counts as unread data.
+    session.share.release_read();
     let read = match read.inspect(|message| session.message_bytes.add(message.len(), 0)) {
         Ok(message) if compression != Compression::None => {
             // The task owns the permit, so that its memory counts until it has ended.
