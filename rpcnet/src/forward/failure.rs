@@ -29,15 +29,11 @@ pub(super) fn reply(error: &RpcError) -> Reply {
     Reply::status(status, detail)
 }
 
-/// Logs a failure. Abandoned calls have a limit of their own, because the other calls of their workers fail with them.
+/// Logs a failure. Abandoned calls are limited separately, because the other calls of their workers fail with them.
 fn log(error: &RpcError) {
-    static FAILED_LOG: LogLimit = LogLimit::new();
-    static ABANDONED_LOG: LogLimit = LogLimit::new();
-    let (limit, event) = match error.is_abandoned() {
-        true => (&ABANDONED_LOG, "forwarded call abandoned"),
-        false => (&FAILED_LOG, "forwarded call failed"),
-    };
-    if let Some(suppressed) = limit.next_line(event) {
+    static LOG: LogLimit = LogLimit::new();
+    let event = if error.is_abandoned() { "forwarded call abandoned" } else { "forwarded call failed" };
+    if let Some(suppressed) = LOG.next_line(event) {
         let trace_id = TraceContext::current().map(|trace| format!("{:032x}", trace.trace_id()));
         tracing::warn!(method = error.method(), trace_id, suppressed, "{event}: {error}");
     }

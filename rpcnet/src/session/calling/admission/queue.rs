@@ -103,12 +103,16 @@ impl<K: Ord + Clone> Queue<K> {
         let _credit = client.and_then(|client| client.upgrade()).map(|client| client.credit(bytes));
         #[cfg(feature = "metrics")]
         let _measured = QueuedCall::begin(waiter.method, &self.name, waits_for_slot);
-        tokio::select! {
+        let result = tokio::select! {
             biased;
             result = wait => result,
             error = displacement(in_calls) => Err(refuse(error)),
             error = displacement(in_bytes) => Err(refuse(error)),
+        };
+        if result.is_ok() {
+            log.discard();
         }
+        result
     }
 
     /// Waits for a permit of one of the `suppliers`. Returns `None` if the call must look for a connection again.
