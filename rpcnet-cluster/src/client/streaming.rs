@@ -106,12 +106,16 @@ impl ClusterChannel {
     }
 
     /// Returns whether a stream that has failed before any response has attempts, workers and budget left.
-    pub(super) fn may_retry_stream(&self, call: &StreamingCall, failure: &RpcError) -> bool {
+    pub(super) fn may_retry_stream(&self, call: &mut StreamingCall, failure: &RpcError) -> bool {
         let (shared, Ok(group)) = (self.shared(), self.group()) else { return false };
         let has_attempts = (call.failed_at().len() as u32) < shared.settings.attempts_max;
         let tried = TriedWorkers::of_keys(call.failed_at());
         let has_candidates = group.snapshot().availability(call.version_id(), &tried) != Availability::Exhausted
             || (self.wait_for_ready() && tried.is_empty());
+        if has_attempts && !has_candidates {
+            // In a director, this call may resume the subscription of a client, which must outlast the outage.
+            call.record_outage();
+        }
         has_attempts && has_candidates && group.resilience.try_retry(call.version_id(), shared.now(), Some(failure))
     }
 }

@@ -31,6 +31,11 @@ impl FailedAttempts {
         self.losses += 1;
     }
 
+    /// Stops blaming the call for its losses so far.
+    pub(crate) fn forget_losses(&mut self) {
+        self.losses = 0;
+    }
+
     /// Returns the number of servers that the call has lost.
     pub fn losses(&self) -> u32 {
         self.losses

@@ -361,8 +361,9 @@ impl StreamingCall {
     }
 
     /// Records that no worker is reachable, so that the stream is not blamed for the loss of its own ones.
-    pub fn record_outage(&self) {
+    pub fn record_outage(&mut self) {
         self.owner.visits.lock().on_outage();
+        self.attempts.forget_losses();
     }
 
     /// Returns the workers that have run the stream since its last progress, also in its earlier calls.
@@ -375,8 +376,9 @@ impl StreamingCall {
         if let Some(worker) = self.failed_at.last().filter(|_| error.executed() == Executed::No) {
             self.owner.visits.lock().remove(*worker);
         }
+        let was_drained = matches!(self.visits().last(), Some((_, Fate::Drained)));
         // A stream that has started outlasts failed calls. Only its visits can end it.
-        if !self.is_resumption {
+        if !self.is_resumption && !was_drained {
             self.attempts.count_loss(error);
         }
         let never_left = error.kind() == ErrorKind::Connection && error.executed() == Executed::No;

@@ -26,6 +26,9 @@ trait Model {
     /// Crashes after `items` in each call, or before the stream starts.
     #[rpc(resume = from)]
     async fn items(&self, items: Option<u32>, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+    /// Sends one item in each call. A resumption tells the test its worker, and takes some seconds to start.
+    #[rpc(resume = from)]
+    async fn watch(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
 }
 
 struct Worker {
@@ -54,6 +57,14 @@ impl Model for Worker {
     async fn items(&self, items: Option<u32>, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
         let Some(items) = items else { return Err(self.crash().await) };
         Ok(stream::iter(from..from + items).map(Ok).chain(stream::once(self.crash())))
+    }
+
+    async fn watch(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        if from > 0 {
+            self.crashes.send(self.name).expect("the test runs");
+            sleep(5 * SECOND).await;
+        }
+        Ok(stream::iter([Ok(from)]).chain(stream::pending()))
     }
 }
 
@@ -206,5 +217,28 @@ fn quiet_stream_outlasts_crashes_that_are_far_apart() {
     check_survival(0, async |cluster, worker| {
         sleep(30 * SECOND).await;
         cluster.kill(worker).await;
+    });
+}
+
+#[test]
+fn stream_outlasts_an_outage_while_it_resumes_at_a_director() {
+    run(&["a"], async |mut fleet, model| {
+        for worker in &WORKERS[2..] {
+            fleet.cluster.drain(worker).await;
+        }
+        let mut items = model.watch(0).await?;
+        assert_eq!(items.try_next().await?, Some(0));
+        let faults = async {
+            // The new director cannot tell the resumption from a first call.
+            fleet.cluster.restart("a").await;
+            for _ in 0..2 {
+                fleet.cluster.kill(fleet.crashes.recv().await.expect("a worker")).await;
+            }
+            sleep(10 * SECOND).await;
+            fleet.cluster.restart(WORKERS[0]).await;
+        };
+        let (item, ()) = tokio::join!(items.try_next(), faults);
+        assert_eq!(item?, Some(1));
+        Ok(())
     });
 }
