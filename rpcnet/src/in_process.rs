@@ -8,7 +8,6 @@ use crate::{
     PeerIdentity, RpcError, Service,
     call::{Encode, Origin, Raw, Response, StreamingCall, UnaryCall, User, debug_fields},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
-    config::DEFAULT_TIMEOUT,
     dispatch::{LocalSession, Router},
     proto::Outlook,
 };
@@ -47,7 +46,7 @@ use crate::{
 #[derive(Clone)]
 pub struct InProcess {
     router: Arc<Router>,
-    timeout: Duration,
+    timeout: Option<Duration>,
     identity: Option<PeerIdentity>,
     user: Option<User>,
 }
@@ -59,13 +58,13 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        Self { router: Arc::new(router), timeout: DEFAULT_TIMEOUT, identity: None, user: None }
+        Self { router: Arc::new(router), timeout: None, identity: None, user: None }
     }
 
     /// Sets the default timeout of calls (default: 30 s). The maximum is 30 days.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
+        self.timeout = Some(timeout);
         self
     }
 
@@ -140,7 +139,7 @@ impl InProcess {
     /// Dropping the future cancels the call.
     pub async fn call(&self, name: &str, message: impl Into<Bytes>) -> Result<Bytes, RpcError> {
         let response = async {
-            let call = UnaryCall::raw(name, self.timeout, false);
+            let call = UnaryCall::raw(name, self.default_timeout(), false);
             self.unary(&call, Raw(message.into())).await?.into_result()
         };
         response.await.map_err(|error| error.in_call(name.to_owned()))
@@ -170,7 +169,7 @@ impl Channel for InProcess {
         self.router.outlook(method_id)
     }
 
-    fn default_timeout(&self) -> Duration {
+    fn configured_timeout(&self) -> Option<Duration> {
         self.timeout
     }
 

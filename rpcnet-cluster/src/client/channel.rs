@@ -275,8 +275,8 @@ impl Channel for ClusterChannel {
         self.group().map_or(Outlook::Stalled, |group| group.snapshot().outlook(method_id, version_id))
     }
 
-    fn default_timeout(&self) -> Duration {
-        self.shared().config.timeout()
+    fn configured_timeout(&self) -> Option<Duration> {
+        self.shared().config.configured_timeout()
     }
 
     fn response_bytes_max(&self) -> usize {

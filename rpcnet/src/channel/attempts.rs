@@ -54,8 +54,8 @@ impl<C: Channel> Channel for InterceptedAttempts<C> {
         self.channel.outlook(method_id, version_id)
     }
 
-    fn default_timeout(&self) -> Duration {
-        self.channel.default_timeout()
+    fn configured_timeout(&self) -> Option<Duration> {
+        self.channel.configured_timeout()
     }
 
     fn response_bytes_max(&self) -> usize {

@@ -16,7 +16,6 @@ use crate::{
         time_spent::WaitingCall,
     },
     codec::{self, Arguments, ReceivedLists},
-    config::DEFAULT_TIMEOUT,
     proto::Encoding,
     slots::current_ticket,
 };
@@ -177,12 +176,11 @@ impl<C: Channel> Caller<C> {
             let waiting = WaitingCall::streaming(&call);
             let name = S::DESCRIPTOR.full_name();
             let position = TypedPosition { names: S::DESCRIPTOR.arguments(), arguments, advance };
-            let is_forwarded = caller.errors == ApplicationErrors::Encoded;
-            if is_forwarded {
+            if caller.is_forwarding() {
                 *call.owner.ticket.lock() = current_ticket();
             }
             let resumer = Resumer::new(caller.channel.clone(), name.into(), call.clone(), position);
-            let resumer = Box::new(resumer.with_forwarding(is_forwarded));
+            let resumer = Box::new(resumer.with_forwarding(caller.is_forwarding()));
             let start = |mut call: StreamingCall| {
                 call.owner.set_ticket_of(&mut call.metadata);
                 server_streaming(&caller.channel, name.into(), call, first)
@@ -241,14 +239,17 @@ impl<C: Channel> Caller<C> {
         }
     }
 
+    fn is_forwarding(&self) -> bool {
+        self.errors == ApplicationErrors::Encoded
+    }
+
     /// Describes a streaming call to `callee`.
     fn streaming_call(&self, callee: Callee) -> StreamingCall {
         CapturedMetadata::store(&self.response_metadata, None);
         let mut call = StreamingCall::new(callee, self.timeout, self.channel.default_timeout(), self.metadata.clone());
         call.response_metadata.clone_from(&self.response_metadata);
         call.forwarded_user.clone_from(&self.forwarded_user);
-        let is_forwarded = self.errors == ApplicationErrors::Encoded;
-        if is_forwarded && call.deadline.is_none() && self.channel.default_timeout() == DEFAULT_TIMEOUT {
+        if self.is_forwarding() && call.deadline.is_none() && self.channel.configured_timeout().is_none() {
             call.leave_timeout_to_caller();
         }
         call

@@ -90,8 +90,8 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         self.channel.outlook(method_id, version_id)
     }
 
-    fn default_timeout(&self) -> Duration {
-        self.channel.default_timeout()
+    fn configured_timeout(&self) -> Option<Duration> {
+        self.channel.configured_timeout()
     }
 
     fn response_bytes_max(&self) -> usize {

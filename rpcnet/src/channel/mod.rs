@@ -99,7 +99,13 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
 
     /// Returns the timeout of calls that do not set one.
     #[doc(hidden)]
-    fn default_timeout(&self) -> Duration;
+    fn default_timeout(&self) -> Duration {
+        self.configured_timeout().unwrap_or(crate::config::DEFAULT_TIMEOUT)
+    }
+
+    /// Returns the default timeout if the user has set one.
+    #[doc(hidden)]
+    fn configured_timeout(&self) -> Option<Duration>;
 
     /// Returns the size of the largest response that the channel accepts.
     #[doc(hidden)]

@@ -95,7 +95,7 @@ impl Channel for Client {
         }
     }
 
-    fn default_timeout(&self) -> Duration {
+    fn configured_timeout(&self) -> Option<Duration> {
         self.shared.timeout
     }
 

@@ -7,7 +7,6 @@ use crate::{
     ClientConfig, Context, ErrorKind, Executed, RpcError,
     call::{CallerHandle, CallsBack},
     carrier,
-    config::DEFAULT_TIMEOUT,
     dispatch::Host,
     limits::Link,
     session::{
@@ -86,7 +85,7 @@ impl Client {
     pub(crate) fn reverse(carrier: &carrier::Connection, message_bytes_max: usize, load: Arc<LateListener>) -> Self {
         let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), false));
         let (server_address, upkeep) = (carrier.peer_addr().ip().to_string().into(), Upkeep::Reverse(load));
-        let shared = Shared { managed, timeout: DEFAULT_TIMEOUT, message_bytes_max, server_address, upkeep };
+        let shared = Shared { managed, timeout: None, message_bytes_max, server_address, upkeep };
         Self { shared: Arc::new(shared) }
     }
 

@@ -97,7 +97,7 @@ pub struct Client {
 
 pub(crate) struct Shared {
     managed: Arc<ManagedConnection>,
-    timeout: Duration,
+    timeout: Option<Duration>,
     message_bytes_max: usize,
     /// The host name or address of the target.
     server_address: Arc<str>,
@@ -194,7 +194,7 @@ impl Client {
             managed.set(Status::Ready(Arc::clone(&first.connection)));
         }
         let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
-            let timeout = config.timeout();
+            let timeout = config.configured_timeout();
             let message_bytes_max = config.message_bytes_max();
             let server_address = target.server_name().into();
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });

@@ -34,7 +34,7 @@ pub(crate) struct ClientSettings {
     pub(crate) server_spiffe_id: Option<String>,
     /// The local address, or `None` for any free port of the target's address family.
     pub(crate) bind_addr: Option<SocketAddr>,
-    pub(crate) timeout: Duration,
+    timeout: Option<Duration>,
     pub(crate) connect_timeout: Duration,
     pub(crate) message_bytes_max: usize,
     /// The minimum and maximum delay between attempts to connect.
@@ -85,7 +85,7 @@ impl ClientConfig {
             trust_any_on_loopback: false,
             server_name: None,
             bind_addr: None,
-            timeout: DEFAULT_TIMEOUT,
+            timeout: None,
             connect_timeout: Duration::from_secs(10),
             message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
@@ -137,6 +137,12 @@ impl ClientConfig {
 
     /// Returns the [default timeout](ClientConfigBuilder::with_timeout) of calls.
     pub fn timeout(&self) -> Duration {
+        self.0.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    /// Returns the default timeout of calls if it was set.
+    #[doc(hidden)]
+    pub fn configured_timeout(&self) -> Option<Duration> {
         self.0.timeout
     }
 
@@ -211,7 +217,7 @@ pub struct ClientConfigBuilder {
     trust_any_on_loopback: bool,
     server_name: Option<String>,
     bind_addr: Option<IpAndPort>,
-    timeout: Duration,
+    timeout: Option<Duration>,
     connect_timeout: Duration,
     message_bytes_max: usize,
     reconnect_backoff: (Duration, Duration),
@@ -315,7 +321,7 @@ impl ClientConfigBuilder {
         /// Servers stop the handlers of unary calls after their own
         /// [`with_max_unary_timeout`](crate::ServerConfigBuilder::with_max_unary_timeout), which is 1 hour by default.
         #[doc(alias = "deadline")]
-        pub fn with_timeout(timeout: Duration) => timeout = timeout;
+        pub fn with_timeout(timeout: Duration) => timeout = Some(timeout);
 
         /// Sets the timeout for establishing a connection, including the handshake (default: 10 s).
         ///
@@ -417,7 +423,7 @@ impl ClientConfigBuilder {
             tls::check_server_name(name)?;
         }
         let bind_addr = self.bind_addr.as_ref().map(IpAndPort::check).transpose()?;
-        in_range("with_timeout", self.timeout, limits::CALL_TIMEOUT)?;
+        in_range("with_timeout", self.timeout.unwrap_or(DEFAULT_TIMEOUT), limits::CALL_TIMEOUT)?;
         in_range("with_connect_timeout", self.connect_timeout, limits::TIMEOUT)?;
         let (min, max) = self.reconnect_backoff;
         in_range("with_reconnect_backoff", min, limits::TIMEOUT)?;

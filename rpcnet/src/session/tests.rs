@@ -124,8 +124,8 @@ impl Channel for Caller {
         self.0.start_streaming(self.0.acquire_stream(call.start_deadline).await?, call, first).await
     }
 
-    fn default_timeout(&self) -> Duration {
-        TIMEOUT
+    fn configured_timeout(&self) -> Option<Duration> {
+        Some(TIMEOUT)
     }
 
     fn response_bytes_max(&self) -> usize {

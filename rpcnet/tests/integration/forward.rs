@@ -229,3 +229,30 @@ fn director_has_the_schema_of_its_service() {
     }
     assert_eq!(schema(ModelServer::forward(worker())), schema(ModelServer::new(Mirror)));
 }
+
+#[rpcnet::service]
+trait Loading {
+    async fn tokens(&self) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+}
+
+struct LoadsForAMinute;
+
+impl Loading for LoadsForAMinute {
+    async fn tokens(&self) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        sleep(MINUTE).await;
+        Ok(stream::iter([Ok(1)]))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_waits_as_long_as_its_caller_unless_the_director_sets_a_timeout() {
+    let start = async |workers: InProcess| {
+        let director = InProcess::new(LoadingServer::forward(workers)).with_timeout(2 * MINUTE);
+        LoadingClient::new(director).tokens().await.map(drop)
+    };
+    let workers = InProcess::new(LoadingServer::new(LoadsForAMinute));
+    start(workers.clone()).await.expect("the caller is patient");
+    // This is also the default value.
+    let result = start(workers.with_timeout(Duration::from_secs(30))).await;
+    assert_eq!(failure(result).kind(), ErrorKind::DeadlineExceeded);
+}

@@ -27,7 +27,7 @@ fn variables_override_files_and_code_overrides_both() {
     let variables = [("RPCNET_CLIENT_CONNECT_TIMEOUT", "20s"), ("RPCNET_CLIENT_IDLE_TIMEOUT", "30s")];
     let config = client(file, &variables).with_idle_timeout(Duration::from_secs(300)).build().expect("valid");
     let settings = config.settings();
-    let timeouts = [settings.timeout, settings.connect_timeout, settings.connection.idle_timeout];
+    let timeouts = [config.timeout(), settings.connect_timeout, settings.connection.idle_timeout];
     assert_eq!(timeouts, [1, 20, 300].map(Duration::from_secs));
 }
 

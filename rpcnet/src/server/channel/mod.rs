@@ -16,7 +16,6 @@ use crate::{
     RemoteCaller, RpcError, ServerConfig, User,
     call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, debug_fields},
     channel::{Channel, LocalServer, RequestSink, ResponseReceiver, ServerState, sealed::Sealed},
-    config::DEFAULT_TIMEOUT,
     dispatch::{Evidence, LocalSession},
     lifecycle::Lifecycle,
     limits::Refusal,
@@ -112,8 +111,8 @@ impl Channel for ServerChannel {
         if self.shared.life().is_stopped() { Outlook::Stalled } else { self.shared.host.router.outlook(method_id) }
     }
 
-    fn default_timeout(&self) -> Duration {
-        DEFAULT_TIMEOUT
+    fn configured_timeout(&self) -> Option<Duration> {
+        None
     }
 
     fn response_bytes_max(&self) -> usize {
