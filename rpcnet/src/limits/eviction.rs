@@ -97,11 +97,12 @@ impl Share {
     pub(super) fn make_room(&self, usage: Usage, resource: Resource, is_fair: impl FnOnce(Usage) -> bool) -> bool {
         let mut state = self.accounts.shares.0.lock();
         let Some((largest, search)) = state.largest(resource) else { return false };
+        let counted = largest.used.charged(resource);
         let of_site = |share: &Self| search.sites.get(&share.site()).copied().unwrap_or_default();
         // Compares the totals of the clients' peers or sites, unless these are the same. Otherwise, a client with many
         // small connections could cause the disconnection of unrelated clients.
         let (most, asked) = if largest.account.key == self.account.key {
-            (largest.used.charged(resource), usage.connection)
+            (counted, usage.connection)
         } else if largest.site() == self.site() {
             (largest.account.used.charged(resource), usage.peer)
         } else {
@@ -121,14 +122,25 @@ impl Share {
         }
         if resource == Resource::Calls {
             largest.evict("client disconnected: the server is at its limit of calls, and this client has the most");
-        } else if largest.has_mostly_unread_requests() {
-            // The client keeps its connection, because slow handlers have caused its usage.
-            largest.discard_unread();
-            self.accounts.shares.0.lock().searches[resource as usize] = None;
         } else {
-            largest.evict("client disconnected: the server is out of memory, and this client uses the most");
+            largest.free_memory(counted);
+            self.accounts.shares.0.lock().searches[resource as usize] = None;
         }
         true
+    }
+
+    /// Frees most of the `counted` bytes that this client was found to use.
+    fn free_memory(&self, counted: usize) {
+        if self.has_mostly_unread_requests() {
+            // The client keeps its connection, because slow handlers have caused its usage.
+            return self.discard_unread();
+        }
+        // Its data may have been read or discarded since it was counted.
+        self.release_read();
+        let remaining = self.used.charged(Resource::Memory);
+        if remaining >= counted / 2 {
+            self.evict("client disconnected: the server is out of memory, and this client uses the most");
+        }
     }
 
     /// Disconnects the client if the server uses more than twice its memory limit, and the peer uses too much of it.
@@ -174,7 +186,54 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(10);
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        net::SocketAddr,
+        sync::atomic::{AtomicUsize, Ordering},
+    };
+
     use super::*;
+    use crate::{
+        Carrier,
+        limits::{Accounts, Link, MemoryReservation, ServerLimits},
+    };
+
+    struct UnreadBytes(AtomicUsize);
+
+    impl Link for UnreadBytes {
+        fn peer_addr(&self) -> SocketAddr {
+            ([127, 0, 0, 1], 1).into()
+        }
+
+        fn carrier(&self) -> Carrier {
+            Carrier::Quic
+        }
+
+        fn peer_key(&self) -> PeerKey {
+            self.peer_addr().into()
+        }
+
+        fn close(&self, _: CloseCode) {}
+
+        fn unread_bytes(&self) -> usize {
+            self.0.load(Ordering::Relaxed)
+        }
+    }
+
+    #[test]
+    fn client_is_not_disconnected_for_data_that_has_been_read() {
+        const LIMIT: usize = 1 << 20;
+        for (still_unread, is_evicted) in [(LIMIT, true), (0, false)] {
+            let limits = ServerLimits { buffer_bytes_max: Some(LIMIT), ..ServerLimits::default() };
+            let accounts = Arc::new(Accounts::new(limits, 1));
+            let upload = Arc::new(UnreadBytes(LIMIT.into()));
+            let uploader = Share::new(&accounts, Arc::clone(&upload) as _, None);
+            assert!(uploader.reserve_unread());
+            upload.0.store(still_unread, Ordering::Relaxed);
+            let other = Share::new(&accounts, Arc::new(UnreadBytes(0.into())), None);
+            MemoryReservation::of_stream(&other).expect("the server makes room");
+            assert_eq!(uploader.evicted_at.get().is_some(), is_evicted);
+        }
+    }
 
     #[test]
     fn excess_of_others_does_not_disconnect_a_client_with_little_memory() {
