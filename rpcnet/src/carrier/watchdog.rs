@@ -5,21 +5,24 @@
 //! shows that the process is alive. Requests wait meanwhile, limited by flow control.
 
 mod stall;
+mod watcher;
 
 use std::{
     future::Future,
+    mem,
+    panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Waker},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::sys::SystemThread;
-use stall::{PAUSE_MIN, Stall, log_pause};
+use stall::Stall;
+use watcher::{Phase, Watch, Watchdog};
 
 /// A task with connections that another thread can drive temporarily.
 pub(super) trait Rescue: Future<Output = ()> + Unpin {
@@ -30,30 +33,27 @@ pub(super) trait Rescue: Future<Output = ()> + Unpin {
     fn drive(&mut self, cx: &mut Context<'_>);
 }
 
-/// A task with a watchdog.
-pub(super) struct Watched<T>(Arc<Shared<T>>);
-
-struct Shared<T> {
-    /// The maximum time for which the watchdog drives the task at once.
-    blocked_max: Duration,
-    state: Mutex<State<T>>,
-    /// Wakes the watchdog when the task has connections, or when it ends.
-    changed: Condvar,
+/// A task that the watchdog of its runtime watches.
+pub(super) struct Watched<T> {
+    state: Arc<Mutex<State<T>>>,
+    watchdog: Arc<Watchdog>,
 }
 
 struct State<T> {
     /// `None` once the task has ended.
     task: Option<T>,
+    /// The maximum time for which the watchdog drives the task at once.
+    blocked_max: Duration,
     waker: Option<Waker>,
     polled_on: SystemThread,
-    /// Whether the task was polled since the start of the watchdog's last check.
+    /// Whether the task was polled since the watchdog's last step.
     was_polled: bool,
-    /// Whether the watchdog sleeps until the task is polled and has connections.
-    is_watchdog_asleep: bool,
+    /// Whether the watchdog has the task in its list. Otherwise, the next poll with connections adds it.
+    is_listed: bool,
 }
 
 impl<T: Rescue + Send + 'static> Watched<T> {
-    /// Starts the watchdog's thread for a task of the current runtime. The thread ends when the task ends.
+    /// Wraps a task of the current runtime.
     pub(super) fn new(task: T) -> Self {
         let runtime = Handle::current();
         let blocked_max = match runtime.runtime_flavor() {
@@ -67,31 +67,22 @@ impl<T: Rescue + Send + 'static> Watched<T> {
     fn start(task: T, runtime: Handle, blocked_max: Duration) -> Self {
         let state = State {
             task: Some(task),
+            blocked_max,
             waker: None,
             polled_on: SystemThread::current(),
             was_polled: false,
-            is_watchdog_asleep: false,
+            is_listed: false,
         };
-        let shared = Arc::new(Shared { blocked_max, state: Mutex::new(state), changed: Condvar::new() });
-        let watched = Arc::clone(&shared);
-        let spawned = thread::Builder::new().name("rpcnet-watchdog".into()).spawn(move || {
-            // A user's byte stream may need a runtime.
-            let _runtime = runtime.enter();
-            watched.watch();
-        });
-        if let Err(error) = spawned {
-            tracing::warn!(%error, "cannot start the watchdog thread; a blocking handler may cause lost connections");
-        }
-        Self(shared)
+        Self { state: Arc::new(Mutex::new(state)), watchdog: Watchdog::of(runtime) }
     }
 }
 
-impl<T: Rescue> Future for Watched<T> {
+impl<T: Rescue + Send + 'static> Future for Watched<T> {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let mut state = self.0.state.lock();
-        let State { task: Some(task), waker, polled_on, was_polled, is_watchdog_asleep } = &mut *state else {
+        let mut state = self.state.lock();
+        let State { task: Some(task), waker, polled_on, was_polled, is_listed, .. } = &mut *state else {
             return Poll::Ready(());
         };
         *was_polled = true;
@@ -100,9 +91,10 @@ impl<T: Rescue> Future for Watched<T> {
         waker.get_or_insert_with(|| cx.waker().clone());
         let polled = Pin::new(&mut *task).poll(cx);
         // The watchdog is notified now, before the woken tasks run, because one of them may block the thread.
-        if *is_watchdog_asleep && task.has_connections() {
-            *is_watchdog_asleep = false;
-            self.0.changed.notify_one();
+        if !*is_listed && task.has_connections() {
+            *is_listed = true;
+            *was_polled = false;
+            self.watchdog.add(Arc::<Mutex<State<T>>>::clone(&self.state));
         }
         polled
     }
@@ -110,79 +102,45 @@ impl<T: Rescue> Future for Watched<T> {
 
 impl<T> Drop for Watched<T> {
     fn drop(&mut self) {
-        let mut state = self.0.state.lock();
+        let mut state = self.state.lock();
         let task = state.task.take();
         let waker = state.waker.take();
         drop(state);
-        self.0.changed.notify_one();
         drop((task, waker));
     }
 }
 
-impl<T: Rescue> Shared<T> {
-    /// Runs the watchdog's thread.
-    fn watch(&self) {
-        let mut state = self.state.lock();
-        while let Some(task) = &state.task {
-            if !task.has_connections() {
-                self.sleep(&mut state);
-            } else if self.is_blocked(&mut state) {
-                self.rescue(&mut state);
+impl<T: Rescue + Send> Watch for Mutex<State<T>> {
+    fn step(&self, phase: Phase) -> Phase {
+        // A locked task is being polled. Waiting for it would delay the rescue of the others.
+        let Some(mut state) = self.try_lock() else { return Phase::Running };
+        // A task that panics must not end the watchdog of the others.
+        let next = catch_unwind(AssertUnwindSafe(|| state.step(phase))).unwrap_or(Phase::Unlisted);
+        state.is_listed = !matches!(next, Phase::Unlisted);
+        next
+    }
+}
+
+impl<T: Rescue> State<T> {
+    fn step(&mut self, phase: Phase) -> Phase {
+        let Self { task: Some(task), waker: Some(waker), .. } = self else { return Phase::Unlisted };
+        let was_polled = mem::take(&mut self.was_polled);
+        let mut stall = match phase {
+            Phase::Unlisted => return Phase::Unlisted,
+            Phase::Running if !task.has_connections() => return Phase::Unlisted,
+            _ if was_polled => return Phase::Running,
+            Phase::Running => {
+                waker.wake_by_ref();
+                return Phase::Woken;
             }
-        }
-    }
-
-    /// Waits for one interval, and returns whether the task's runtime is blocked.
-    ///
-    /// A task is not polled if it has nothing to do, or if its runtime is blocked. To distinguish the two, this wakes
-    /// the task and waits briefly.
-    fn is_blocked(&self, state: &mut MutexGuard<'_, State<T>>) -> bool {
-        state.was_polled = false;
-        self.wait(state, CHECK_INTERVAL);
-        let Some(waker) = state.waker.as_ref().filter(|_| !state.was_polled) else {
-            return false;
+            Phase::Woken => Stall::begin(self.polled_on),
+            Phase::Blocked(stall) if stall.start.elapsed() >= self.blocked_max => return Phase::Unlisted,
+            Phase::Blocked(stall) => stall,
         };
-        waker.wake_by_ref();
-        self.wait(state, DRIVE_INTERVAL);
-        !state.was_polled
-    }
-
-    /// Drives the task until it is polled again, or for `blocked_max`.
-    fn rescue(&self, state: &mut MutexGuard<'_, State<T>>) {
-        let start = Instant::now();
-        let mut stall = Stall::begin(state.polled_on);
-        while !state.was_polled
-            && start.elapsed() < self.blocked_max
-            && let State { task: Some(task), waker: Some(waker), .. } = &mut **state
-        {
-            // This is the task's own waker, because events that are registered here must wake the task later.
-            task.drive(&mut Context::from_waker(waker));
-            self.wait(state, DRIVE_INTERVAL);
-            stall.watched_for += DRIVE_INTERVAL;
-        }
-        // The lock is released, because the logger may block as well.
-        MutexGuard::unlocked(state, || stall.end());
-        if !state.was_polled {
-            self.sleep(state);
-        }
-    }
-
-    fn wait(&self, state: &mut MutexGuard<'_, State<T>>, interval: Duration) {
-        let start = Instant::now();
-        self.changed.wait_for(state, interval);
-        let waited = start.elapsed();
-        if waited >= PAUSE_MIN {
-            MutexGuard::unlocked(state, || log_pause(waited));
-        }
-    }
-
-    /// Waits until the task is polled and has connections, or ends.
-    fn sleep(&self, state: &mut MutexGuard<'_, State<T>>) {
-        if state.task.is_some() {
-            state.is_watchdog_asleep = true;
-            self.changed.wait(state);
-            state.is_watchdog_asleep = false;
-        }
+        // This is the task's own waker, because events that are registered here must wake the task later.
+        task.drive(&mut Context::from_waker(waker));
+        stall.watched_for += DRIVE_INTERVAL;
+        Phase::Blocked(stall)
     }
 }
 

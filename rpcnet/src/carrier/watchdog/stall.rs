@@ -1,6 +1,6 @@
 //! Tells a runtime that is blocked from a process that is paused or gets no CPU time.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::{
     log_limit::LogLimit,
@@ -13,7 +13,9 @@ static LOG: LogLimit = LogLimit::new();
 pub(super) const PAUSE_MIN: Duration = Duration::from_secs(1);
 
 /// A time in which a woken task is not polled.
+#[derive(Clone, Copy)]
 pub(super) struct Stall {
+    pub(super) start: Instant,
     /// The thread that has last polled the task.
     thread: SystemThread,
     without_core_before: Option<Duration>,
@@ -23,7 +25,12 @@ pub(super) struct Stall {
 
 impl Stall {
     pub(super) fn begin(thread: SystemThread) -> Self {
-        Self { thread, without_core_before: thread.time_without_core(), watched_for: Duration::ZERO }
+        Self {
+            start: Instant::now(),
+            thread,
+            without_core_before: thread.time_without_core(),
+            watched_for: Duration::ZERO,
+        }
     }
 
     /// Logs the stall if the process's own work has caused it.

@@ -1,6 +1,6 @@
 //! Tests with a task that reports its polls.
 
-use std::sync::mpsc;
+use std::{sync::mpsc, thread};
 
 use tokio::{
     runtime::{Builder, Runtime},
@@ -41,7 +41,7 @@ impl Rescue for Reporter {
     }
 
     fn drive(&mut self, _: &mut Context<'_>) {
-        let _ = self.runs.send(Run::ByWatchdog);
+        self.runs.send(Run::ByWatchdog).expect("the test listens");
     }
 }
 
@@ -107,7 +107,7 @@ fn stops_driving_the_task_after_the_time_limit() {
 fn sleeps_while_there_are_no_connections() {
     let runtime = Builder::new_multi_thread().worker_threads(1).build().expect("a runtime");
     let (watched, runs, has_connections) = watched(&runtime, TEST_TIMEOUT);
-    let shared = Arc::clone(&watched.0);
+    let shared = Arc::clone(&watched.state);
     runtime.spawn(watched);
     for _ in 0..2 {
         has_connections.send(true).expect("it runs");
@@ -116,7 +116,7 @@ fn sleeps_while_there_are_no_connections() {
             wait_for(&runs, Run::ByRuntime);
         }
         has_connections.send(false).expect("it runs");
-        while !shared.state.lock().is_watchdog_asleep {
+        while shared.lock().is_listed {
             thread::yield_now();
         }
         while runs.try_recv().is_ok() {}
@@ -125,13 +125,46 @@ fn sleeps_while_there_are_no_connections() {
 }
 
 #[test]
-fn ends_with_the_task() {
-    let (watched, runs, _has_connections) = watched(&current_thread(), TEST_TIMEOUT);
-    let shared = Arc::downgrade(&watched.0);
-    drop(watched);
-    let ended = runs.recv_timeout(TEST_TIMEOUT);
-    assert_eq!(ended, Err(mpsc::RecvTimeoutError::Disconnected), "the task is dropped");
-    while shared.strong_count() > 0 {
-        thread::yield_now();
+fn tasks_of_a_runtime_share_a_watchdog_that_survives_a_panic() {
+    let runtime = current_thread();
+    let (failing, failing_runs, failing_has_connections) = watched(&runtime, TEST_TIMEOUT);
+    let (other, runs, has_connections) = watched(&runtime, TEST_TIMEOUT);
+    assert!(Arc::ptr_eq(&failing.watchdog, &other.watchdog));
+    assert!(!Arc::ptr_eq(&watched(&current_thread(), TEST_TIMEOUT).0.watchdog, &other.watchdog));
+    let failing_state = Arc::clone(&failing.state);
+    // The task panics when the watchdog drives it.
+    drop(failing_runs);
+    failing_has_connections.send(true).expect("it runs");
+    has_connections.send(true).expect("it runs");
+    runtime.block_on(async {
+        tokio::spawn(failing);
+        tokio::spawn(other);
+        unblock(&runs).await;
+        while failing_state.lock().is_listed {
+            wait_for(&runs, Run::ByWatchdog);
+        }
+        while runs.try_recv().is_ok() {}
+        wait_for(&runs, Run::ByWatchdog);
+    });
+}
+
+#[test]
+fn ends_with_the_last_task() {
+    /// A task that the thread keeps until it ends.
+    struct Endless {
+        _alive: mpsc::Sender<()>,
     }
+
+    impl Watch for Endless {
+        fn step(&self, phase: Phase) -> Phase {
+            phase
+        }
+    }
+
+    let (watched, runs, _has_connections) = watched(&current_thread(), TEST_TIMEOUT);
+    let (alive, thread) = mpsc::channel();
+    watched.watchdog.add(Arc::new(Endless { _alive: alive }));
+    drop(watched);
+    assert_eq!(runs.recv_timeout(TEST_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected), "the task is dropped");
+    assert_eq!(thread.recv_timeout(TEST_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected), "the thread ends");
 }
