@@ -8,27 +8,29 @@ use std::{
     pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     task::Poll,
 };
 
 use futures::{pending, poll};
-use tokio::sync::Semaphore;
+use tokio::{runtime::Handle, sync::Semaphore};
 
 use super::{CountedConnection, Resource};
 
 /// The polls that the connections of a peer may make in the current round of a runtime.
 #[derive(Debug)]
 pub(super) struct Turns {
+    per_round: usize,
     left: Semaphore,
-    /// The number of turns in all rounds, which wraps around.
-    taken: AtomicUsize,
+    /// The number of turns in all rounds.
+    taken: AtomicU64,
 }
 
 impl Turns {
     fn new() -> Self {
-        Self { left: Semaphore::new(TURNS_PER_ROUND), taken: AtomicUsize::new(0) }
+        let per_round = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
+        Self { per_round, left: Semaphore::new(per_round), taken: AtomicU64::new(0) }
     }
 
     async fn take(self: &Arc<Self>) {
@@ -40,10 +42,11 @@ impl Turns {
         if let Some(turn) = turn {
             turn.forget();
         }
-        if self.taken.fetch_add(1, Ordering::Relaxed) % TURNS_PER_ROUND == TURNS_PER_ROUND - 1 {
+        let taken = self.taken.fetch_add(1, Ordering::Relaxed) + 1;
+        if taken.is_multiple_of(self.per_round as u64) {
             let turns = Arc::clone(self);
             // This task runs after the tasks that are ready now.
-            tokio::spawn(async move { turns.left.add_permits(TURNS_PER_ROUND) });
+            tokio::spawn(async move { turns.left.add_permits(turns.per_round) });
         }
     }
 }
@@ -56,7 +59,7 @@ impl CountedConnection {
         let turns = account.turns.get_or(Turns::new);
         loop {
             let connections = account.used.get(Resource::Connections) + account.used.get(Resource::Handshakes);
-            if connections > TURNS_PER_ROUND {
+            if connections > turns.per_round {
                 turns.take().await;
             }
             if let Poll::Ready(output) = poll!(&mut future) {
@@ -67,8 +70,10 @@ impl CountedConnection {
     }
 }
 
+/// The turns of a round for each worker, so that clients behind one proxy can use all workers.
+///
 /// Each round costs a task, which would otherwise be spawned for each request. A turn takes at most half a millisecond.
-const TURNS_PER_ROUND: usize = 16;
+const TURNS_PER_WORKER: usize = 16;
 
 #[cfg(test)]
 mod tests {
@@ -80,6 +85,11 @@ mod tests {
     use super::*;
     use crate::limits::{Accounts, ServerLimits};
 
+    #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+    async fn round_has_turns_for_each_worker() {
+        assert_eq!(Turns::new().left.available_permits(), 3 * TURNS_PER_WORKER);
+    }
+
     #[tokio::test]
     async fn peer_with_many_connections_does_not_delay_another_one() {
         let (accounts, order) = (Arc::new(Accounts::new(ServerLimits::default(), 1)), Arc::new(Mutex::new(Vec::new())));
@@ -90,6 +100,6 @@ mod tests {
             tasks.spawn(async move { counted.in_turns(async { order.lock().push(host) }).await });
         }
         tasks.join_all().await;
-        assert_eq!(order.lock().iter().position(|host| *host == 2), Some(TURNS_PER_ROUND));
+        assert_eq!(order.lock().iter().position(|host| *host == 2), Some(TURNS_PER_WORKER));
     }
 }
