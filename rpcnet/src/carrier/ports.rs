@@ -9,7 +9,7 @@ use crate::{RpcError, ServerConfig, target::NO_ADDR};
 pub(crate) struct Ports {
     /// The address of the QUIC port, or [`NO_ADDR`] if there is none.
     pub(crate) addr: SocketAddr,
-    /// The UDP sockets, at most one for each IO runtime.
+    /// The UDP sockets, one for each endpoint.
     pub(crate) sockets: Vec<quic::Socket>,
     pub(crate) listeners: Vec<ListeningSocket>,
     /// The state for the next hand-over.
@@ -24,7 +24,7 @@ pub(crate) struct ListeningSocket {
 }
 
 impl Ports {
-    pub(crate) async fn bind(config: &ServerConfig) -> Result<Self, RpcError> {
+    pub(crate) async fn bind(config: &ServerConfig, endpoints: usize) -> Result<Self, RpcError> {
         let settings = config.settings();
         let addr = settings.listeners.has_quic().then_some(settings.bind_addr);
         #[cfg(feature = "simulation")]
@@ -34,8 +34,8 @@ impl Ports {
         let mut attempts = 1;
         loop {
             let ports = match &settings.handover_socket {
-                Some(path) => SharedPort::open(path, addr, settings.io_runtimes()).await?,
-                None => Self::bind_udp(addr, settings.io_runtimes())?,
+                Some(path) => SharedPort::open(path, addr, endpoints).await?,
+                None => Self::bind_udp(addr, endpoints)?,
             };
             match ports.with_listeners(config) {
                 // The system has chosen a port that is free for UDP, but perhaps not for TCP.
@@ -60,8 +60,8 @@ impl Ports {
     }
 
     /// Binds the QUIC port exclusively, if there is one.
-    pub(super) fn bind_udp(addr: Option<SocketAddr>, io_threads: usize) -> Result<Self, RpcError> {
-        let (addr, sockets) = addr.map_or(Ok((NO_ADDR, Vec::new())), |addr| quic::bind(addr, io_threads))?;
+    pub(super) fn bind_udp(addr: Option<SocketAddr>, endpoints: usize) -> Result<Self, RpcError> {
+        let (addr, sockets) = addr.map_or(Ok((NO_ADDR, Vec::new())), |addr| quic::bind(addr, endpoints))?;
         Ok(Self { addr, sockets, listeners: Vec::new(), shared: None })
     }
 

@@ -57,7 +57,7 @@ pub(crate) enum InlineHandlers {
 }
 
 impl ServerSettings {
-    /// Returns the number of IO runtimes. Each has its own QUIC endpoint on the same port.
+    /// Returns the number of IO runtimes.
     pub(crate) fn io_runtimes(&self) -> usize {
         self.io_threads.unwrap_or(1)
     }
@@ -363,12 +363,13 @@ impl ServerConfigBuilder {
         ///
         /// Must be between 1 and 1024. IO threads process packets, encryption and timers, and run handlers that return
         /// within microseconds. Handlers that wait continue on the tokio runtime, which costs two thread switches for
-        /// each call or stream item. Use IO threads if other tasks keep that runtime busy for milliseconds at a time,
-        /// or if QUIC needs more than one core. A server on a single-threaded runtime has one by default.
+        /// each call or stream item. Use IO threads if other tasks keep that runtime busy for milliseconds at a time.
+        /// A server on a single-threaded runtime has one by default.
         ///
         /// Each thread has its own socket on the same port (`SO_REUSEPORT`), and the system distributes the
         /// connections among them. If a client's address changes, the thread that receives its packets passes them on
-        /// to the thread of its connection.
+        /// to the thread of its connection. Without IO threads, a server on Linux uses several cores in the same way:
+        /// it has one socket and task for each worker of its runtime but one, and at most 32.
         pub fn with_io_threads(threads: usize) => io_threads = Some(threads);
 
         /// Enables zero-downtime restarts: a new server process takes over the port from the running one (default:
@@ -403,7 +404,7 @@ impl ServerConfigBuilder {
         /// ```
         ///
         /// If the new process fails before it is ready, the old one continues to serve. Both processes must run as the
-        /// same user. The new server needs at least as many [IO threads](Self::with_io_threads) as the old one. If no
+        /// same user. They may have different numbers of workers or [IO threads](Self::with_io_threads). If no
         /// server is running, the port is bound as usual, and a stale socket file is replaced.
         ///
         /// This is only supported on Linux. Other systems ignore the setting, and a second server on the port fails to
@@ -488,7 +489,8 @@ impl ServerConfigBuilder {
     /// Must be between 1 and 100,000,000. Handshakes are expensive, and any peer can start one. If more than half of
     /// the limit is in use, clients must first prove that they receive packets at their address (a Retry, RFC 9000,
     /// section 8.1), which costs them a round trip. This reserves the other half for clients with genuine addresses.
-    /// With a limit of 1 or 2, nothing is reserved. [IO threads](Self::with_io_threads) share the limit equally.
+    /// With a limit of 1 or 2, nothing is reserved. Handshakes that start at the same moment on different threads can
+    /// exceed the limit by one for each thread.
     ///
     /// Handshakes on TCP have a limit of their own, of the same size. One address can use half of it.
     pub fn with_max_concurrent_handshakes(mut self, handshakes: usize) -> Self {

@@ -2,14 +2,15 @@
 //!
 //! Every byte, call and connection is counted three times: for the server ([`Accounts`]), for the peer that has caused
 //! it (its account, found by a [`PeerKey`]), and for the connection ([`Share`]). [`fair_share`] decides whether the
-//! three numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an IO
-//! thread.
+//! three numbers permit more, and [`eviction`] makes room if they do not. The [`Scheduler`] divides the time of an
+//! endpoint.
 
 mod account;
 mod eviction;
 mod fair_share;
 mod forwarded;
 mod memory;
+mod packet_budget;
 mod peer_key;
 mod progress;
 mod rate_limit;
@@ -28,6 +29,7 @@ pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREA
 pub(crate) use fair_share::Purpose;
 pub(crate) use forwarded::ForwardedRequest;
 pub(crate) use memory::{CallPermit, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
+pub(crate) use packet_budget::{PacketBudget, PacketMemory};
 pub(crate) use peer_key::PeerKey;
 pub(crate) use progress::STALL_CHECKS;
 pub use rate_limit::RateLimiter;

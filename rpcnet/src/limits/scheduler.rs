@@ -1,6 +1,6 @@
 //! Lets the senders of packets take turns while more packets arrive than the endpoint can process.
 //!
-//! All clients share a socket, which returns packets in the order of their arrival. A single client could fill the
+//! Many clients share a socket, which returns packets in the order of their arrival. A single client could fill the
 //! socket's receive buffer, and the packets of all others would then wait for up to 100 ms, or be lost. So an
 //! overloaded endpoint moves all packets to queues by their sender, and processes one packet of each queue in turn. If
 //! a packet took long, its queue misses some turns ("deficit round robin", Shreedhar and Varghese 1995).
@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::PeerKey;
+use super::{PacketBudget, PacketMemory, PeerKey};
 
 /// Packets that wait until the endpoint processes them, each with a header of the type `H`.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Scheduler<H> {
     /// The indices of the queues that take turns, starting with the next one.
     turns: VecDeque<usize>,
     /// The total size of the packets in all queues.
-    bytes: usize,
+    memory: PacketMemory,
     hasher: RandomState,
 }
 
@@ -40,12 +40,17 @@ struct Queue<H> {
 }
 
 impl<H> Scheduler<H> {
-    pub(crate) fn new() -> Self {
-        Self { queues: Vec::new(), turns: VecDeque::new(), bytes: 0, hasher: RandomState::new() }
+    pub(crate) fn new(budget: &PacketBudget) -> Self {
+        Self {
+            queues: Vec::new(),
+            turns: VecDeque::new(),
+            memory: PacketMemory::new(budget),
+            hasher: RandomState::new(),
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.bytes == 0
+        self.memory.used() == 0
     }
 
     /// Adds a packet. Discards it if its queue uses more than its share of the memory.
@@ -58,13 +63,13 @@ impl<H> Scheduler<H> {
             takes_turns: false,
         });
         let queue = &mut self.queues[index];
-        let bytes = packet.len() + OVERHEAD_BYTES;
-        if queue.bytes + bytes > SHARES_PER_QUEUE * BYTES_MAX.saturating_sub(self.bytes) {
+        let bytes = PacketMemory::cost(packet);
+        if queue.bytes + bytes > SHARES_PER_QUEUE * self.memory.free() {
             return;
         }
         queue.packets.push_back((header, packet.into()));
         queue.bytes += bytes;
-        self.bytes += bytes;
+        self.memory.add(bytes);
         if !queue.takes_turns {
             queue.takes_turns = true;
             self.turns.push_back(index);
@@ -106,9 +111,9 @@ impl<H> Scheduler<H> {
                 continue;
             };
             self.turns.push_back(index);
-            let bytes = packet.len() + OVERHEAD_BYTES;
+            let bytes = PacketMemory::cost(&packet);
             queue.bytes -= bytes;
-            self.bytes -= bytes;
+            self.memory.remove(bytes);
             if queue.packets.capacity() > KEPT_PACKETS.max(4 * queue.packets.len()) {
                 queue.packets.shrink_to(2 * queue.packets.len());
             }
@@ -122,18 +127,12 @@ impl<H> Scheduler<H> {
 /// hand, one in 256 clients shares its queue with an attacker who uses a single address.
 const QUEUES: usize = 256;
 
-/// The maximum total size of the waiting packets in bytes. A socket's receive buffer holds as much.
-const BYTES_MAX: usize = 8 * 1024 * 1024;
-
 /// The number of packets for which each queue keeps memory after a burst.
-const KEPT_PACKETS: usize = 64;
+const KEPT_PACKETS: usize = 8;
 
 /// The maximum total size of the packets in one queue, as a multiple of the free space. So a single sender can use
-/// 16/17 of [`BYTES_MAX`]. Less would limit the throughput of uploads.
+/// 16/17 of the free budget. Less would limit the throughput of uploads.
 const SHARES_PER_QUEUE: usize = 16;
-
-/// The overhead in bytes that is added to the size of each packet, as in the socket's receive buffer.
-const OVERHEAD_BYTES: usize = 768;
 
 /// The maximum time for processing packets before other tasks run.
 ///
@@ -156,6 +155,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::limits::packet_budget::BYTES_MAX;
 
     fn push(scheduler: &mut Scheduler<()>, from: PeerKey, packet: &[u8]) {
         scheduler.push(from, (), packet);
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn senders_take_turns() {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(&PacketBudget::new(1));
         let [one, two, three] = senders(&scheduler);
         for (sender, packet) in [(one, 1), (one, 2), (one, 3), (two, 4), (three, 5), (three, 6)] {
             push(&mut scheduler, sender, &[packet]);
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn sender_whose_packets_take_long_to_process_misses_turns() {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(&PacketBudget::new(1));
         let [slow, fast, _] = senders(&scheduler);
         (0..5).for_each(|_| push(&mut scheduler, slow, &[1]));
         (0..20).for_each(|_| push(&mut scheduler, fast, &[2]));
@@ -197,17 +197,32 @@ mod tests {
 
     #[test]
     fn busy_senders_leave_room_for_others() {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(&PacketBudget::new(1));
         for sender in senders(&scheduler) {
             (0..10_000).for_each(|_| push(&mut scheduler, sender, &[0; 1000]));
             assert!(scheduler.queues[scheduler.index_of(sender)].bytes > 0);
         }
-        assert!(scheduler.bytes > BYTES_MAX / 10 * 9 && scheduler.bytes < BYTES_MAX);
+        assert!(scheduler.memory.used() > BYTES_MAX / 10 * 9 && scheduler.memory.used() < BYTES_MAX);
+    }
+
+    #[test]
+    fn flooded_endpoints_share_one_budget_and_leave_room_for_another() {
+        let budget = PacketBudget::new(8);
+        let [mut quiet, mut flooded @ ..] = [(); 8].map(|()| Scheduler::new(&budget));
+        let free_at_first = quiet.memory.free();
+        for scheduler in &mut flooded {
+            (0..10_000).for_each(|sender| push(scheduler, PeerKey::Local(sender), &[0; 1000]));
+        }
+        assert!(flooded.iter().map(|scheduler| scheduler.memory.used()).sum::<usize>() < BYTES_MAX);
+        (0..30).for_each(|_| push(&mut quiet, PeerKey::Local(0), &[0; 1000]));
+        assert_eq!(std::iter::from_fn(|| quiet.pop()).count(), 30);
+        drop(flooded);
+        assert_eq!(quiet.memory.free(), free_at_first);
     }
 
     #[test]
     fn queues_free_their_memory_after_a_burst() {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(&PacketBudget::new(1));
         let [sender, ..] = senders(&scheduler);
         (0..10_000).for_each(|_| push(&mut scheduler, sender, &[0]));
         while scheduler.pop().is_some() {}
@@ -216,7 +231,7 @@ mod tests {
 
     #[test]
     fn forged_addresses_do_not_displace_a_client() {
-        let mut scheduler = Scheduler::new();
+        let mut scheduler = Scheduler::new(&PacketBudget::new(1));
         let mut served = 0;
         for round in 0..2000 {
             push(&mut scheduler, PeerKey::Local(u64::MAX), &[1]);

@@ -1,8 +1,10 @@
 //! Starts and ends a server's listeners and connections on its IO runtimes.
 //!
 //! By default, the only IO runtime is the application's, so a call passes from the socket to its handler and back
-//! without a thread switch. Otherwise, each [IO thread](super::io_thread) is one. All of them share the QUIC port, and
-//! the kernel assigns each client to one. Byte streams are accepted by the first, and assigned to all in turn.
+//! without a thread switch. Otherwise, each [IO thread](super::io_thread) is one.
+//!
+//! The endpoints share the QUIC port, and the kernel assigns each client to one. Byte streams are accepted by the first
+//! runtime, and assigned to all in turn.
 
 use std::{collections::VecDeque, future::pending, sync::Arc};
 
@@ -15,7 +17,7 @@ use crate::{
     RpcError,
     carrier::{
         Connected, Ports,
-        quic::{CLOSE_GRACE, Listener, Socket},
+        quic::{Admission, CLOSE_GRACE, Listener, Socket},
     },
     limits::Link,
     proto::CloseCode,
@@ -51,18 +53,26 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     let shared = &server.shared;
     // The semaphore is closed when the last task with a socket has ended, or when this function returns an error.
     let running = Arc::new(SetOnDrop(Arc::clone(&server.stopped)));
-    let Ports { addr, sockets, listeners, shared: shared_port } = Ports::bind(&shared.config).await?;
+    let Ports { addr, sockets, listeners, shared: shared_port } =
+        Ports::bind(&shared.config, endpoints(shared)).await?;
     server.local_addr = addr;
-    let runtimes = shared.config.settings().io_runtimes().max(sockets.len());
-    let mut sockets = sockets.into_iter();
-    let first = start_runtime(0, sockets.next(), shared, &running).await?;
-    for index in 1..runtimes {
-        start_runtime(index, sockets.next(), shared, &running).await?;
+    let settings = shared.config.settings();
+    let mut runtimes = Vec::new();
+    for index in 0..settings.io_runtimes() {
+        runtimes.push(IoRuntime::start(index, shared, &running).await?);
     }
+    let admission = Admission::new(settings.limits.handshakes_in_flight_max, Arc::clone(&shared.host.accounts));
+    // Each runtime serves byte streams, even if it gets no socket.
+    let acceptors = runtimes.len().max(sockets.len());
+    let mut sockets = sockets.into_iter();
+    for runtime in runtimes.iter().cycle().take(acceptors) {
+        runtime.start_accepting(sockets.next(), &admission, shared, &running)?;
+    }
+    let first = &runtimes[0].handle;
     if let Some(mut port) = shared_port {
         port.begin().await?;
         let shared = Arc::clone(shared);
-        running.spawn(&first, async move {
+        running.spawn(first, async move {
             tokio::select! {
                 () = port.offer(|| on_handed_over(&shared)) => {}
                 () = shared.life().stopped() => {}
@@ -77,7 +87,7 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     for listener in listeners {
         let _entered = first.enter();
         let listener = crate::carrier::tcp::Listener::new(listener).map_err(super::io_thread::not_started)?;
-        running.spawn(&first, super::streams::accept(listener, Arc::clone(shared)));
+        running.spawn(first, super::streams::accept(listener, Arc::clone(shared)));
     }
     #[cfg(not(feature = "tcp"))]
     drop(listeners);
@@ -85,34 +95,58 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     Ok(())
 }
 
-/// Starts accepting connections on an IO runtime, and returns the runtime.
-async fn start_runtime(
-    index: usize,
-    socket: Option<Socket>,
-    shared: &Arc<ServerShared>,
-    running: &Arc<SetOnDrop>,
-) -> Result<Handle, RpcError> {
-    // A simulated server runs on the runtime of its host, so that it ends when the host crashes.
-    let is_simulated = shared.config.settings().connection.is_simulated();
-    let needs_thread = index > 0 || !shared.host.shares_runtime;
-    let thread = match needs_thread && !is_simulated {
-        true => Some(IoThread::start(index, Arc::clone(running)).await?),
-        false => None,
-    };
-    let runtime = thread.as_ref().map_or(&shared.host.application, |thread| &thread.runtime).clone();
-    let _entered = runtime.enter();
-    let open = |socket| Listener::open(socket, index, &shared.config, &shared.host.accounts);
-    let mut listener = socket.map(open).transpose()?;
-    let tasks = shared.io_runtimes.add();
-    let shared = Arc::clone(shared);
-    running.spawn(&runtime, async move {
-        accept(listener.as_mut(), tasks, &shared).await;
-        if let Some(listener) = listener {
-            listener.close().await;
+/// Returns the number of QUIC endpoints to bind. A server can inherit more in a hand-over.
+fn endpoints(shared: &ServerShared) -> usize {
+    if !(shared.host.shares_runtime && cfg!(linux)) {
+        return shared.config.settings().io_runtimes();
+    }
+    // Sessions and handlers keep at least one worker busy. A further endpoint would only make the batches smaller.
+    let workers = shared.host.application.metrics().num_workers();
+    (workers - 1).clamp(1, DEFAULT_ENDPOINTS_MAX)
+}
+
+/// Limits the sockets, and the memory that each endpoint needs for itself.
+const DEFAULT_ENDPOINTS_MAX: usize = 32;
+
+/// A runtime for endpoints and sessions.
+struct IoRuntime {
+    handle: Handle,
+    /// `None` for the application runtime. The thread ends with its last endpoint.
+    thread: Option<Arc<IoThread>>,
+}
+
+impl IoRuntime {
+    async fn start(index: usize, shared: &ServerShared, running: &Arc<SetOnDrop>) -> Result<Self, RpcError> {
+        // A simulated server runs on the runtime of its host, so that it ends when the host crashes.
+        if shared.host.shares_runtime || shared.config.settings().connection.is_simulated() {
+            return Ok(Self { handle: shared.host.application.clone(), thread: None });
         }
-        drop(thread);
-    });
-    Ok(runtime.clone())
+        let thread = IoThread::start(index, Arc::clone(running)).await?;
+        Ok(Self { handle: thread.runtime.clone(), thread: Some(Arc::new(thread)) })
+    }
+
+    /// Starts a task that accepts connections from `socket` and from [`IoRuntimes`].
+    fn start_accepting(
+        &self,
+        socket: Option<Socket>,
+        admission: &Admission,
+        shared: &Arc<ServerShared>,
+        running: &Arc<SetOnDrop>,
+    ) -> Result<(), RpcError> {
+        let _entered = self.handle.enter();
+        let mut listener = socket.map(|socket| Listener::open(socket, &shared.config, admission)).transpose()?;
+        let tasks = shared.io_runtimes.add();
+        let shared = Arc::clone(shared);
+        let thread = self.thread.clone();
+        running.spawn(&self.handle, async move {
+            accept(listener.as_mut(), tasks, &shared).await;
+            if let Some(listener) = listener {
+                listener.close().await;
+            }
+            drop(thread);
+        });
+        Ok(())
+    }
 }
 
 /// Starts draining, because another process has taken over the port.

@@ -1,4 +1,4 @@
-//! Binds a socket for each IO thread to a server's port, and prevents other servers from joining the port.
+//! Binds a socket for each endpoint to a server's port, and prevents other servers from joining the port.
 
 use std::{
     fmt::Display,
@@ -23,7 +23,7 @@ pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket
     // half of the clients.
     let mut group = vec![open(addr, |_| Ok(()))?];
     if sockets > 1 {
-        join(&mut group, sockets)?;
+        join(&mut group, sockets);
         // The kernel chooses the socket for a client by a hash over all sockets of the port. A client that sent a
         // packet before the last socket was bound may now be assigned a different socket. That packet is discarded, and
         // the client sends it again.
@@ -35,8 +35,16 @@ pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket
 }
 
 /// Adds sockets to `group`, bound to the same port, until it contains `sockets` sockets.
+///
+/// Logs a warning if the system refuses a socket, because a server also works with fewer endpoints.
+pub(crate) fn join(group: &mut Vec<UdpSocket>, sockets: usize) {
+    if let Err(error) = try_join(group, sockets) {
+        tracing::warn!(%error, "cannot share the port among {sockets} sockets: QUIC uses {}", group.len());
+    }
+}
+
 #[cfg(linux)]
-pub(crate) fn join(group: &mut Vec<UdpSocket>, sockets: usize) -> io::Result<()> {
+fn try_join(group: &mut Vec<UdpSocket>, sockets: usize) -> io::Result<()> {
     let addr = group[0].local_addr()?;
     if group.len() < sockets {
         socket2::SockRef::from(&group[0]).set_reuse_port(true)?;
@@ -48,9 +56,8 @@ pub(crate) fn join(group: &mut Vec<UdpSocket>, sockets: usize) -> io::Result<()>
 }
 
 #[cfg(not(linux))]
-fn join(_: &mut Vec<UdpSocket>, _: usize) -> io::Result<()> {
-    tracing::warn!("only one IO thread serves QUIC: this system does not spread packets over several sockets");
-    Ok(())
+fn try_join(_: &mut Vec<UdpSocket>, _: usize) -> io::Result<()> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "this system does not spread packets over several sockets"))
 }
 
 /// Returns the error of a server that cannot bind `addr`.

@@ -31,6 +31,11 @@ async fn no_call_fails_while_the_clients_address_changes_with_several_io_threads
     change_the_clients_address(development().with_io_threads(4)).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn no_call_fails_while_the_clients_address_changes_with_several_workers() {
+    change_the_clients_address(development()).await;
+}
+
 async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
     let server = echo_server(config).await;
     let proxy = Proxy::to(server.local_addr());
@@ -51,9 +56,21 @@ async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
 
 #[tokio::test]
 async fn stateless_reset_closes_unknown_connection() {
+    reset_after_restart(None, None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn stateless_reset_works_between_any_numbers_of_endpoints() {
+    for (before, after) in [(None, None), (Some(1), None), (None, Some(1)), (Some(3), None)] {
+        reset_after_restart(before, after).await;
+    }
+}
+
+async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after: Option<usize>) {
     let identity = Identity::self_signed(["127.0.0.1"]).expect("a name");
     let config = || ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
-    let [killed, restarted] = [echo_server(config()).await, echo_server(config()).await];
+    let start = |threads: Option<usize>| echo_server(threads.map_or_else(config, |n| config().with_io_threads(n)));
+    let [killed, restarted] = [start(io_threads_before).await, start(io_threads_after).await];
     let proxy = Proxy::to(killed.local_addr());
     // Only the server's stateless reset can end the connection in time.
     let config = ClientConfig::trusting(&identity)

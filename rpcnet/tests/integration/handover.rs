@@ -229,6 +229,28 @@ async fn no_call_fails_during_hand_overs() {
     writeln!(std::io::stderr(), "{figures}").expect("printed");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn streams_survive_hand_overs_between_different_numbers_of_endpoints() {
+    let (path, addr) = (socket_path(), own_addr().to_string());
+    let (mut servers, mut conversations) = (Vec::new(), Vec::new());
+    let one_thread = || development().with_io_threads(1);
+    for config in [one_thread(), development(), one_thread(), development().with_io_threads(9), development()] {
+        let config = config.with_bind_addr(addr.as_str()).with_handover_socket(&path).build().expect("valid");
+        let service = ProcessServer::new(ThisProcess { conversations: Arc::new(Semaphore::new(0)) });
+        let server = Server::builder(config).service(service).start().await.expect("it takes over");
+        for _ in 0..8 {
+            let (ask, questions) = mpsc::unbounded();
+            conversations.push((ask, connect(&addr).await.converse(questions).await.expect("a stream")));
+        }
+        for (ask, answers) in &mut conversations {
+            ask.unbounded_send(1).expect("the conversation goes on");
+            answers.next().await.expect("a response").expect("no failure");
+        }
+        assert!(server.monitor().load().connections >= 8, "the latest server has the new clients");
+        servers.push(server);
+    }
+}
+
 #[tokio::test]
 async fn server_resumes_after_its_successor_is_killed() {
     let (path, addr) = (socket_path(), own_addr().to_string());

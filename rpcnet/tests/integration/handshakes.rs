@@ -6,7 +6,7 @@ use rpcnet::{ClientConfig, Identity};
 use s2n_quic::client::Connect;
 use tokio::{net::UdpSocket, time::timeout};
 
-use crate::common::{ProbeClient, connect, development, serve, wire::quic_client};
+use crate::common::{ProbeClient, TEST_TIMEOUT, connect, development, serve, wire::quic_client};
 
 const HANDSHAKES_MAX: usize = 8;
 
@@ -63,5 +63,26 @@ async fn connection_limit_applies_across_io_threads() {
         let config = ClientConfig::development().build().expect("valid");
         let error = ProbeClient::connect(server.local_addr(), config).await.expect_err("the limit is reached");
         assert!(error.to_string().contains("at its limit"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 8)]
+async fn endpoints_share_the_handshake_limit() {
+    /// The bits of the first byte that mark a Retry packet (RFC 9000, section 17.2.5).
+    const RETRY: u8 = 0xf0;
+    let (server, _observer, client) =
+        serve(development().with_max_concurrent_handshakes(HANDSHAKES_MAX).with_handshake_timeout(TEST_TIMEOUT)).await;
+    client.echo("connected".into()).await.expect("a response");
+    let mut sockets = Vec::new();
+    for number in 0..2 * HANDSHAKES_MAX {
+        let [target, socket] = [UdpSocket::bind("127.0.0.1:0").await, UdpSocket::bind("127.0.0.1:0").await]
+            .map(|socket| socket.expect("a socket"));
+        socket.send_to(&first_packets(&target, 1).await[0], server.local_addr()).await.expect("sent");
+        let is_retry = received(&socket).await[0] & RETRY == RETRY;
+        assert_eq!(is_retry, number > HANDSHAKES_MAX / 2, "with {number} earlier clients");
+        sockets.push([target, socket]);
+    }
+    for _ in 0..HANDSHAKES_MAX {
+        connect(&server).await.echo("honest".into()).await.expect("a response");
     }
 }

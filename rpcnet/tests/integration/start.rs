@@ -39,3 +39,29 @@ async fn second_server_on_a_port_fails_for_any_number_of_io_threads() {
         server.shutdown_now().await;
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn sockets_grow_with_the_workers_and_exclude_other_servers() {
+    for (workers, sockets) in [(1, 1), (2, 1), (8, 7), (64, 32)] {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
+        runtime.expect("threads").block_on(async {
+            let start = |addr| Server::builder(development().with_bind_addr(addr).build().expect("valid")).start();
+            let server = start(SocketAddr::new(crate::common::own_addr().ip(), 0)).await.expect("a free port");
+            let addr = server.local_addr();
+            until("all sockets are listed", || udp_sockets_on(addr) == sockets).await;
+            let error = start(addr).await.expect_err("the port is taken");
+            assert!(error.to_string().contains("the address is in use"), "{workers} workers: {error}");
+            server.shutdown_now().await;
+            until("all sockets are closed", || udp_sockets_on(addr) == 0).await;
+        });
+    }
+}
+
+/// Counts the sockets that are bound to `addr`. The system's list can skip entries while other tests close sockets.
+#[cfg(target_os = "linux")]
+fn udp_sockets_on(addr: SocketAddr) -> usize {
+    let SocketAddr::V4(addr) = addr else { panic!("{addr} is no IPv4 address") };
+    let local = format!(": {:08X}:{:04X} ", u32::from_ne_bytes(addr.ip().octets()), addr.port());
+    std::fs::read_to_string("/proc/net/udp").expect("a list").matches(&local).count()
+}

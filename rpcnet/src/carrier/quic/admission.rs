@@ -27,23 +27,24 @@ use crate::limits::{Accounts, PeerKey};
 /// The admission control of an endpoint. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Admission {
+    /// The slots of all endpoints of the server.
     slots: Arc<Mutex<Slots>>,
+    /// The peer that has just sent a valid token to this endpoint, until its handshake starts.
+    validated: Arc<Mutex<Option<PeerKey>>>,
     pub(super) accounts: Arc<Accounts>,
 }
 
-/// The handshakes in progress, each of which takes a slot.
+/// The handshakes in progress, each of which holds a slot.
 ///
-/// s2n-quic 1.91 reports their number only when a client without a token connects. Between two reports, `handshakes` is
-/// updated when a client with a token connects, and when a handshake completes.
+/// A slot is dropped when the handshake has completed, or when QUIC has forgotten the connection. A client can delay
+/// the latter for minutes after a failure.
 #[derive(Debug, Default)]
 struct Slots {
-    handshakes: usize,
     handshakes_max: usize,
-    /// The peer of each handshake with a token. The reference is dead when the handshake has completed, or
-    /// when QUIC has forgotten the connection. A client can delay the latter for minutes after a failure.
+    /// The slot of each handshake without a token is a clone of this.
+    unvalidated: Arc<()>,
+    /// The slot and the peer of each handshake with a token.
     validated: Vec<(Weak<()>, PeerKey)>,
-    /// The slot of the client that has just sent a valid token, until its handshake starts.
-    next: Option<Arc<()>>,
     /// The receivers of the latest Retry packets.
     retried: VecDeque<SocketAddr>,
 }
@@ -52,34 +53,44 @@ struct Slots {
 const RETRIED_MAX: usize = 1024;
 
 impl Admission {
-    pub(super) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
+    pub(crate) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
         let slots = Slots { handshakes_max, ..Slots::default() };
-        Self { slots: Arc::new(Mutex::new(slots)), accounts }
+        Self { slots: Arc::new(Mutex::new(slots)), validated: Arc::default(), accounts }
     }
 
-    /// Returns the slot of the handshake that starts now, if its client has sent a token.
-    pub(super) fn start_handshake(&self) -> Option<Arc<()>> {
-        self.slots.lock().next.take()
+    /// Returns the admission control of an endpoint that shares these slots.
+    pub(super) fn for_another_endpoint(&self) -> Self {
+        Self { validated: Arc::default(), ..self.clone() }
     }
 
-    /// Records that the handshake of a connection has completed.
-    pub(crate) fn handshake_done(&self, connection: &mut s2n_quic::Connection) {
+    /// Returns the slot of the handshake that starts now.
+    ///
+    /// The slot is not reserved when the packet is admitted, because an invalid packet starts no handshake.
+    pub(super) fn start_handshake(&self) -> Arc<()> {
+        let validated = self.validated.lock().take();
+        self.slots.lock().take(validated)
+    }
+
+    /// Frees the slot of a connection whose handshake has completed.
+    pub(super) fn handshake_done(connection: &mut s2n_quic::Connection) {
         // If the connection is closed, QUIC drops the slot with it.
         let _ = connection.query_event_context_mut(|record: &mut Record| record.slot = None);
-        let mut slots = self.slots.lock();
-        slots.handshakes = slots.handshakes.saturating_sub(1);
     }
 }
 
 impl Slots {
+    /// Returns the number of handshakes in progress.
+    fn count(&mut self) -> usize {
+        self.validated.retain(|(slot, _)| slot.strong_count() > 0);
+        self.validated.len() + Arc::strong_count(&self.unvalidated) - 1
+    }
+
     /// Decides how to respond to a client without a token, given the current number of handshakes.
     ///
     /// A client that was sent a Retry gets another one, even if slots have become free. Otherwise, an Initial packet
     /// that was on its way would start a handshake beside the one with the token.
     fn decide(&mut self, client: SocketAddr, handshakes: usize) -> Outcome {
-        self.handshakes = handshakes;
-        self.next = None;
-        if self.are_full() {
+        if handshakes >= self.handshakes_max {
             Outcome::close()
         } else if handshakes > self.handshakes_max / 2 {
             self.retried.truncate(RETRIED_MAX - 1);
@@ -92,23 +103,19 @@ impl Slots {
         }
     }
 
-    /// Adds the handshake of a client with a token.
-    fn add_validated(&mut self, peer: PeerKey) {
-        self.handshakes += 1;
+    /// Takes a slot. `validated` is the peer, if it has sent a token.
+    fn take(&mut self, validated: Option<PeerKey>) -> Arc<()> {
+        let Some(peer) = validated else { return Arc::clone(&self.unvalidated) };
         let slot = Arc::new(());
         self.validated.push((Arc::downgrade(&slot), peer));
-        self.next = Some(slot);
+        slot
     }
 
     /// Returns whether a peer may use another slot. It may if it uses fewer slots than are free.
     fn has_share(&mut self, peer: PeerKey) -> bool {
-        self.validated.retain(|(slot, _)| slot.strong_count() > 0);
+        let handshakes = self.count();
         let own = self.validated.iter().filter(|(_, validated)| *validated == peer).count();
-        own < self.handshakes_max.saturating_sub(self.handshakes)
-    }
-
-    fn are_full(&self) -> bool {
-        self.handshakes >= self.handshakes_max
+        own < self.handshakes_max.saturating_sub(handshakes)
     }
 }
 
@@ -119,7 +126,10 @@ impl Limiter for Admission {
         if !self.accounts.admits_connection(client.into(), client) {
             return Outcome::close();
         }
-        self.slots.lock().decide(client, attempt.inflight_handshakes)
+        *self.validated.lock() = None;
+        let mut slots = self.slots.lock();
+        let handshakes = slots.count();
+        slots.decide(client, handshakes)
     }
 }
 
@@ -151,16 +161,16 @@ impl Format for Tokens {
     }
 
     fn validate_token(&mut self, context: &mut Context<'_>, token: &[u8]) -> Option<InitialId> {
-        let mut slots = self.admission.slots.lock();
         // This is checked before the token is validated, because validation uses it up. The client will send the token
         // again, and a slot may be free by then.
         let client = SocketAddr::from(context.remote_address.clone());
         let peer = client.into();
-        if slots.are_full() || !slots.has_share(peer) || !self.admission.accounts.admits_connection(peer, client) {
+        let has_share = self.admission.slots.lock().has_share(peer);
+        if !has_share || !self.admission.accounts.admits_connection(peer, client) {
             return None;
         }
         let id = self.format.validate_token(context, token)?;
-        slots.add_validated(peer);
+        *self.admission.validated.lock() = Some(peer);
         Some(id)
     }
 }
@@ -195,13 +205,12 @@ mod tests {
 
     #[test]
     fn one_address_gets_only_half_of_the_free_slots() {
-        let mut slots = Slots { handshakes_max: 100, handshakes: 50, ..slots() };
-        let mut connections = Vec::new();
+        let mut slots = Slots { handshakes_max: 100, ..slots() };
+        let mut connections: Vec<_> = (0..50).map(|_| slots.take(None)).collect();
         while slots.has_share(host(1)) {
-            slots.add_validated(host(1));
-            connections.push(slots.next.take());
+            connections.push(slots.take(Some(host(1))));
         }
-        assert_eq!(slots.handshakes, 75);
+        assert_eq!(slots.count(), 75);
         assert!(slots.has_share(host(2)));
         connections.pop();
         assert!(slots.has_share(host(1)), "one of its handshakes has ended");
@@ -234,8 +243,11 @@ mod tests {
     fn validated_clients_get_the_remaining_slots() {
         let mut slots = slots();
         assert_eq!(slots.decide(client(1), 3), Outcome::retry());
-        assert!(!slots.are_full());
-        slots.add_validated(host(1));
-        assert!(slots.are_full());
+        let unvalidated = [(); 3].map(|()| slots.take(None));
+        assert!(slots.has_share(host(1)));
+        let _validated = slots.take(Some(host(1)));
+        assert!(!slots.has_share(host(2)));
+        drop(unvalidated);
+        assert_eq!(slots.count(), 1);
     }
 }

@@ -1,8 +1,6 @@
 //! Connection ids of servers.
 
-use std::convert::Infallible;
-
-use s2n_quic::provider::connection_id::{self, ConnectionInfo, Generator, LocalId, Validator};
+use s2n_quic::provider::connection_id::{ConnectionInfo, Generator, LocalId, Validator};
 
 /// The first bytes of all connection ids of an endpoint, which identify the endpoint among all that share the port.
 ///
@@ -34,39 +32,45 @@ impl Tag {
 /// Generates random connection ids, prefixed with the endpoint's tag if there is one.
 pub(super) struct ConnectionIds {
     tag: Option<Tag>,
-    untagged: <connection_id::Default as connection_id::Provider>::Format,
+    /// The length of an id. Short headers omit it, so it must not depend on the number of endpoints or on the release:
+    /// a restarted server could not [reset](super::reset) the connections of its predecessor.
+    bytes: usize,
 }
 
 impl ConnectionIds {
-    pub(super) fn new(tag: Option<Tag>) -> Result<Self, Infallible> {
-        Ok(Self { tag, untagged: connection_id::Provider::start(connection_id::Default::default())? })
+    pub(super) fn new(tag: Option<Tag>) -> Self {
+        Self { tag, bytes: ID_BYTES }
+    }
+
+    #[cfg(linux)]
+    pub(super) fn for_handovers(tag: Tag) -> Self {
+        Self { tag: Some(tag), bytes: ID_BYTES_MAX }
     }
 }
 
 impl Generator for ConnectionIds {
-    fn generate(&mut self, connection: &ConnectionInfo<'_>) -> LocalId {
-        let Some(Tag(tag)) = self.tag else {
-            return self.untagged.generate(connection);
-        };
+    fn generate(&mut self, _: &ConnectionInfo<'_>) -> LocalId {
         let mut id: [u8; ID_BYTES_MAX] = rand::random();
-        id[..TAG_BYTES].copy_from_slice(&tag);
-        id.into()
+        if let Some(Tag(tag)) = self.tag {
+            id[..TAG_BYTES].copy_from_slice(&tag);
+        }
+        // Both lengths are valid.
+        LocalId::try_from_bytes(&id[..self.bytes]).unwrap_or_else(|| id.into())
     }
 }
 
 impl Validator for ConnectionIds {
     fn validate(&self, connection: &ConnectionInfo<'_>, buffer: &[u8]) -> Option<usize> {
-        match self.tag {
-            Some(_) => ID_BYTES_MAX.validate(connection, buffer),
-            None => self.untagged.validate(connection, buffer),
-        }
+        self.bytes.validate(connection, buffer)
     }
 }
 
 const TAG_BYTES: usize = 4;
 
-/// The length in bytes of connection ids with a tag. The 16 bytes after the tag are random. Ids without a tag also have
-/// 16 random bytes.
+/// The length in bytes of connection ids, including the tag.
+const ID_BYTES: usize = 16;
+
+/// The length in bytes of connection ids on a port that can be handed over.
 const ID_BYTES_MAX: usize = 20;
 
 #[cfg(test)]
@@ -95,7 +99,7 @@ mod tests {
         let remote = Default::default();
         let connection = ConnectionInfo::new(&remote);
         let tag = Tag([1, 2, 3, 4]);
-        let mut ids = ConnectionIds::new(Some(tag)).expect("infallible");
+        let mut ids = ConnectionIds::new(Some(tag));
         let [first, second] = [ids.generate(&connection), ids.generate(&connection)];
         assert!([first, second].iter().all(|id| id.as_bytes().starts_with(&tag.0)));
         assert_ne!(first.as_bytes()[4..8], second.as_bytes()[4..8]);

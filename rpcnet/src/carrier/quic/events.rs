@@ -43,7 +43,7 @@ pub(super) struct Record {
     pub(super) streams_max: u64,
     pub(super) path: Arc<Path>,
     pub(super) paths: Paths,
-    /// The [`Admission`] slot of a handshake with a token, until the handshake completes.
+    /// The [`Admission`] slot of a server's connection, until the handshake completes.
     pub(super) slot: Option<Arc<()>>,
     handshake: Handshake,
     _counted: Option<CountedConnection>,
@@ -81,7 +81,7 @@ impl Subscriber for Recorder {
         record.addr = Some(addr);
         if let Some((admission, _)) = &self.server {
             record._counted = Some(admission.accounts.count_connection(addr.into()));
-            record.slot = admission.start_handshake();
+            record.slot = Some(admission.start_handshake());
         }
     }
 

@@ -94,17 +94,17 @@ impl SharedPort {
     ///
     /// Retries for up to a second if the other server is shutting down, because it closes its Unix socket shortly
     /// before the port.
-    pub(crate) async fn open(path: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
+    pub(crate) async fn open(path: &Path, addr: Option<SocketAddr>, sockets_min: usize) -> Result<Ports, RpcError> {
         let started = Instant::now();
         loop {
-            match Self::try_open(path, addr, io_threads).await {
+            match Self::try_open(path, addr, sockets_min).await {
                 Err(error) if is_ending(&error) && started.elapsed() < CLOSING_TIME => sleep(CLOSE_GRACE).await,
                 opened => return opened,
             }
         }
     }
 
-    async fn try_open(path: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
+    async fn try_open(path: &Path, addr: Option<SocketAddr>, sockets_min: usize) -> Result<Ports, RpcError> {
         let failed = |error| failed(path, error);
         let requested = Instant::now();
         let inherited = match connect(path).await.map_err(failed)? {
@@ -115,7 +115,7 @@ impl SharedPort {
             Some(Inherited { stream, listener, mut sockets, stream_listeners, routes }) => {
                 match (sockets.first().map(UdpSocket::local_addr).transpose().map_err(failed)?, addr) {
                     (Some(old), Some(new)) if old.ip() == new.ip() && [0, old.port()].contains(&new.port()) => {
-                        port::join(&mut sockets, io_threads).map_err(|error| not_bound(old, error))?;
+                        port::join(&mut sockets, sockets_min);
                     }
                     (None, None) => {}
                     addrs => {
@@ -129,7 +129,7 @@ impl SharedPort {
             }
             None => {
                 // The port is bound first, because only the process that holds it may replace the Unix socket.
-                let bind = |addr| port::bind(addr, io_threads).map_err(|error| not_bound(addr, error));
+                let bind = |addr| port::bind(addr, sockets_min).map_err(|error| not_bound(addr, error));
                 let sockets = addr.map_or(Ok(Vec::new()), bind)?;
                 (None, listen(path).map_err(failed)?, sockets, Vec::new(), Vec::new())
             }

@@ -7,7 +7,6 @@ use s2n_quic::provider::tls::rustls as quic_tls;
 use super::{
     Connection, Socket,
     admission::Admission,
-    connection_id::ConnectionIds,
     errors::{no_socket, refused},
     events::Recorder,
     settings::{self, MtuByPath},
@@ -21,53 +20,45 @@ use crate::{
         Connected, tls,
         windows::{REQUESTS_WINDOW_BYTES, windows},
     },
-    limits::Accounts,
     proto::ALPN,
     sys::port::{self, not_bound},
 };
 
-/// Binds a port exclusively. Returns its address, and a socket for each IO thread.
-pub(crate) fn bind(addr: SocketAddr, io_threads: usize) -> Result<(SocketAddr, Vec<Socket>), RpcError> {
-    let sockets = port::bind(addr, io_threads).map_err(|error| not_bound(addr, error))?;
+/// Binds a port exclusively. Returns its address, and a socket for each endpoint.
+pub(crate) fn bind(addr: SocketAddr, endpoints: usize) -> Result<(SocketAddr, Vec<Socket>), RpcError> {
+    let sockets = port::bind(addr, endpoints).map_err(|error| not_bound(addr, error))?;
     let addr = sockets[0].local_addr().map_err(|error| not_bound(addr, error))?;
-    let of_thread = |(socket, steering)| Socket::System(socket, Some(ServerRole::Fixed(steering)));
+    let with_role = |(socket, steering)| Socket::System(socket, Some(ServerRole::Fixed(steering)));
     let steering = Steering::group(sockets.len());
-    Ok((addr, sockets.into_iter().zip(steering).map(of_thread).collect()))
+    Ok((addr, sockets.into_iter().zip(steering).map(with_role).collect()))
 }
 
-/// The endpoint of an IO runtime.
+/// One endpoint of a server.
 pub(crate) struct Listener {
     endpoint: s2n_quic::Server,
-    admission: Admission,
     config: ServerConfig,
     socket: SocketHandle,
 }
 
 impl Listener {
-    /// Opens the endpoint of the IO runtime `index`. Its task runs on the current runtime.
-    pub(crate) fn open(
-        socket: Socket,
-        index: usize,
-        config: &ServerConfig,
-        accounts: &Arc<Accounts>,
-    ) -> Result<Self, RpcError> {
+    /// Opens an endpoint that shares the limits of `admission`. Its task runs on the current runtime.
+    pub(crate) fn open(socket: Socket, config: &ServerConfig, admission: &Admission) -> Result<Self, RpcError> {
         let (server, connection) = (config.settings(), &config.settings().connection);
         let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
-        let ids = ConnectionIds::new(socket.tag()).map_err(refused)?;
+        let ids = socket.connection_ids();
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = windows(connection, REQUESTS_WINDOW_BYTES);
         let limits = LimitsByAddress {
             limits: settings::limits(connection, server.handshake_timeout, windows)?,
             streams_max: connection.quic_streams_max(),
             is_duplex: connection.is_duplex,
-            accounts: Arc::clone(accounts),
+            accounts: Arc::clone(&admission.accounts),
         };
         if connection.is_duplex {
             socket.read_refusals();
         }
         let (frame_observer, packet_filter) = observe(windows);
-        let handshakes_max = server.limits.handshakes_in_flight_max.div_ceil(server.io_runtimes());
-        let admission = Admission::new(handshakes_max, Arc::clone(accounts));
+        let admission = admission.for_another_endpoint();
         let recorder = Recorder {
             idle_timeout: connection.idle_timeout,
             records_certificates: server.verifies_clients(),
@@ -84,20 +75,20 @@ impl Listener {
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?
                 .with_connection_id(ids)?
                 .with_connection_close_formatter(CertificateAlerts)?
-                .with_stateless_reset_token(server.first_identity.key_pair().reset_secret().of_endpoint(index))?
+                .with_stateless_reset_token(server.first_identity.key_pair().reset_secret().clone())?
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor(packet_filter)?
                 .with_congestion_controller(controllers)?;
             Ok(builder.start()?)
         };
-        Ok(Self { endpoint: start().map_err(refused)?, admission, config: config.clone(), socket })
+        Ok(Self { endpoint: start().map_err(refused)?, config: config.clone(), socket })
     }
 
     /// Waits for the next connection. Returns `None` if the endpoint has ended. Cancel safe.
     pub(crate) async fn accept(&mut self) -> Option<Connected> {
         loop {
             let mut connection = self.endpoint.accept().await?;
-            self.admission.handshake_done(&mut connection);
+            Admission::handshake_done(&mut connection);
             let handle = self.socket.connections.add(connection.handle());
             let settings = &self.config.settings().connection;
             // This fails if the connection is closed already.

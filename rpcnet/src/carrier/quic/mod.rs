@@ -36,6 +36,7 @@ use s2n_quic::{
 };
 use tokio::sync::Notify;
 
+pub(crate) use admission::Admission;
 pub(crate) use client::{SharedEndpoint, connect};
 #[cfg(feature = "tcp")]
 pub(crate) use errors::is_other_program;

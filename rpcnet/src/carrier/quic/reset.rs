@@ -11,21 +11,18 @@ use s2n_quic::provider::stateless_reset_token::{Generator, Provider};
 use s2n_quic_core::stateless_reset::token::{LEN, Token};
 
 /// The secret for reset tokens, which is the same after a restart of the server.
+///
+/// All endpoints share it, because a client reaches any of them after a restart. No endpoint reveals the token of
+/// another's connection (RFC 9000, section 21.11), because it passes on every packet with another's tag.
 #[derive(Clone)]
 pub(crate) struct ResetSecret(hmac::Key);
 
 impl ResetSecret {
     /// Derives the secret from the server's private key, so that it needs no configuration.
     pub(crate) fn of_private_key(private_key: &[u8]) -> Self {
-        Self(derived(&hmac::Key::new(hmac::HMAC_SHA256, private_key), b"rpcnet/1 stateless reset"))
-    }
-
-    /// Derives a separate secret for one of the endpoints that share the port.
-    ///
-    /// With a common secret, an attacker could get the token of an open connection by sending packets with the
-    /// connection's id from an address whose packets reach another endpoint (RFC 9000, section 21.11).
-    pub(crate) fn of_endpoint(&self, index: usize) -> Self {
-        Self(derived(&self.0, &index.to_le_bytes()))
+        let key = derived(&hmac::Key::new(hmac::HMAC_SHA256, private_key), b"rpcnet/1 stateless reset");
+        // This step gives the secret that earlier releases use for their first endpoint.
+        Self(derived(&key, &0_usize.to_le_bytes()))
     }
 }
 
@@ -54,19 +51,24 @@ impl Generator for ResetSecret {
 mod tests {
     use super::*;
 
-    fn token(private_key: &[u8], endpoint: usize, connection_id: &[u8]) -> [u8; LEN] {
-        ResetSecret::of_private_key(private_key).of_endpoint(endpoint).generate(connection_id).into_inner()
+    fn token(private_key: &[u8], connection_id: &[u8]) -> [u8; LEN] {
+        ResetSecret::of_private_key(private_key).generate(connection_id).into_inner()
     }
 
     #[test]
     fn tokens_survive_a_restart() {
-        assert_eq!(token(b"key", 1, b"id"), token(b"key", 1, b"id"));
+        assert_eq!(token(b"key", b"id"), token(b"key", b"id"));
+    }
+
+    #[cfg(target_pointer_width = "64")]
+    #[test]
+    fn tokens_equal_those_of_earlier_releases() {
+        assert_eq!(u128::from_be_bytes(token(b"key", b"id")), 0x1f14_20f3_113c_0d32_7704_fe0c_7038_cd1d);
     }
 
     #[test]
-    fn tokens_differ_by_key_endpoint_and_connection() {
-        let tokens =
-            [token(b"key", 0, b"id"), token(b"other", 0, b"id"), token(b"key", 1, b"id"), token(b"key", 0, b"di")];
+    fn tokens_differ_by_key_and_connection() {
+        let tokens = [token(b"key", b"id"), token(b"other", b"id"), token(b"key", b"di")];
         for (index, token) in tokens.iter().enumerate() {
             assert!(!tokens[..index].contains(token));
         }

@@ -7,7 +7,7 @@ use s2n_quic_core::{endpoint::Endpoint, inet::SocketAddress, path::Tuple};
 
 use super::{
     congestion::Controllers,
-    connection_id::Tag,
+    connection_id::ConnectionIds,
     settings::RECEIVE_BUFFER_BYTES,
     udp::{self, ServerRole, SocketHandle},
 };
@@ -33,9 +33,9 @@ pub(super) enum Io {
 }
 
 impl Socket {
-    /// Returns the tag of the endpoint's connection ids, if it shares its port.
-    pub(super) fn tag(&self) -> Option<Tag> {
-        if let Self::System(_, Some(role)) = self { role.tag() } else { None }
+    /// Returns the generator of a server endpoint's connection ids.
+    pub(super) fn connection_ids(&self) -> ConnectionIds {
+        if let Self::System(_, Some(role)) = self { role.connection_ids() } else { ConnectionIds::new(None) }
     }
 
     /// Prepares the socket for an endpoint. Also returns the endpoint's congestion control.

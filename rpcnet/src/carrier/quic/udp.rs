@@ -34,7 +34,7 @@ use s2n_quic_core::{
 use tokio::task::{JoinHandle, unconstrained};
 
 use super::{
-    connection_id::Tag,
+    connection_id::ConnectionIds,
     event_loop::{EventLoop, OpenConnections},
     settings::MTU_MAX_LOOPBACK,
 };
@@ -59,12 +59,12 @@ pub(crate) enum ServerRole {
 }
 
 impl ServerRole {
-    /// Returns the tag of the endpoint's connection ids, if other endpoints may receive its packets.
-    pub(super) fn tag(&self) -> Option<Tag> {
+    /// Returns the generator of connection ids. They have a tag if other endpoints may receive their packets.
+    pub(super) fn connection_ids(&self) -> ConnectionIds {
         match self {
-            Self::Fixed(steering) => (!steering.is_alone()).then(|| steering.tag()),
+            Self::Fixed(steering) => ConnectionIds::new((!steering.is_alone()).then(|| steering.tag())),
             #[cfg(linux)]
-            Self::Transferable(steering, _) => Some(steering.tag()),
+            Self::Transferable(steering, _) => ConnectionIds::for_handovers(steering.tag()),
         }
     }
 }

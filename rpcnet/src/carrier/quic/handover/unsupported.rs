@@ -11,9 +11,9 @@ use crate::{
 pub(crate) struct SharedPort(Infallible);
 
 impl SharedPort {
-    pub(crate) async fn open(_: &Path, addr: Option<SocketAddr>, io_threads: usize) -> Result<Ports, RpcError> {
+    pub(crate) async fn open(_: &Path, addr: Option<SocketAddr>, endpoints: usize) -> Result<Ports, RpcError> {
         tracing::warn!("ignoring `with_handover_socket`: hand-overs are supported on Linux only");
-        Ports::bind_udp(addr, io_threads)
+        Ports::bind_udp(addr, endpoints)
     }
 
     pub(crate) fn add_listeners(&mut self, _: &[ListeningSocket]) -> Result<(), RpcError> {

@@ -58,7 +58,8 @@ impl Receiver {
     /// Creates a server's receiver. The senders of packets take turns while the endpoint is overloaded, except on
     /// systems that receive one packet at a time, because an overload is detected by full batches.
     pub(super) fn of_server(socket: Arc<Socket>, steering: Steering) -> Self {
-        let (backlog, steering) = ((SLOTS > 1).then(Scheduler::new), (!steering.is_alone()).then_some(steering));
+        let backlog = (SLOTS > 1).then(|| Scheduler::new(&steering.budget));
+        let steering = (!steering.is_alone()).then_some(steering);
         Self { backlog, steering, is_server: true, ..Self::new(socket) }
     }
 

@@ -1,7 +1,7 @@
-//! Passes packets to the IO thread that has their connection.
+//! Passes packets to the endpoint that has their connection.
 //!
 //! The system assigns a packet to one of the port's sockets by its source address. After a change of the client's
-//! address, that is usually the socket of another thread. The [`Tag`] in the connection id names the right thread.
+//! address, that is usually the socket of another endpoint. The [`Tag`] in the connection id names the right one.
 
 use std::{
     collections::VecDeque,
@@ -17,7 +17,10 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use s2n_quic_core::{inet::datagram::Header, path::Tuple};
 
-use crate::carrier::quic::connection_id::Tag;
+use crate::{
+    carrier::quic::connection_id::Tag,
+    limits::{PacketBudget, PacketMemory},
+};
 
 /// Exchanges packets between one endpoint and the server's other endpoints.
 #[derive(Clone)]
@@ -26,14 +29,28 @@ pub(crate) struct Steering {
     first_tag: u32,
     own: usize,
     inboxes: Arc<[Inbox]>,
+    /// The budget of all inboxes and backlogs.
+    pub(super) budget: PacketBudget,
 }
 
-/// The packets that other threads have received for an endpoint.
-#[derive(Default)]
+/// The packets that other endpoints have received for an endpoint. Each poll writes to it, so it has its own cache lines.
+#[repr(align(128))]
 struct Inbox {
-    packets: Mutex<VecDeque<Packet>>,
+    waiting: Mutex<Waiting>,
     has_packets: AtomicBool,
     endpoint: AtomicWaker,
+}
+
+impl Inbox {
+    fn new(budget: &PacketBudget) -> Self {
+        let waiting = Waiting { packets: VecDeque::new(), memory: PacketMemory::new(budget) };
+        Self { waiting: Mutex::new(waiting), has_packets: AtomicBool::new(false), endpoint: AtomicWaker::new() }
+    }
+}
+
+struct Waiting {
+    packets: VecDeque<Packet>,
+    memory: PacketMemory,
 }
 
 type Packet = (Header<Tuple>, Box<[u8]>);
@@ -41,9 +58,11 @@ type Packet = (Header<Tuple>, Box<[u8]>);
 impl Steering {
     /// Returns a value for each endpoint of a server.
     pub(crate) fn group(endpoints: usize) -> impl Iterator<Item = Self> {
-        let inboxes: Arc<[_]> = (0..endpoints).map(|_| Inbox::default()).collect();
+        // Each endpoint has an inbox and a backlog.
+        let budget = PacketBudget::new(2 * endpoints);
+        let inboxes: Arc<[_]> = (0..endpoints).map(|_| Inbox::new(&budget)).collect();
         let first_tag = u32::from_be_bytes(Tag::random().0);
-        (0..endpoints).map(move |own| Self { first_tag, own, inboxes: Arc::clone(&inboxes) })
+        (0..endpoints).map(move |own| Self { first_tag, own, inboxes: Arc::clone(&inboxes), budget: budget.clone() })
     }
 
     pub(crate) fn tag(&self) -> Tag {
@@ -61,12 +80,14 @@ impl Steering {
         let index = Tag::of_destination(packet).map(|tag| u32::from_be_bytes(tag.0).wrapping_sub(self.first_tag));
         let other = index.map(|index| index as usize).filter(|index| *index != self.own);
         let Some(inbox) = other.and_then(|index| self.inboxes.get(index)) else { return false };
-        let mut packets = inbox.packets.lock();
-        if packets.len() < PACKETS_MAX {
-            packets.push_back((header, packet.into()));
+        let bytes = PacketMemory::cost(packet);
+        let mut waiting = inbox.waiting.lock();
+        if waiting.packets.len() < PACKETS_MAX && bytes <= waiting.memory.free() {
+            waiting.memory.add(bytes);
+            waiting.packets.push_back((header, packet.into()));
             inbox.has_packets.store(true, Ordering::Release);
         }
-        drop(packets);
+        drop(waiting);
         inbox.endpoint.wake();
         true
     }
@@ -84,11 +105,12 @@ impl Steering {
         if !inbox.has_packets.load(Ordering::Acquire) {
             return VecDeque::new();
         }
-        let mut packets = inbox.packets.lock();
+        let mut waiting = inbox.waiting.lock();
         inbox.has_packets.store(false, Ordering::Release);
-        mem::take(&mut packets)
+        waiting.memory.clear();
+        mem::take(&mut waiting.packets)
     }
 }
 
-/// The maximum number of packets that wait for an endpoint. This is at most 16 MiB, and usually 400 KiB.
+/// The maximum number of packets in an inbox.
 const PACKETS_MAX: usize = 256;
