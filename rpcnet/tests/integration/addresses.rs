@@ -13,12 +13,17 @@ use s2n_quic::provider::{limits::Limits, packet_interceptor::PacketInterceptor};
 use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
 
 use crate::common::{
-    BULK_TIMEOUT, RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, wire,
+    BULK_TIMEOUT, RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, until, wire,
 };
 
 async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
     let config = config.build().expect("valid");
-    Server::builder(config).register("echo", |message| async { Ok(message) }).start().await.expect("a free port")
+    Server::builder(config)
+        .register("echo", |message| async { Ok(message) })
+        .register("hang", |_| std::future::pending::<Result<String, _>>())
+        .start()
+        .await
+        .expect("a free port")
 }
 
 #[tokio::test]
@@ -79,10 +84,16 @@ async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after:
         .with_timeout(Duration::from_secs(600));
     let client = Client::connect(proxy.addr(), config.build().expect("valid")).await.expect("the server is there");
     assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
+    until("the first call has ended", || killed.calls_in_flight() == 0).await;
+    // This call starts first, because a late acknowledgement can cause the reset before the next call.
+    let caller = client.clone();
+    let in_flight = tokio::spawn(async move { caller.call("hang", "x").await });
+    until("the call has arrived", || killed.calls_in_flight() == 1).await;
     proxy.reroute(restarted.local_addr());
     proxy.rebind();
-    let lost = tokio::time::timeout(Duration::from_secs(60), client.call("echo", "x")).await.expect("it ends soon");
-    assert_eq!(lost.expect_err("its connection is gone").executed(), Executed::Maybe);
+    let calls = futures::future::join(in_flight, client.call("echo", "a packet for the new server"));
+    let (lost, _) = tokio::time::timeout(Duration::from_secs(60), calls).await.expect("they end soon");
+    assert_eq!(lost.expect("no panic").expect_err("its connection is gone").executed(), Executed::Maybe);
     assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
 }
 
