@@ -145,7 +145,10 @@ impl RawSocket {
         }
         let transmit = Transmit {
             destination,
-            ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8),
+            // Like TCP on Linux, connections do not ask for ECN. On a short path that supports it, s2n-quic marks the
+            // first packet after nearly every pause as congested, to test the peer, which must acknowledge it at once.
+            // A server then sends 1.6 packets for each call instead of one (`benches/peers`, `redis-paced`).
+            ecn: None,
             contents: bytes,
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
             // A server that listens on all addresses must reply from the address to which the client sent its packet.
