@@ -177,10 +177,20 @@ fn truncate(batch: &mut Vec<u8>, bytes: usize) {
 fn push(responses: &Queue, batch: &mut Vec<u8>, complete: &mut Complete) {
     let Complete { message_bytes, .. } = std::mem::take(complete);
     if !batch.is_empty() {
-        // Only busy streams allocate a large buffer for the next batch.
-        let room = if batch.len() < BATCH_BYTES { 0 } else { BATCH_BYTES + BATCH_BYTES / 8 };
-        responses.push_frames(std::mem::replace(batch, Vec::with_capacity(room)).into(), message_bytes);
+        responses.push_frames(take_frames(batch), message_bytes);
     }
+}
+
+/// Empties a batch, and prepares its buffer for the next one.
+fn take_frames(batch: &mut Vec<u8>) -> Bytes {
+    if batch.capacity() <= KEPT_BYTES_MAX {
+        let frames = Bytes::copy_from_slice(batch);
+        batch.clear();
+        return frames;
+    }
+    // Only busy streams allocate a large buffer for the next batch.
+    let room = if batch.len() < BATCH_BYTES { 0 } else { BATCH_BYTES + BATCH_BYTES / 8 };
+    std::mem::replace(batch, Vec::with_capacity(room)).into()
 }
 
 /// Returns the frames of the final response: its head and its message.
@@ -194,6 +204,9 @@ pub(crate) fn response_frames(call_id: u32, reply: Reply) -> Bytes {
 
 /// The size of a batch in bytes: about ten packets, so that the session is woken only once for many items.
 const BATCH_BYTES: usize = 16 * 1024;
+
+/// The largest buffer that a stream keeps between batches. A small item then needs one allocation instead of three.
+const KEPT_BYTES_MAX: usize = 128;
 
 /// The maximum number of bytes to encode before other tasks can run.
 const BYTES_PER_POLL_MAX: usize = 128 * 1024;
