@@ -35,6 +35,13 @@ pub(crate) struct Options {
     /// Measures only the encoding and decoding of typed messages.
     #[arg(long, exclusive = true)]
     pub(crate) codecs: bool,
+    /// Measures only the shares of rpcnet's busiest task and of shared locks in its CPU time. Needs perf and root.
+    #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS)]
+    pub(crate) serial: bool,
+    /// Measures only rpcnet at three times its capacity, on these routes [default: all]. Needs root.
+    #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS, value_name = "ROUTES")]
+    #[arg(value_delimiter = ',', num_args = 0.., default_missing_values = ["direct", "dial-in"])]
+    pub(crate) overload: Option<Vec<Route>>,
     /// Connects server and client by a veth pair with an MTU of 1,500 bytes, instead of loopback. Needs root.
     #[arg(long)]
     pub(crate) veth: bool,
@@ -71,12 +78,30 @@ pub(crate) struct Options {
     /// Number of rounds. Each round measures every system once [default: 5, quick: 3, with a baseline: 15].
     #[arg(long)]
     pub(crate) rounds: Option<usize>,
-    /// Duration of each measurement in seconds [default: 2, quick: 0.23].
+    /// Duration of each measurement in seconds [default: 2, quick: 0.19, serial: 15, overload: 20].
     #[arg(long, value_parser = seconds)]
     pub(crate) seconds: Option<Duration>,
     /// Number of idle connections to open for measuring their memory use.
     #[arg(long, default_value_t = 2_000)]
     pub(crate) idle_connections: usize,
+}
+
+const COMPARISON_OPTIONS: [&str; 7] = ["quick", "growth", "baseline", "json", "plot", "parts", "rounds"];
+
+impl Options {
+    /// Returns the selected systems that are rpcnet over QUIC or TCP.
+    pub(crate) fn network_carriers(&self) -> impl Iterator<Item = SystemName> {
+        self.systems.iter().copied().filter(|system| matches!(system, SystemName::Rpcnet | SystemName::RpcnetTcp))
+    }
+}
+
+/// The way from a client to the handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Route {
+    /// The client calls the server.
+    Direct,
+    /// A director forwards the calls to a worker that has connected to it.
+    DialIn,
 }
 
 /// A part of the comparison.
@@ -126,6 +151,7 @@ impl ChildCommand {
         match self {
             Self::Serve(args) => &args.common,
             Self::Load(args) => &args.common,
+            Self::Overload(args) => &args.common,
             Self::Hold(args) => &args.common,
         }
     }
@@ -143,6 +169,9 @@ pub(crate) enum ChildCommand {
     /// Measures the memory used by idle connections.
     #[command(hide = true)]
     Hold(HoldArgs),
+    /// Overloads a server and reports the results.
+    #[command(hide = true)]
+    Overload(OverloadArgs),
 }
 
 /// Options that all child processes share.
@@ -233,6 +262,41 @@ pub(crate) struct ServeArgs {
     /// The workers among which the handler balances its calls.
     #[arg(long)]
     pub(crate) worker: Vec<SocketAddr>,
+    /// Makes the handler yield once, in place of waiting for a backend.
+    #[arg(long)]
+    pub(crate) yields: bool,
+    /// Forwards all calls to workers that dial in.
+    #[arg(long)]
+    pub(crate) director: bool,
+    /// The director to which this server dials in.
+    #[arg(long)]
+    pub(crate) dial: Option<SocketAddr>,
+    /// Samples the running task for this many seconds, and reports the result.
+    #[arg(long, value_parser = seconds)]
+    pub(crate) sample_tasks: Option<Duration>,
+}
+
+/// Options of a client process that overloads its server.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OverloadArgs {
+    /// Options that all child processes share.
+    #[command(flatten)]
+    pub(crate) common: CommonArgs,
+    /// The server.
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
+    /// The number of connections.
+    #[arg(long)]
+    pub(crate) connections: usize,
+    /// The total number of calls in flight while the capacity is measured.
+    #[arg(long)]
+    pub(crate) in_flight: usize,
+    /// Bytes of an echo, or microseconds of a computation.
+    #[arg(long)]
+    pub(crate) size: u64,
+    /// The duration of the overload in seconds.
+    #[arg(long, value_parser = seconds)]
+    pub(crate) seconds: Duration,
 }
 
 /// Options of a client process that generates load.
@@ -321,7 +385,7 @@ macro_rules! display {
         }
     )*};
 }
-display!(Flavor, Layers, Part, Placement, SystemName, Work);
+display!(Flavor, Layers, Part, Placement, Route, SystemName, Work);
 
 /// Parses a number of seconds, which may have a fractional part.
 fn seconds(text: &str) -> Result<Duration, String> {

@@ -88,6 +88,8 @@ pub(crate) fn pause(average_ms: u64, number: u64) -> Duration {
 /// The backend that [`find`] waits for.
 pub(crate) enum Backend {
     Redis(MultiplexedConnection),
+    /// Lets the handler wait without a task or a lock of its own.
+    Yield,
     /// Another server, which answers the query.
     Next(Box<dyn Fn(Query) -> BoxFuture<'static, Result<Page>> + Send + Sync>),
 }
@@ -124,6 +126,7 @@ pub(crate) async fn find(query: Query) -> Page {
 async fn try_find(query: Query) -> Result<Page> {
     match BACKEND.get() {
         None => {}
+        Some(Backend::Yield) => tokio::task::yield_now().await,
         Some(Backend::Redis(redis)) => redis::cmd("GET").arg(query.customer).exec_async(&mut redis.clone()).await?,
         Some(Backend::Next(next)) => return next(query).await,
     }

@@ -3,8 +3,10 @@
 mod flow;
 mod hold;
 mod load;
+mod overload;
 mod serve;
 mod system_calls;
+mod task_samples;
 
 use std::io::Read;
 use std::time::Duration;
@@ -18,6 +20,9 @@ use crate::certificates::CertificatePaths;
 use crate::cli::{ChildCommand, CommonArgs, Flavor, ServerArgs};
 use crate::placement;
 use crate::systems::{Setup, System, with_system};
+pub(crate) use overload::{OverloadReport, RECOVERY_MAX};
+pub(crate) use serve::SAMPLING_DELAY;
+pub(crate) use task_samples::TaskReport;
 
 /// The report that a server prints when it is ready.
 #[derive(Debug, Serialize, Deserialize)]
@@ -87,6 +92,12 @@ pub(crate) fn run(command: &ChildCommand) -> Result<()> {
             say(&with_system!(args.common.system, S => runtime.block_on(load::run::<S>(args)))?)?;
             std::process::exit(0)
         }
+        ChildCommand::Overload(args) => {
+            exit_after(args.seconds + GRACE);
+            let runtime = runtime(args.common.flavor, None)?;
+            say(&with_system!(args.common.system, S => runtime.block_on(overload::run::<S>(args)))?)?;
+            std::process::exit(0)
+        }
         ChildCommand::Hold(args) => {
             exit_after(GRACE * 2);
             let runtime = runtime(args.common.flavor, None)?;
@@ -105,6 +116,7 @@ fn runtime(flavor: Flavor, threads: Option<usize>) -> Result<Runtime> {
     if let Some(threads) = threads {
         builder.worker_threads(threads);
     }
+    builder.on_thread_start(task_samples::register_thread).on_thread_park(task_samples::register_thread);
     builder.enable_all().build().context("starting tokio")
 }
 
@@ -125,6 +137,7 @@ fn setup(common: &CommonArgs) -> Setup {
         work: common.work,
         max_payload_bytes: common.flow_bytes,
         layers: common.layers,
+        timeout: None,
     }
 }
 

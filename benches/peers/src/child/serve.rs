@@ -1,10 +1,11 @@
 //! The child process that runs a server and reports its port.
 
 use std::future::pending;
+use std::time::Duration;
 
 use anyhow::Result;
 
-use super::{Ready, runtime, say, setup};
+use super::{Ready, runtime, say, setup, task_samples};
 use crate::cli::ServeArgs;
 use crate::service::Backend;
 use crate::systems::System;
@@ -23,8 +24,22 @@ pub(super) fn run<S: System>(args: &ServeArgs) -> Result<()> {
         if !args.worker.is_empty() {
             S::balance(&args.worker, &setup).await?.install()?;
         }
-        let address = S::serve(&setup).await?;
+        if args.yields {
+            Backend::Yield.install()?;
+        }
+        let address = match args.dial {
+            Some(director) => S::dial_in(director, &setup).await.map(|()| director)?,
+            None if args.director => S::direct(&setup).await?,
+            None => S::serve(&setup).await?,
+        };
         say(&Ready { port: address.port() })?;
+        if let Some(duration) = args.sample_tasks {
+            tokio::time::sleep(SAMPLING_DELAY).await;
+            say(&task_samples::take(duration).await?)?;
+        }
         pending().await
     })
 }
+
+/// The time for the client's handshakes, which are not sampled.
+pub(crate) const SAMPLING_DELAY: Duration = Duration::from_secs(2);

@@ -25,7 +25,7 @@ pub(super) fn measure(
     let (server, backends) = ServerChild::start_with_backends(cell, arrangement, bench)?;
     let mut command = server.client("load", cell, arrangement, bench)?;
     for backend in &backends {
-        argument(&mut command, "--backend-pid", backend.process.child.id());
+        argument(&mut command, "--backend-pid", backend.pid());
     }
     if let Some(scenario) = cell.scenario {
         argument(&mut command, "--pause-ms", scenario.pause_ms);
@@ -52,9 +52,9 @@ pub(super) fn hold(cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Resu
 }
 
 /// A running server process, which is killed on drop.
-struct ServerChild {
-    process: ChildProcess,
-    address: SocketAddr,
+pub(super) struct ServerChild {
+    pub(super) process: ChildProcess,
+    pub(super) address: SocketAddr,
 }
 
 impl ServerChild {
@@ -65,41 +65,41 @@ impl ServerChild {
             Backend::None => return Ok((start(&[])?, Vec::new())),
             Backend::Redis => {
                 let redis = bench.redis.as_ref().context("Redis is not running")?;
-                return Ok((start(&[("--redis", redis.address)])?, Vec::new()));
+                return Ok((start(&[format!("--redis={}", redis.address)])?, Vec::new()));
             }
             Backend::Next => ("--next", 1),
             Backend::Workers(count) => ("--worker", count),
         };
         let backends = (0..count).map(|_| start(&[])).collect::<Result<Vec<_>>>()?;
-        let options: Vec<_> = backends.iter().map(|backend| (option, backend.address)).collect();
+        let options: Vec<_> = backends.iter().map(|backend| format!("{option}={}", backend.address)).collect();
         Ok((start(&options)?, backends))
     }
 
-    /// Starts a server with the parameters in `cell` and the options for its `backends`, and waits for its port.
-    fn start(cell: &Cell, arrangement: Arrangement, bench: &Bench, backends: &[(&str, SocketAddr)]) -> Result<Self> {
+    /// Starts a server with the parameters in `cell` and further `options`, and waits for its port.
+    pub(super) fn start(cell: &Cell, arrangement: Arrangement, bench: &Bench, options: &[String]) -> Result<Self> {
         let core = arrangement.placement.server_core(&bench.cores);
         let mut command = command("serve", Side::Server, cell, arrangement.server, core, bench)?;
-        for (option, address) in backends {
-            argument(&mut command, option, address);
-        }
+        command.args(options);
         if let Some(threads) = cell.server_threads {
             // rpcnet uses the first variable, and tokio the second.
             command.env("RPCNET_SERVER_THREADS", threads.to_string());
             command.env("TOKIO_WORKER_THREADS", threads.to_string());
         }
         let mut process = ChildProcess::spawn(command)?;
-        let mut line = String::new();
-        BufReader::new(&mut process.stdout).read_line(&mut line).context("reading the server's port")?;
-        let ready: Ready = parse(&line).with_context(|| format!("{}'s server failed", cell.name()))?;
+        let ready: Ready = process.read_report().with_context(|| format!("{}'s server failed", cell.name()))?;
         Ok(Self { process, address: SocketAddr::from((bench.network.address(Side::Server), ready.port)) })
     }
 
+    pub(super) fn pid(&self) -> u32 {
+        self.process.child.id()
+    }
+
     /// Returns the command for a client process.
-    fn client(&self, task: &str, cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<Command> {
+    pub(super) fn client(&self, task: &str, cell: &Cell, arrangement: Arrangement, bench: &Bench) -> Result<Command> {
         let core = arrangement.placement.client_core(&bench.cores);
         let mut command = command(task, Side::Client, cell, arrangement.client, core, bench)?;
         argument(&mut command, "--server", self.address);
-        argument(&mut command, "--server-pid", self.process.child.id());
+        argument(&mut command, "--server-pid", self.pid());
         argument(&mut command, "--connections", cell.connections);
         Ok(command)
     }
@@ -134,12 +134,12 @@ fn command(task: &str, side: Side, cell: &Cell, flavor: Flavor, core: Option<usi
     Ok(command)
 }
 
-fn argument(command: &mut Command, name: &str, value: impl ToString) {
+pub(super) fn argument(command: &mut Command, name: &str, value: impl ToString) {
     command.arg(name).arg(value.to_string());
 }
 
 /// Runs a child process and returns its report.
-fn report<T: DeserializeOwned>(command: Command) -> Result<T> {
+pub(super) fn report<T: DeserializeOwned>(command: Command) -> Result<T> {
     let mut process = ChildProcess::spawn(command)?;
     let mut output = String::new();
     process.stdout.read_to_string(&mut output)?;
@@ -156,7 +156,7 @@ fn parse<T: DeserializeOwned>(line: &str) -> Result<T> {
 /// A child process with pipes for its input and output.
 pub(super) struct ChildProcess {
     pub(super) child: Child,
-    pub(super) stdout: ChildStdout,
+    pub(super) stdout: BufReader<ChildStdout>,
 }
 
 impl ChildProcess {
@@ -165,7 +165,14 @@ impl ChildProcess {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().context("spawning a child process")?;
         let stdout = child.stdout.take().context("the child has no stdout")?;
-        Ok(Self { child, stdout })
+        Ok(Self { child, stdout: BufReader::new(stdout) })
+    }
+
+    /// Waits for the next line that the process prints.
+    pub(super) fn read_report<T: DeserializeOwned>(&mut self) -> Result<T> {
+        let mut line = String::new();
+        self.stdout.read_line(&mut line).context("reading a report")?;
+        parse(&line)
     }
 }
 

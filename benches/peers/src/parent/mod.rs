@@ -4,13 +4,17 @@ mod bench;
 mod children;
 mod idle;
 mod json;
+mod locks;
 mod measure;
 mod network;
+mod overload;
 mod plan;
 mod plot;
+mod quota;
 mod redis;
 mod report;
 mod scenarios;
+mod serial;
 mod stats;
 
 use anyhow::{Context, Result, ensure};
@@ -28,6 +32,12 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let started = std::time::Instant::now();
     let plan = Plan::of(options);
+    if options.serial {
+        return serial::run(options, plan.arrangement, &Bench::new(options, &plan)?);
+    }
+    if let Some(routes) = &options.overload {
+        return overload::run(options, routes, plan.arrangement, &Bench::new(options, &plan)?);
+    }
     report::opening(options, &plan);
 
     let bench = Bench::new(options, &plan)?;

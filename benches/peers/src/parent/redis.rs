@@ -1,6 +1,6 @@
 //! A Redis server on the loopback interface of the servers' network namespace.
 
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 use anyhow::{Context, Result, ensure};
@@ -22,7 +22,7 @@ impl Redis {
         let mut command = network.command(Side::Server, "redis-server");
         command.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]);
         let mut process = ChildProcess::spawn(command).context(MISSING)?;
-        let mut log = BufReader::new(&mut process.stdout).lines().map_while(Result::ok);
+        let mut log = (&mut process.stdout).lines().map_while(Result::ok);
         ensure!(log.any(|line| line.contains("Ready to accept connections")), MISSING);
         if let Some(core) = core {
             placement::pin(process.child.id(), core)?;

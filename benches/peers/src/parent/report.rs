@@ -83,16 +83,16 @@ fn memory(weights: &[&Idle], unit: fn(&Cell) -> String) {
     for idle in weights {
         table.add_row([
             idle.cell.name(),
-            format!("{:.1}", idle.server_bytes() / 1_024.0),
-            format!("{:.2}", idle.server_bytes() / first.server_bytes()),
-            format!("{:.1}", idle.client_bytes() / 1_024.0),
-            format!("{:.2}", idle.client_bytes() / first.client_bytes()),
+            figure(idle.server_bytes() / 1_024.0),
+            figure(idle.server_bytes() / first.server_bytes()),
+            figure(idle.client_bytes() / 1_024.0),
+            figure(idle.client_bytes() / first.client_bytes()),
         ]);
     }
     println!("\nMemory per {}\n\n{table}", unit(&first.cell));
 }
 
-fn new_table(headings: &[&str]) -> Table {
+pub(super) fn new_table(headings: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(ASCII_MARKDOWN).set_header(headings.to_vec());
     for column in table.column_iter_mut().skip(1) {
@@ -160,23 +160,23 @@ fn columns(section: Section) -> Vec<Column> {
     }
     if section == Section::Service {
         columns.extend([
-            column("calls/s", |row| figure(row.medians.calls_per_second, 0)),
-            column("p50 us", |row| figure(row.medians.p50_us, 0)),
-            column("p99 us", |row| figure(row.medians.p99_us, 0)),
-            column("client CPU us", |row| figure(row.medians.client_cpu_us_per_call, 1)),
-            column("server CPU us", |row| figure(row.medians.server_cpu_us_per_call, 1)),
-            column("system calls", |row| figure(row.medians.system_calls_per_call, 2)),
-            column("packets", |row| figure(row.medians.packets_per_call, 2)),
-            column("thread switches", |row| figure(row.medians.thread_switches_per_call, 2)),
+            column("calls/s", |row| figure(row.medians.calls_per_second)),
+            column("p50 us", |row| figure(row.medians.p50_us)),
+            column("p99 us", |row| figure(row.medians.p99_us)),
+            column("client CPU us", |row| figure(row.medians.client_cpu_us_per_call)),
+            column("server CPU us", |row| figure(row.medians.server_cpu_us_per_call)),
+            column("system calls", |row| figure(row.medians.system_calls_per_call)),
+            column("packets", |row| figure(row.medians.packets_per_call)),
+            column("thread switches", |row| figure(row.medians.thread_switches_per_call)),
         ]);
         return columns;
     }
     if section == Section::Large {
-        columns.push(column("MB/s", |row| format!("{:.0}", row.megabytes_per_second())));
+        columns.push(column("MB/s", |row| figure(row.megabytes_per_second())));
     }
     let items = section == Section::Stream;
     columns.extend([
-        column(if items { "items/s" } else { "calls/s" }, |row| format!("{:.0}", row.medians.calls_per_second)),
+        column(if items { "items/s" } else { "calls/s" }, |row| figure(row.medians.calls_per_second)),
         column(if items { "items/s ratio" } else { "calls/s ratio" }, |row| {
             row.ratio(|ratios| ratios.calls_per_second)
         }),
@@ -189,34 +189,39 @@ fn columns(section: Section) -> Vec<Column> {
     }
     if !items {
         columns.extend([
-            column("p50 us", |row| figure(row.medians.p50_us, 1)),
-            column("p99 us", |row| figure(row.medians.p99_us, 1)),
-            column("p99.9 us", |row| figure(row.medians.p999_us, 1)),
+            column("p50 us", |row| figure(row.medians.p50_us)),
+            column("p99 us", |row| figure(row.medians.p99_us)),
+            column("p99.9 us", |row| figure(row.medians.p999_us)),
             column("p50 ratio", |row| row.ratio(|ratios| ratios.p50)),
             column("p99 ratio", |row| row.ratio(|ratios| ratios.p99)),
         ]);
     }
     if section == Section::Mixed {
         columns.push(column("background MB/s each way", |row| match row.measured.cell.flow_bytes {
-            Some(_) => format!("{:.0}", row.medians.flow_bytes_per_second / 1e6),
+            Some(_) => figure(row.medians.flow_bytes_per_second / 1e6),
             None => String::new(),
         }));
     }
     columns.extend([
         column(if items { "client CPU us/item" } else { "client CPU us/call" }, |row| {
-            format!("{:.2}", row.medians.client_cpu_us_per_call)
+            figure(row.medians.client_cpu_us_per_call)
         }),
         column(if items { "server CPU us/item" } else { "server CPU us/call" }, |row| {
-            format!("{:.2}", row.medians.server_cpu_us_per_call)
+            figure(row.medians.server_cpu_us_per_call)
         }),
-        column("server MiB", |row| format!("{:.1}", row.medians.server_memory_bytes / f64::from(1 << 20))),
+        column("server MiB", |row| figure(row.medians.server_memory_bytes / f64::from(1 << 20))),
     ]);
     columns
 }
 
-/// Formats a value, which is NaN if it was not measured.
-fn figure(value: f64, decimals: usize) -> String {
-    if value.is_nan() { String::new() } else { format!("{value:.decimals$}") }
+/// Formats a value with two significant digits. It is NaN if it was not measured.
+pub(super) fn figure(value: f64) -> String {
+    if value.is_nan() {
+        return String::new();
+    }
+    let rounded: f64 = format!("{value:.1e}").parse().unwrap_or(value);
+    let decimals = if rounded == 0.0 { 0 } else { (1.0 - rounded.abs().log10().floor()) as usize };
+    format!("{rounded:.decimals$}")
 }
 
 fn runtime(arrangement: Arrangement) -> String {
@@ -227,7 +232,7 @@ fn runtime(arrangement: Arrangement) -> String {
 
 fn spread(spread: Spread) -> String {
     let Spread { median, min, max } = spread;
-    format!("{median:.2} ({min:.2}-{max:.2})")
+    format!("{} ({}-{})", figure(median), figure(min), figure(max))
 }
 
 fn setting(section: Section, cell: &Cell) -> String {
@@ -288,5 +293,16 @@ pub(super) fn size(bytes: usize) -> String {
         0..1_024 => format!("{bytes} B"),
         1_024..1_048_576 => format!("{} KiB", bytes / 1_024),
         _ => format!("{} MiB", bytes / 1_048_576),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn figures_have_two_significant_digits() {
+        let values = [186_400.0, 87.6, 9.96, 1.08, 0.996, 0.0234, 0.0, -2.34, f64::NAN];
+        assert_eq!(values.map(figure), ["190000", "88", "10", "1.1", "1.0", "0.023", "0", "-2.3", ""]);
     }
 }

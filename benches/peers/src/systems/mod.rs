@@ -17,6 +17,7 @@ mod udp;
 
 use std::future::Future;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use clap::ValueEnum;
@@ -61,6 +62,16 @@ pub(crate) trait System: 'static {
 
     /// Returns a backend that balances its calls among `workers`.
     fn balance(_workers: &[SocketAddr], _: &Setup) -> impl Future<Output = Result<Backend>> {
+        async { bail!("directors are not supported") }
+    }
+
+    /// Starts a director that forwards its calls to workers that dial in, and returns its address.
+    fn direct(_: &Setup) -> impl Future<Output = Result<SocketAddr>> {
+        async { bail!("directors are not supported") }
+    }
+
+    /// Starts a worker that connects to `director`.
+    fn dial_in(_director: SocketAddr, _: &Setup) -> impl Future<Output = Result<()>> {
         async { bail!("directors are not supported") }
     }
 }
@@ -137,6 +148,8 @@ pub(crate) struct Setup {
     pub(crate) max_payload_bytes: Option<u64>,
     /// The layers around the server's handlers, for rpcnet and tonic.
     pub(crate) layers: Option<Layers>,
+    /// The timeout of rpcnet's calls. `None` for the default.
+    pub(crate) timeout: Option<Duration>,
 }
 
 /// The name of a system.

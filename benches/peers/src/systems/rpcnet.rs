@@ -12,7 +12,7 @@ use rpcnet::metrics::CallMetrics;
 use rpcnet::prelude::*;
 use rpcnet::{Carrier, Channel, RpcError, ServerBuilder, ServerConfigBuilder, Target, stream};
 use rpcnet_admin::Metrics;
-use rpcnet_cluster::{ClusterChannel, ClusterClient, Filter, StaticWorkers};
+use rpcnet_cluster::{ClusterChannel, ClusterClient, DialIn, DialInWorkers, Filter, StaticWorkers};
 use serde::{Deserialize, Serialize};
 
 use super::{Caller, Setup, System};
@@ -186,11 +186,31 @@ impl<C: Over> System for Rpcnet<C> {
             return connect_reverse::<C>(server, setup).await.map(EchoClient::new);
         }
         let target = target::<C>(server, setup);
-        EchoClient::connect(target, client_config::<C>(setup)?).await.context("connecting with rpcnet")
+        let client = EchoClient::connect(target, client_config::<C>(setup)?).await.context("connecting with rpcnet")?;
+        Ok(match setup.timeout {
+            Some(timeout) => client.with_timeout(timeout),
+            None => client,
+        })
     }
 
     async fn balance(workers: &[SocketAddr], setup: &Setup) -> Result<Backend> {
         connect_cluster::<C>(workers, setup).await.map(Backend::next)
+    }
+
+    async fn direct(setup: &Setup) -> Result<SocketAddr> {
+        let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
+        let config = server_config::<C>(setup)?.with_calls_to_clients(true).build()?;
+        let builder = Server::builder(config).service(workers.service());
+        let channel = ClusterClient::new(workers, client_config::<C>(setup)?).channel(Filter::any());
+        let server = builder.service(EchoServer::forward(channel)).start().await?;
+        Ok(Box::leak(Box::new(server)).local_addr())
+    }
+
+    async fn dial_in(director: SocketAddr, setup: &Setup) -> Result<()> {
+        let builder = Server::builder(ServerConfig::without_port().build()?).service(EchoServer::new(Handler));
+        let server = Box::leak(Box::new(builder.start().await?));
+        let worker = DialIn::new("worker", client_config::<C>(setup)?).with_director(target::<C>(director, setup));
+        Ok(worker.start(server)?)
     }
 }
 
