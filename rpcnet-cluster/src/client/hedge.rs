@@ -173,7 +173,7 @@ async fn race(
     }
 }
 
-/// Sends the second attempt, unless the connection is closed or at its concurrency limit.
+/// Sends the second attempt, unless the connection is closed, overloaded or at its concurrency limit.
 async fn begin<'a, 'p>(
     attempts: &mut Attempts<'a>,
     call: &'p UnaryCall,
@@ -186,6 +186,9 @@ where
 {
     let connection = &picked.connection;
     let refusal = || connection.rejection().unwrap_or_else(|| super::at_capacity(picked.worker.id()));
+    if connection.holds_back(call, attempts.instant) {
+        return Err(refusal());
+    }
     let mut admitted = admitted.or_else(|| connection.try_admit(&Waiter::unary(call))).ok_or_else(refusal)?;
     let permit = admitted.take_for_call(connection).ok_or_else(refusal)?;
     let attempt = attempts.begin(picked, true);

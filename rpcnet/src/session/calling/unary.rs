@@ -5,6 +5,7 @@ use std::{
     pin::pin,
     sync::Arc,
     task::{Poll, Waker},
+    time::Duration,
 };
 
 use tokio::{runtime, time::Instant};
@@ -14,13 +15,13 @@ use super::{
     lane::{LaneRequest, Timers},
 };
 use crate::{
-    Executed, Metadata, RpcError,
+    ErrorKind, Executed, Metadata, Method, RpcError,
     call::{Encode, Phase, Response, UnaryCall, expired_unsent},
     codec::Scratch,
     interceptors::{Attempt, AttemptInterceptors, Call},
     proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
-    sys::any_executor::fallback_runtime,
+    sys::any_executor::{fallback_runtime, sleep},
 };
 
 impl Connection {
@@ -60,6 +61,15 @@ impl Connection {
                 (permit, call.timeline.enter(Phase::Response))
             }
         };
+        let (permit, now) = match self.holds_back(call, now) {
+            false => (permit, now),
+            true => {
+                // Newer calls and other methods need the permit.
+                drop(permit);
+                let permit = Box::pin(self.wait_for_backlog(call)).await?;
+                (permit, call.timeline.enter(Phase::Response))
+            }
+        };
         let (attempt, permit, now) = match &call.interceptors {
             None => (None, permit, now),
             // This future is boxed, because few calls have interceptors, and it is large.
@@ -83,6 +93,32 @@ impl Connection {
                 Box::pin(attempt.end(Err(error))).await.map(|r| ResponseFuture::ready(Ok(r)))
             }
         }
+    }
+
+    /// Returns whether a call must wait, because the server is overloaded. Slots have a queue of their own, the
+    /// calls ahead of a callback may be waiting for it, and a `no_cancel` handler is useful even if it responds late.
+    #[inline]
+    pub fn holds_back(&self, call: &UnaryCall, now: Instant) -> bool {
+        self.shared.lanes.holds_back(call.method_id, call.deadline, now)
+            && !self.has_slots_for(call.method_id)
+            && !self.is_callback()
+            && call.method.is_none_or(Method::is_cancellable)
+    }
+
+    /// Waits until a call is no longer held back, and returns its permit.
+    #[cold]
+    async fn wait_for_backlog(&self, call: &UnaryCall) -> Result<CallPermit<'_>, RpcError> {
+        let mut now = call.timeline.enter(Phase::Permit);
+        while self.is_open() && self.holds_back(call, now) {
+            sleep(BACKLOG_CHECK_INTERVAL.min(call.deadline - now)).await;
+            now = Instant::now();
+            if now >= call.deadline {
+                let message = "deadline exceeded before the call was sent: the server is overloaded and responds late; \
+                               reduce the load, or add servers";
+                return Err(RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message));
+            }
+        }
+        self.acquire(call.deadline).await
     }
 
     /// Runs the interceptors of an attempt until the request can be sent. Returns the attempt with a permit and the
@@ -179,6 +215,9 @@ impl Connection {
         }
     }
 }
+
+/// How often a held call checks the backlog. Responses do not wake it, because new calls make better use of the room.
+const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the response to a unary call that the client refuses to send, as if the server did not have the method.
 fn refused(reason: &str) -> ResponseFuture<'static> {

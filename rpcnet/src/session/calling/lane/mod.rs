@@ -2,6 +2,7 @@
 //!
 //! Callers append requests, and one task sends them and returns the responses.
 
+mod backlog;
 mod driver;
 mod pending;
 mod pool;
@@ -11,7 +12,10 @@ use std::{
     future::Future,
     mem,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{self, Poll, Waker},
 };
 
@@ -38,6 +42,8 @@ pub(crate) struct Lane {
     /// The permits for calls, which all lanes of the connection share.
     permits: Arc<CallPermits>,
     path: Arc<Path>,
+    /// Whether any method has a [`backlog`]. If not, checking a call takes no lock.
+    has_backlogs: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +83,14 @@ pub(crate) struct LaneRequest<'a> {
 
 impl Lane {
     pub(crate) fn new(permits: Arc<CallPermits>, path: Arc<Path>) -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), permits, path })
+        Arc::new(Self { state: Mutex::default(), permits, path, has_backlogs: AtomicBool::new(false) })
+    }
+
+    /// Returns whether a call must wait, because the [`backlog`] of its method is too long for its deadline.
+    #[inline]
+    fn holds_back(&self, method_id: u64, deadline: Instant, now: Instant) -> bool {
+        self.has_backlogs.load(Ordering::Relaxed)
+            && self.state.lock().pending.backlogs.holds_back(method_id, deadline, now)
     }
 
     /// Appends a request to the next batch. The response wakes `waker`, unless the call has been polled with another
@@ -105,7 +118,7 @@ impl Lane {
         let at = state_ref.out.position();
         head.put(state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
-        let id = state_ref.pending.insert(waker, request.timers, at);
+        let id = state_ref.pending.insert(waker, request.timers, at, (request.method_id, request.time_left_ms));
         let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
             // The driver has to set an earlier timer, even while it waits for the carrier.
             state_ref.driver_woken = true;
@@ -173,6 +186,7 @@ impl Lane {
             state_ref.driver = Some(cx.waker().clone());
         }
         exchange.has_several_calls = state_ref.pending.has_several();
+        self.has_backlogs.store(!state_ref.pending.backlogs.is_empty(), Ordering::Relaxed);
         exchange.next_due = state_ref.pending.next_due();
         let freed = state_ref.pending.take_freed();
         drop(state);
