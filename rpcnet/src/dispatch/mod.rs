@@ -18,6 +18,7 @@ mod local;
 mod login;
 mod message_bytes;
 mod offload;
+mod pauses;
 mod reply_future;
 mod router;
 mod start;

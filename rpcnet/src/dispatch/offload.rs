@@ -92,7 +92,7 @@ const FAST: Duration = Duration::from_micros(20);
 
 /// The longest poll that may share a worker with connections. Leaving the worker costs several thread switches, which
 /// would slow down shorter polls by more than a tenth.
-const SHORT: Duration = Duration::from_millis(1);
+pub(super) const SHORT: Duration = Duration::from_millis(1);
 
 /// The highest credit, 10 ms. It outlasts a time slice of another thread, and it limits for how long the slow polls of
 /// a method can delay connections at once.

@@ -22,6 +22,7 @@ use super::{
     count_late_refusal,
     dispatcher::HandlerFuture,
     offload::OffloadPolicy,
+    pauses::without_pauses,
 };
 use crate::{
     Context, MethodKind,
@@ -210,7 +211,8 @@ impl ReplyFuture {
         if !could_start_inline {
             return self.poll_handler(OffloadPolicy::record_other, cx);
         }
-        let (polled, has_blocked) = detect_block_in_place(|| self.poll_handler(OffloadPolicy::record, cx));
+        let record = |policy: &OffloadPolicy, poll| policy.record(without_pauses(poll));
+        let (polled, has_blocked) = detect_block_in_place(|| self.poll_handler(record, cx));
         if has_blocked {
             self.route.offload.record_blocking();
         }

@@ -8,6 +8,7 @@ use tokio::{task::coop::has_budget_remaining, time::Instant};
 use super::{
     Admitted, Gate, ReplyFuture, Route, count_late_refusal,
     dispatcher::{Dispatch, FirstPoll},
+    pauses::without_pauses,
 };
 use crate::{
     Context,
@@ -60,7 +61,7 @@ impl<'a> Starter<'a> {
         let started_at = self.clock;
         let polled = self.context.enter(|| dispatcher.poll_once(call));
         self.clock = Instant::now();
-        route.offload.record(self.clock - started_at);
+        route.offload.record(without_pauses(self.clock - started_at));
         match polled {
             FirstPoll::Ready(reply) => {
                 if let Some(share) = gate.share() {
