@@ -32,7 +32,7 @@ impl Tag {
 /// Generates random connection ids, prefixed with the endpoint's tag if there is one.
 pub(super) struct ConnectionIds {
     tag: Option<Tag>,
-    /// The length of an id. Short headers omit it, so it must not depend on the number of endpoints or on the release:
+    /// The length of an id. Short headers omit it, so it must not depend on the number of endpoints:
     /// a restarted server could not [reset](super::reset) the connections of its predecessor.
     bytes: usize,
 }

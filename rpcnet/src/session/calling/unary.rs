@@ -61,7 +61,8 @@ impl Connection {
                 (permit, call.timeline.enter(Phase::Response))
             }
         };
-        let (permit, now) = match self.holds_back(call, now) {
+        // A call that is hedged at `wake_at` may still get its response from another server.
+        let (permit, now) = match wake_at.is_none() && self.holds_back(call, now) {
             false => (permit, now),
             true => {
                 // Newer calls and other methods need the permit.
@@ -102,15 +103,16 @@ impl Connection {
         self.shared.lanes.holds_back(call.method_id, call.deadline, now)
             && !self.has_slots_for(call.method_id)
             && !self.is_callback()
-            && call.method.is_none_or(Method::is_cancellable)
+            && call.method.is_some_and(Method::is_cancellable)
     }
 
     /// Waits until a call is no longer held back, and returns its permit.
     #[cold]
     async fn wait_for_backlog(&self, call: &UnaryCall) -> Result<CallPermit<'_>, RpcError> {
         let mut now = call.timeline.enter(Phase::Permit);
+        let interval = BACKLOG_CHECK_INTERVAL.min((call.deadline - now) / 2);
         while self.is_open() && self.holds_back(call, now) {
-            sleep(BACKLOG_CHECK_INTERVAL.min(call.deadline - now)).await;
+            sleep(interval.min(call.deadline - now)).await;
             now = Instant::now();
             if now >= call.deadline {
                 let message = "deadline exceeded before the call was sent: the server is overloaded and responds late; \
@@ -216,7 +218,8 @@ impl Connection {
     }
 }
 
-/// How often a held call checks the backlog. Responses do not wake it, because new calls make better use of the room.
+/// How often a held call checks the backlog, unless half of its time is shorter. Responses do not wake it, because new
+/// calls make better use of the room.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the response to a unary call that the client refuses to send, as if the server did not have the method.

@@ -1,6 +1,7 @@
 //! A caller that offers more calls than a server with a long receive buffer can answer.
 
 use super::*;
+use crate::Method;
 
 const SERVICE_TIME: Duration = Duration::from_millis(10);
 const CAPACITY: usize = 100;
@@ -24,11 +25,18 @@ async fn serve_slowly((_carrier, mut acceptor): Connected) {
     }
 }
 
+async fn typed_call(caller: Caller) -> Result<Bytes, RpcError> {
+    const ECHO: &Method = &Method::new("echo", &[]);
+    let mut call = UnaryCall::raw("echo", SECOND, false);
+    call.method = Some(ECHO);
+    caller.unary(&call, Raw(Bytes::new())).await?.into_result()
+}
+
 /// Offers a percentage of the capacity, and returns the successful calls as a percentage of the capacity.
 async fn offer(caller: &Caller, percent: usize, seconds: usize) -> usize {
     let mut calls = Vec::new();
     for tick in 1..=seconds * CAPACITY {
-        calls.resize_with(tick * percent / 100, || caller.call("echo", "", SECOND));
+        calls.resize_with(tick * percent / 100, || tokio::spawn(typed_call(caller.clone())));
         sleep(SERVICE_TIME).await;
     }
     let results = join_all(calls).await;

@@ -1,9 +1,12 @@
 //! Holds back calls that would miss their deadline in the queues of an overloaded server.
 //!
 //! A request carries a timeout, so the server cannot know how long it has waited in buffers, and serves it after its
-//! caller has given up. Only the caller sees that responses are late. If that persists for a method, the lane measures
-//! their rate. A call is then sent only if the calls ahead of it need at most half of its time, which favours new
-//! calls. Timely responses raise that limit, as acknowledgements raise a congestion window.
+//! caller has given up. Only the caller sees that responses are late. If most responses of a method are late, the lane
+//! measures their rate. A call is then sent only if the calls ahead of it need at most half of its time, which favours
+//! new calls. Timely responses raise that limit, as acknowledgements raise a congestion window.
+//!
+//! A queue delays all calls. So a quick result shows that the other calls are slow for reasons of their own, as long
+//! polls are, and are not in the way.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,10 +25,11 @@ struct Backlog {
     /// The number of requests that may be ahead of a call, for each second that it has left.
     limit: Option<f64>,
     sample: Option<Sample>,
-    /// The longest timeout of the answered calls.
+    /// The longest timeout of the late calls.
     timeout: Duration,
     last_late: Instant,
     last_held: Instant,
+    last_probe: Instant,
 }
 
 /// The responses since a late one.
@@ -52,14 +56,14 @@ impl Answer {
             Some(Status::Expired) => true,
             Some(Status::Ok | Status::Application(_) | Status::CancelledBeforeStart) => self.at > self.deadline,
             // A slow handler is stopped at its deadline, and that response needs time to arrive.
-            _ => self.at.saturating_duration_since(self.deadline) > (self.timeout / 2).max(SAMPLE_TIME_MIN),
+            _ => false,
         }
     }
 
-    /// Returns the number of requests by which a timely response raises the limit.
-    fn growth(&self) -> f64 {
-        let is_quick = self.deadline.saturating_duration_since(self.at) > self.timeout.mul_f64(1.0 - QUICK_SHARE);
-        if is_quick { 1.0 } else { SLOW_GROWTH }
+    /// Returns whether a handler's result has arrived within `time` after the request was sent.
+    fn has_result_within(&self, time: Duration) -> bool {
+        let elapsed = self.at + self.timeout - self.deadline;
+        matches!(self.status, Some(Status::Ok | Status::Application(_))) && elapsed < time
     }
 }
 
@@ -98,17 +102,30 @@ impl Backlogs {
     pub(super) fn holds_back(&mut self, method_id: u64, deadline: Instant, now: Instant) -> bool {
         let Some(backlog) = self.0.get_mut(&method_id).filter(|backlog| !backlog.is_over(now)) else { return false };
         let seconds_left = deadline.saturating_duration_since(now).as_secs_f64();
-        let is_held = backlog.limit.is_some_and(|limit| backlog.requests as f64 > limit * seconds_left);
-        if is_held {
-            backlog.last_held = now;
+        if backlog.limit.is_none_or(|limit| backlog.requests as f64 <= limit * seconds_left) {
+            return false;
         }
-        is_held
+        // One call in each timeout is sent anyway, to find out whether the limit is wrong.
+        if now - backlog.last_probe > backlog.timeout {
+            backlog.last_probe = now;
+            return false;
+        }
+        backlog.last_held = now;
+        true
     }
 }
 
 impl Backlog {
     fn new(requests: usize, now: Instant) -> Self {
-        Self { requests, limit: None, sample: None, timeout: SAMPLE_TIME_MIN, last_late: now, last_held: now }
+        Self {
+            requests,
+            limit: None,
+            sample: None,
+            timeout: SAMPLE_TIME_MIN,
+            last_late: now,
+            last_held: now,
+            last_probe: now,
+        }
     }
 
     fn is_over(&self, now: Instant) -> bool {
@@ -136,13 +153,17 @@ impl Backlog {
     }
 
     fn on_timely(&mut self, answer: &Answer) {
-        self.timeout = self.timeout.max(answer.timeout);
+        let one_request = self.timeout.as_secs_f64().recip();
+        if answer.has_result_within(self.timeout.mul_f64(QUICK_SHARE)) {
+            self.sample = None;
+            let harmless = self.requests as f64 * one_request;
+            self.limit = self.limit.map(|limit| limit.max(harmless) + one_request);
+            return;
+        }
         if let Some(sample) = &mut self.sample {
             sample.responses += 1;
         }
-        if let Some(limit) = &mut self.limit {
-            *limit += answer.growth() / self.timeout.as_secs_f64();
-        }
+        self.limit = self.limit.map(|limit| limit + SLOW_GROWTH * one_request);
     }
 }
 
@@ -156,7 +177,7 @@ const SAMPLE_TIME_MIN: Duration = Duration::from_millis(100);
 
 /// The number and the share of late responses with which a sample sets a limit.
 const LATE_MIN: u64 = 8;
-const LATE_SHARE_MIN: f64 = 0.1;
+const LATE_SHARE_MIN: f64 = 0.5;
 
 /// While responses need less than this share of their timeout, the limit doubles in each round trip.
 const QUICK_SHARE: f64 = 0.25;
@@ -210,6 +231,34 @@ mod tests {
         assert!(!unused.holds_back(1, now + 4 * SECOND, now + 3 * SECOND));
         let (mut used, start) = after_late(Status::Ok, 10 * MS);
         let times = (1..100).map(|seconds| start + seconds * SECOND);
-        assert_eq!(times.filter(|now| used.holds_back(1, *now + SECOND, *now)).count(), TIMELY_TIMEOUTS_MAX as usize);
+        let holds_one_of_two = |now: &Instant| (0..2).any(|_| used.holds_back(1, *now + SECOND, *now));
+        assert_eq!(times.filter(holds_one_of_two).count(), TIMELY_TIMEOUTS_MAX as usize);
+    }
+
+    fn result_after(time: Duration, at: Instant) -> Answer {
+        Answer { status: Some(Status::Ok), timeout: SECOND, deadline: at + SECOND - time, at }
+    }
+
+    #[test]
+    fn quick_probe_ends_a_limit_that_long_polls_fill() {
+        let (mut backlogs, start) = after_late(Status::Ok, 10 * MS);
+        let now = start + SECOND;
+        assert!(!backlogs.holds_back(1, now + SECOND, now), "the probe");
+        assert!(backlogs.holds_back(1, now + SECOND, now));
+        backlogs.on_answer(1, &result_after(MS, now), || 1000);
+        assert!(!backlogs.holds_back(1, now + SECOND, now));
+    }
+
+    #[test]
+    fn slow_tail_and_one_stuck_worker_set_no_limit() {
+        for (late_of_ten, time_of_others) in [(3, 800 * MS), (9, MS)] {
+            let (mut backlogs, mut now) = (Backlogs::default(), Instant::now());
+            for call in 0..500 {
+                now += 10 * MS;
+                let time = if call % 10 < late_of_ten { SECOND + MS } else { time_of_others };
+                backlogs.on_answer(1, &result_after(time, now), || 1000);
+                assert!(!backlogs.holds_back(1, now + SECOND, now), "{late_of_ten} of 10 are late");
+            }
+        }
     }
 }

@@ -54,10 +54,15 @@ impl LanePool {
         turn.checked_sub(1).map_or(&self.first.1, |turn| &others[turn].1)
     }
 
-    /// Returns whether a call must wait for a shorter backlog on the lane that is picked next.
+    /// Returns whether a call must wait for a shorter backlog on the lane that is picked next. That lane then
+    /// loses its turn.
     #[inline]
     pub(crate) fn holds_back(&self, method_id: u64, deadline: Instant, now: Instant) -> bool {
-        self.at_turn(|| self.next.load(Ordering::Relaxed)).holds_back(method_id, deadline, now)
+        let is_held = self.at_turn(|| self.next.load(Ordering::Relaxed)).holds_back(method_id, deadline, now);
+        if is_held {
+            self.next.fetch_add(1, Ordering::Relaxed);
+        }
+        is_held
     }
 
     pub(crate) fn by_id(&self, id: u64) -> Option<&Lane> {
