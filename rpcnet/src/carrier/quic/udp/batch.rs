@@ -1,6 +1,7 @@
 //! Batches of packets that are sent with one system call.
 
 use s2n_quic_core::{
+    inet::ExplicitCongestionNotification as Ecn,
     io::tx::{Error, Message, PayloadBuffer},
     path::{Handle as _, Tuple},
 };
@@ -9,6 +10,7 @@ use s2n_quic_core::{
 #[derive(Clone, Copy)]
 pub(super) struct Batch {
     pub(super) path: Tuple,
+    pub(super) ecn: Ecn,
     pub(super) segment_bytes: usize,
     pub(super) segments: usize,
     /// The total size of all packets.
@@ -22,17 +24,19 @@ impl Batch {
         buffer: &mut [u8],
         packet_bytes_max: usize,
     ) -> Result<(Self, bool), Error> {
-        let path = *message.path_handle();
+        let (path, ecn) = (*message.path_handle(), message.ecn());
         // Some packets must be sent alone. For example, if an MTU probe were lost, the other packets of its batch would
         // be lost, too.
         let is_open = message.can_gso(packet_bytes_max, 0);
         let bytes = message.write_payload(PayloadBuffer::new(&mut buffer[..packet_bytes_max]), 0)?;
-        Ok((Self { path, segment_bytes: bytes, segments: 1, bytes }, is_open))
+        Ok((Self { path, ecn, segment_bytes: bytes, segments: 1, bytes }, is_open))
     }
 
     /// Returns whether `message` can be appended to the batch.
     pub(super) fn takes<M: Message<Handle = Tuple>>(&self, message: &mut M) -> bool {
-        message.can_gso(self.segment_bytes, self.segments) && message.path_handle().strict_eq(&self.path)
+        message.can_gso(self.segment_bytes, self.segments)
+            && message.path_handle().strict_eq(&self.path)
+            && message.ecn() == self.ecn
     }
 
     /// Appends a packet, and returns its length.

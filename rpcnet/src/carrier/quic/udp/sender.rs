@@ -115,6 +115,8 @@ impl<O: PacketSink> Transmit for Sender<O> {
 impl<O: PacketSink> tx::Queue for Sender<O> {
     type Handle = Tuple;
 
+    const SUPPORTS_ECN: bool = true;
+
     fn push<M: tx::Message<Handle = Tuple>>(&mut self, mut message: M) -> Result<tx::Outcome, tx::Error> {
         if self.buffer.is_empty() {
             self.buffer = BUFFER.take().unwrap_or_else(|| vec![0; BATCH_BYTES_MAX].into());

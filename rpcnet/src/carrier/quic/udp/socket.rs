@@ -145,10 +145,9 @@ impl RawSocket {
         }
         let transmit = Transmit {
             destination,
-            // Like TCP on Linux, connections do not ask for ECN. On a short path that supports it, s2n-quic marks the
-            // first packet after nearly every pause as congested, to test the peer, which must acknowledge it at once.
-            // A server then sends 1.6 packets for each call instead of one (`benches/peers`, `redis-paced`).
-            ecn: None,
+            // On short paths, s2n-quic marks most packets after a pause as congested, to test the peer, which then
+            // acknowledges at once. That costs paced calls 7%, but shortens the probe before a failover by 25 ms.
+            ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8),
             contents: bytes,
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
             // A server that listens on all addresses must reply from the address to which the client sent its packet.

@@ -73,11 +73,11 @@ fn send(socket: &Socket, from: SocketAddr, to: SocketAddr, segment_bytes: usize,
     let path =
         Tuple { remote_address: SocketAddress::from(to).into(), local_address: SocketAddress::from(from).into() };
     let segments = bytes.len().div_ceil(segment_bytes);
-    socket.send(&Batch { path, segment_bytes, segments, bytes: bytes.len() }, bytes)
+    socket.send(&Batch { path, ecn: Ecn::Ect0, segment_bytes, segments, bytes: bytes.len() }, bytes)
 }
 
 #[tokio::test]
-async fn receives_batched_packets_separately_and_unmarked() {
+async fn receives_batched_packets_separately_with_ecn() {
     for addr in ["127.0.0.1:0", "[::1]:0"].into_iter().filter(|addr| has(&[addr])) {
         let (sender, socket) = (open(addr), open(addr));
         if sender.segments_max() == 1 {
@@ -87,21 +87,8 @@ async fn receives_batched_packets_separately_and_unmarked() {
         let mut receiver = Receiver::new(socket);
         let bytes: Vec<u8> = (0..2500).map(|at| (at / 1000) as u8).collect();
         send(&sender, from, to, 1000, &bytes).expect("sent");
-        let packet = |payload: &[u8]| Packet { from, to, ecn: Ecn::NotEct, payload: payload.to_vec() };
-        assert_eq!(next_batch(&mut receiver).await, bytes.chunks(1000).map(packet).collect::<Vec<_>>());
-    }
-}
-
-#[tokio::test]
-async fn reports_the_ecn_marks_of_peers() {
-    for addr in ["127.0.0.1:0", "[::1]:0"].into_iter().filter(|addr| has(&[addr])) {
-        let (peer, socket) = (open(addr), open(addr));
-        let (from, to) = (peer.local_addr(), socket.local_addr());
-        let ecn = Some(quinn_udp::EcnCodepoint::Ect0);
-        let marked = quinn_udp::Transmit { destination: to, ecn, contents: &[7], segment_size: None, src_ip: None };
-        peer.state.try_send((&*peer.system).into(), &marked).expect("sent");
-        let received = next_batch(&mut Receiver::new(socket)).await;
-        assert_eq!(received, [Packet { from, to, ecn: Ecn::Ect0, payload: vec![7] }]);
+        let expected = bytes.chunks(1000).map(|payload| Packet { from, to, ecn: Ecn::Ect0, payload: payload.to_vec() });
+        assert_eq!(next_batch(&mut receiver).await, expected.collect::<Vec<_>>());
     }
 }
 

@@ -81,10 +81,10 @@ fn batches_packets_of_equal_size_and_a_smaller_last_one() {
 }
 
 #[test]
-fn separates_batches_by_path_only() {
+fn separates_batches_by_path_and_ecn() {
     let mut sender = sender(usize::MAX);
     push(&mut sender, &[(1, Ecn::Ect0, 99), (2, Ecn::Ect0, 99), (2, Ecn::NotEct, 99), (2, Ecn::NotEct, 99)]);
-    assert_eq!(taken(&sender), [vec![99], vec![99, 99, 99]]);
+    assert_eq!(taken(&sender), [vec![99], vec![99], vec![99, 99]]);
 }
 
 #[test]
