@@ -125,7 +125,7 @@ impl ConnectionDraft {
                 settings.idle_timeout = timeout;
                 settings.tolerated_silence = timeout;
             }
-            None => {}
+            None => settings.idle_timeout = default_idle_timeout(settings.idle_timeout, keep_alive_interval.flatten()),
         }
         optional_in_range("with_max_mtu", settings.max_mtu, limits::MTU)?;
         in_range("with_busy_polling", settings.busy_polling, limits::BUSY_POLLING)?;
@@ -147,6 +147,14 @@ impl ConnectionDraft {
             check_keep_alive(interval, settings.idle_timeout)?;
         }
         Ok(settings)
+    }
+}
+
+/// Returns `default`, or a timeout that tolerates two lost keep-alive packets if none would be sent within `default`.
+fn default_idle_timeout(default: Duration, keep_alive_interval: Option<Duration>) -> Duration {
+    match keep_alive_interval {
+        Some(interval) if interval >= default => interval.saturating_mul(3).min(*limits::TIMEOUT.end()),
+        _ => default,
     }
 }
 
@@ -355,9 +363,19 @@ mod tests {
     #[test]
     fn a_keep_alive_interval_as_long_as_the_idle_timeout_is_refused() {
         let interval = Some(Some(Duration::from_secs(30)));
-        let draft = ConnectionDraft { keep_alive_interval: interval, ..ConnectionDraft::default() };
+        let timeout = Some(Timeout::Idle(Duration::from_secs(30)));
+        let draft = ConnectionDraft { keep_alive_interval: interval, timeout, ..ConnectionDraft::default() };
         let message = draft.check(None).expect_err("as long as the idle timeout").to_string();
         assert!(message.starts_with("with_keep_alive_interval: 30s is out of range"), "{message}");
+    }
+
+    #[test]
+    fn a_long_keep_alive_interval_extends_the_default_idle_timeout() {
+        for (interval, idle_timeout) in [(29, 30), (30, 90), (600, 1800)] {
+            let keep_alive_interval = Some(Some(Duration::from_secs(interval)));
+            let draft = ConnectionDraft { keep_alive_interval, ..ConnectionDraft::default() };
+            assert_eq!(draft.check(None).expect("valid").idle_timeout.as_secs(), idle_timeout);
+        }
     }
 
     #[test]
