@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
@@ -14,7 +13,7 @@ use crate::{
         owner::{CallOwner, needs_login},
     },
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
-    proto::{self, Encoding, Outlook},
+    proto::{self, Outlook},
     session::calling::{Connection, ResponseFuture, Waiter},
 };
 
@@ -214,7 +213,7 @@ impl Client {
             call.timeline.end_attempt();
             let first = async { attempts.final_response(with_refusals_as_errors(first.await)?) };
             let owner = self.shared.managed.owner_on(connection);
-            let result = first_response(first, self.send_unary(call, Borrowed(request), attempts, Some(owner))).await;
+            let result = first_response(first, self.send_unary(call, request, attempts, Some(owner))).await;
             Race::Ended(result.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr()))))
         })
     }
@@ -241,19 +240,6 @@ enum Race {
     NotNeeded(Result<Response, RpcError>),
     /// The call has this result.
     Ended(Result<Response, RpcError>),
-}
-
-/// The request of a call that is in progress.
-struct Borrowed<'a>(&'a mut (dyn Encode + Send));
-
-impl Encode for Borrowed<'_> {
-    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-        self.0.encode(encoding, out)
-    }
-
-    fn large(&self) -> Option<Bytes> {
-        self.0.large()
-    }
 }
 
 /// Sends one attempt of a call over `connection`.

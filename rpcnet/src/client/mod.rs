@@ -29,10 +29,12 @@ use crate::{
     channel::Channel,
     dispatch::Host,
     session::calling::{Connection, LateListener, LoadReports, tasks_dropped},
+    sys::any_executor::spawn,
 };
 pub use connect::{Attempts, HedgePermits};
 use connect::{Preferred, connect, is_permanent, timed_out};
 use duplex::Services;
+pub(crate) use reconnect::FirstConnection;
 pub use reconnect::{
     Change, ConnectionState, ConnectionWatch, Established, History, Owner, State, StateMachine, keep_connected,
 };
@@ -134,6 +136,7 @@ impl Client {
     /// By default, this makes a single attempt. With
     /// [`with_wait_for_ready`](crate::ClientConfigBuilder::with_wait_for_ready), it tries again until the [connect
     /// timeout](crate::ClientConfigBuilder::with_connect_timeout), because the server may not have started yet.
+    /// [`Client::connect_lazy`] does not wait for the server.
     ///
     /// # Errors
     ///
@@ -152,6 +155,31 @@ impl Client {
         Self::open_boxed(target.into(), config).await
     }
 
+    /// Creates a client that connects at its first call, so that a program can start before its server.
+    ///
+    /// Calls then wait and fail as they do while the client [reconnects](Self#reconnecting). Outside of a tokio
+    /// runtime, the connection runs on the [shared one](Self#runtimes).
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ErrorKind::Configuration`] if the target is invalid.
+    ///
+    /// ```
+    /// # #[rpcnet::service]
+    /// # pub trait Greeting { async fn greet(&self, name: String) -> String; }
+    /// use rpcnet::{Client, ClientConfig};
+    ///
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let client = GreetingClient::new(Client::connect_lazy("localhost:7443", ClientConfig::development().build()?)?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn connect_lazy(target: impl Into<Target>, config: ClientConfig) -> Result<Self, RpcError> {
+        let target = target.into();
+        target.check()?;
+        Ok(Self::start(target, config, None, Attempts::Many, FirstConnection::OnDemand))
+    }
+
     /// Boxes the future, so that it is compiled once in this crate, and not in each crate that connects.
     fn open_boxed(
         target: Target,
@@ -165,12 +193,12 @@ impl Client {
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
             let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic.into()).await?;
-            return Ok(Self::start(target, config, host, Attempts::Many, Some(first)));
+            return Ok(Self::start(target, config, host, Attempts::Many, FirstConnection::Open(first)));
         }
         // The server may not have started yet.
         let limit = config.settings().connect_timeout;
         let mut last_error = timed_out(&target, limit);
-        let client = Self::start(target, config, host, Attempts::Many, None);
+        let client = Self::start(target, config, host, Attempts::Many, FirstConnection::AtOnce);
         let on_failure = |error: &RpcError| {
             last_error = error.clone();
             if is_permanent(error) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -186,12 +214,17 @@ impl Client {
         config: ClientConfig,
         host: Option<Arc<Host>>,
         attempts: Attempts,
-        first: Option<Established>,
+        first: FirstConnection,
     ) -> Self {
         let nowhere = (SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), Carrier::Quic);
         let managed = Arc::new(ManagedConnection::new(nowhere, config.wait_for_ready()));
-        if let Some(first) = &first {
-            managed.set(Status::Ready(Arc::clone(&first.connection)));
+        match &first {
+            FirstConnection::Open(first) => managed.set(Status::Ready(Arc::clone(&first.connection))),
+            FirstConnection::AtOnce => {}
+            FirstConnection::OnDemand => {
+                let message = "the client has not connected yet";
+                managed.set(Status::Connecting(RpcError::new(ErrorKind::Connection, Executed::No, message)));
+            }
         }
         let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
             let timeout = config.configured_timeout();
@@ -199,7 +232,7 @@ impl Client {
             let server_address = target.server_name().into();
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
             let task = ReconnectTask::new(Arc::clone(&managed), target, config, services, attempts);
-            let upkeep = Upkeep::Reconnect(tokio::spawn(task.run(first)).abort_handle());
+            let upkeep = Upkeep::Reconnect(spawn(task.run(first)).abort_handle());
             Shared { managed, timeout, message_bytes_max, server_address, upkeep }
         });
         Self { shared }

@@ -27,6 +27,7 @@ mod client_runtime_shutdown;
 mod compression;
 #[cfg(feature = "config")]
 mod config;
+#[cfg(all(feature = "tcp", unix))]
 #[cfg(feature = "tcp")]
 mod cut_responses;
 mod deadline;
@@ -52,6 +53,7 @@ mod json;
 #[cfg(feature = "json")]
 mod json_patterns;
 mod late_refusals;
+mod lazy_client;
 mod limits;
 mod load;
 mod many_streams;

@@ -13,6 +13,7 @@ pub use driver::{Change, Established, History, Owner, keep_connected};
 pub use machine::{State, StateMachine};
 pub(super) use managed::{ManagedConnection, Status};
 pub use state::{ConnectionState, ConnectionWatch};
+pub(crate) use task::FirstConnection;
 pub(super) use task::ReconnectTask;
 
 #[cfg(all(test, feature = "development"))]

@@ -19,6 +19,14 @@ use crate::{
     session::calling::{LoadReports, tasks_dropped},
 };
 
+/// When a client gets its first connection.
+pub(crate) enum FirstConnection {
+    Open(Established),
+    AtOnce,
+    /// When a call needs it.
+    OnDemand,
+}
+
 pub(in crate::client) struct ReconnectTask {
     managed: Arc<ManagedConnection>,
     target: Target,
@@ -43,7 +51,15 @@ impl ReconnectTask {
     }
 
     /// Runs until the client is dropped or closed, which aborts the task, or until the server of its services stops.
-    pub(in crate::client) async fn run(mut self, first: Option<Established>) {
+    pub(in crate::client) async fn run(mut self, first: FirstConnection) {
+        let first = match first {
+            FirstConnection::Open(established) => Some(established),
+            FirstConnection::AtOnce => None,
+            FirstConnection::OnDemand => {
+                self.managed.wait_for_demand().await;
+                None
+            }
+        };
         let settings = self.config.settings();
         let (min, max) = settings.reconnect_backoff;
         let machine = StateMachine::new(Backoff::new(min, max), settings.connect_timeout, Instant::now());
