@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     PeerIdentity, RpcError, Service,
-    call::{Encode, Origin, Raw, Response, StreamingCall, UnaryCall, User, debug_fields},
+    call::{ConnectionData, Encode, Origin, Raw, Response, StreamingCall, UnaryCall, User, debug_fields},
     channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
     dispatch::{LocalSession, Router},
     proto::Outlook,
@@ -49,6 +49,7 @@ pub struct InProcess {
     timeout: Option<Duration>,
     identity: Option<PeerIdentity>,
     user: Option<User>,
+    data: Arc<ConnectionData>,
 }
 
 impl InProcess {
@@ -58,7 +59,7 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        Self { router: Arc::new(router), timeout: None, identity: None, user: None }
+        Self { router: Arc::new(router), timeout: None, identity: None, user: None, data: ConnectionData::new() }
     }
 
     /// Sets the default timeout of calls (default: 30 s). The maximum is 30 days.
@@ -102,6 +103,7 @@ impl InProcess {
     #[must_use]
     pub fn with_peer_identity(mut self, identity: PeerIdentity) -> Self {
         self.identity = Some(identity);
+        self.data = ConnectionData::new();
         self
     }
 
@@ -111,6 +113,7 @@ impl InProcess {
     #[must_use]
     pub fn with_user(mut self, value: impl std::any::Any + Send + Sync) -> Self {
         self.user = Some((&value as &dyn std::any::Any).downcast_ref().cloned().unwrap_or_else(|| User::new(value)));
+        self.data = ConnectionData::new();
         self
     }
 
@@ -119,6 +122,7 @@ impl InProcess {
         let origin = Origin {
             identity: self.identity.clone(),
             user: self.user.clone().map(Into::into).unwrap_or_default(),
+            data: Some(Arc::clone(&self.data)),
             ..Origin::default()
         };
         LocalSession::unlimited(&self.router, origin)

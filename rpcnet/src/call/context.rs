@@ -22,7 +22,7 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{ClientMemory, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
+use super::{ClientMemory, ConnectionData, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
 use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot, sys::Latch};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
@@ -102,6 +102,8 @@ pub(crate) struct Origin {
     /// The names in the caller's certificate.
     pub(crate) identity: Option<PeerIdentity>,
     pub(crate) user: OnceLock<User>,
+    /// `None` if the caller has no connection of its own.
+    pub(crate) data: Option<Arc<ConnectionData>>,
     /// The request that has opened a WebSocket, if the server requires a login.
     pub(crate) request: Option<Arc<HttpRequest>>,
     /// The lifecycle of the server that received the call.
@@ -297,6 +299,34 @@ impl Context {
     /// public methods.
     pub fn user_id(&self) -> Option<&str> {
         self.login()?.id.as_deref()
+    }
+
+    /// Returns the value of the type `T` that belongs to the caller's connection. Its first use runs `create`.
+    ///
+    /// Like the [user](Self::user) of a connection, the value is shared by all of its calls, on every carrier. It is
+    /// dropped when the connection has ended and no handler holds it. A client that reconnects gets a new one. The
+    /// clones of an [`InProcess`](crate::InProcess) count as one connection, until one gets another user or identity.
+    ///
+    /// Returns `None` after the end of the connection, and for the calls of a [`ServerChannel`](crate::ServerChannel).
+    /// The connection of a director or of a separate gateway carries the calls of many callers, so keep the state of a
+    /// user under its [id](Self::user_id) instead.
+    ///
+    /// ```
+    /// use std::sync::atomic::{AtomicU64, Ordering};
+    ///
+    /// #[derive(Default)]
+    /// struct Session {
+    ///     calls: AtomicU64,
+    /// }
+    ///
+    /// fn count_call() -> Option<u64> {
+    ///     let session = rpcnet::Context::current()?.connection_data(Session::default)?;
+    ///     Some(session.calls.fetch_add(1, Ordering::Relaxed) + 1)
+    /// }
+    /// # assert_eq!(count_call(), None);
+    /// ```
+    pub fn connection_data<T: Any + Send + Sync>(&self, create: impl FnOnce() -> T) -> Option<Arc<T>> {
+        self.inner.origin.data.as_ref()?.get_or(create)
     }
 
     pub(crate) fn login(&self) -> Option<&User> {

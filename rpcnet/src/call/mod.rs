@@ -4,6 +4,7 @@
 //! a call as a [`UnaryCall`] or a [`StreamingCall`] and gets a [`Response`]. On the server, a [`Context`] contains the
 //! properties of the call for the handler, and a [`Reply`] ends the call.
 
+mod connection_data;
 mod context;
 pub(crate) mod credentials;
 mod debug;
@@ -30,6 +31,7 @@ mod timeline;
 mod user;
 pub(crate) mod visits;
 
+pub(crate) use connection_data::ConnectionData;
 pub(crate) use context::{CallerHandle, CallsBack, CancelHandle, Origin, ReusableContext};
 pub use context::{Context, ScopedFuture};
 pub use credentials::{Credentials, HttpRequest};

@@ -115,6 +115,15 @@ impl Gate {
         }
     }
 
+    /// Drops the values that handlers have kept for the caller's connection. Their destructors are user code, so they
+    /// run as a task of the application.
+    pub(crate) fn drop_connection_data(&self) {
+        let values = self.origin.data.as_ref().map(|data| data.end()).unwrap_or_default();
+        if !values.is_empty() {
+            self.application.spawn(async move { drop(values) });
+        }
+    }
+
     #[inline]
     fn share(&self) -> Option<&Arc<Share>> {
         self.limits.as_ref().map(|limits| &limits.share)

@@ -11,7 +11,7 @@ use super::{Server, ServerMonitor, ServerShared};
 use crate::{
     Client, ClientConfig, PeerIdentity, RpcError, Target, User,
     carrier::{self, Connected},
-    client::{Attempts, HedgePermits},
+    client::{Attempts, FirstConnection, HedgePermits},
     limits::{Accounts, Link, Share},
     proto::CloseCode,
     session::{
@@ -161,7 +161,8 @@ impl ServerMonitor {
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
         self.shared.add_open_entrance(DIALED);
-        Client::start(target, config, Some(Arc::clone(&self.shared.host)), Attempts::Few(HedgePermits::default()), None)
+        let attempts = Attempts::Few(HedgePermits::default());
+        Client::start(target, config, Some(Arc::clone(&self.shared.host)), attempts, FirstConnection::AtOnce)
     }
 
     /// Runs a task on an IO runtime until the server stops.

@@ -28,6 +28,7 @@ mod compression;
 #[cfg(feature = "config")]
 mod config;
 #[cfg(all(feature = "tcp", unix))]
+mod connection_data;
 #[cfg(feature = "tcp")]
 mod cut_responses;
 mod deadline;

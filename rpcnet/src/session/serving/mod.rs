@@ -37,7 +37,7 @@ pub(crate) use duplex::Duplex;
 
 use crate::{
     Metadata, PeerIdentity, User,
-    call::{HttpRequest, Origin, Reply, time_spent::RESPONSE_MS_MAX},
+    call::{ConnectionData, HttpRequest, Origin, Reply, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
     dispatch::{Arrival, Gate, Host, MessageBytes, Request},
     limits::{MemoryReservation, Refusal, Share},
@@ -85,6 +85,7 @@ impl Session {
         let mut origin = Origin {
             peer: Some(share.link.peer_addr()),
             connection: Some(Arc::downgrade(carrier) as _),
+            data: Some(ConnectionData::new()),
             ..Origin::default()
         };
         match upgraded {
@@ -124,7 +125,7 @@ impl Session {
         };
         let mut streams = Streams::new(self, acceptor, Box::pin(end));
         // The guard is dropped before the streams, whose resets would otherwise precede the close.
-        let mut closing = CloseOnDrop { share: &self.share, code: CloseCode::Done };
+        let mut closing = CloseOnDrop { session: self, code: CloseCode::Done };
         closing.set_code(streams.serve().await);
     }
 
@@ -196,7 +197,7 @@ fn request(head: &RequestHead, arrival: Arrival) -> Request<'_> {
 
 /// Closes a session's connection, also if the session is dropped because its runtime ends.
 struct CloseOnDrop<'a> {
-    share: &'a Share,
+    session: &'a Session,
     code: CloseCode,
 }
 
@@ -208,8 +209,10 @@ impl CloseOnDrop<'_> {
 
 impl Drop for CloseOnDrop<'_> {
     fn drop(&mut self) {
-        self.share.link.close(self.code);
-        self.share.on_end();
+        let Session { share, gate, .. } = self.session;
+        share.link.close(self.code);
+        share.on_end();
+        gate.drop_connection_data();
     }
 }
 

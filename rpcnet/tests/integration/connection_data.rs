@@ -1,0 +1,69 @@
+//! Values that handlers keep for one connection.
+
+use std::sync::{
+    Mutex,
+    atomic::{AtomicU32, Ordering},
+};
+
+use rpcnet::prelude::*;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+use crate::common::{development, relaxed_client};
+
+#[rpcnet::service]
+trait Daemon {
+    async fn count(&self) -> Option<u32>;
+}
+
+struct Sessions {
+    ended: UnboundedSender<u32>,
+    /// Contexts that outlive their connections.
+    kept: Mutex<Vec<Context>>,
+}
+
+struct Session {
+    calls: AtomicU32,
+    ended: UnboundedSender<u32>,
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let _ = self.ended.send(*self.calls.get_mut());
+    }
+}
+
+impl Daemon for Sessions {
+    async fn count(&self) -> Option<u32> {
+        let context = Context::current()?;
+        self.kept.lock().expect("no panic").push(context.clone());
+        assert_eq!(context.connection_data(|| "another type").as_deref(), Some(&"another type"));
+        let session = context.connection_data(|| Session { calls: AtomicU32::new(0), ended: self.ended.clone() })?;
+        Some(session.calls.fetch_add(1, Ordering::Relaxed) + 1)
+    }
+}
+
+#[tokio::test]
+async fn each_connection_has_a_value_that_ends_with_it() -> Result<(), Box<dyn std::error::Error>> {
+    let folder = tempfile::tempdir()?;
+    let socket = folder.path().join("socket");
+    let (ended, mut ends) = unbounded_channel();
+    let config = development().with_tcp_fallback(true).with_unix_socket(&socket).build()?;
+    let server = Server::builder(config).service(DaemonServer::new(Sessions { ended, kept: Mutex::default() }));
+    let server = server.start().await?;
+    let addr = server.local_addr();
+    for target in [addr.to_string(), format!("tcp://{addr}"), format!("unix:{}", socket.display())] {
+        let first = Client::connect(&target, relaxed_client().build()?).await?;
+        let second = Client::connect(&target, relaxed_client().build()?).await?;
+        let count = |client: &Client| DaemonClient::new(client.clone()).count();
+        assert_eq!([count(&first).await?, count(&second).await?, count(&first).await?], [Some(1), Some(1), Some(2)]);
+        first.close().await;
+        assert_eq!(ends.recv().await, Some(2), "{target}");
+
+        second.reconnect().await?;
+        assert_eq!(ends.recv().await, Some(1), "{target}");
+        assert_eq!(count(&second).await?, Some(1));
+        second.close().await;
+        assert_eq!(ends.recv().await, Some(1), "{target}");
+    }
+    Ok(())
+}
