@@ -9,6 +9,7 @@
 
 mod earlier;
 mod fields;
+mod meaning;
 mod merged;
 mod values;
 mod variants;
@@ -85,25 +86,29 @@ impl ServiceDescription {
     /// text whose type has another name, and a new field of which it is [unknown](Field::uncertain) whether it has a
     /// default.
     pub fn uncertain_changes(&self, new: &Self) -> Vec<String> {
-        let uncertain = self.all_differences(new).uncertain;
-        let count = uncertain.len();
-        with_remainder(uncertain.into_iter().take(DIFFERENCES_MAX).collect(), count)
+        self.all_differences(new).into_uncertain()
+    }
+
+    /// Returns the [uncertain changes](Self::uncertain_changes) that the descriptions show. Leaves out the parts that
+    /// are equally undescribed in both versions, which [`warnings`](Self::warnings) lists.
+    pub fn visible_uncertain_changes(&self, new: &Self) -> Vec<String> {
+        self.differences_within(usize::MAX, Doubts::Visible, new).into_uncertain()
     }
 
     /// Returns the differences that break calls from clients of this version to servers of the version `server`. Either
     /// description may come from a hostile peer, so the budget is limited, and differences may be missing.
     #[doc(hidden)]
     pub fn differences(&self, server: &Self) -> Vec<Difference> {
-        self.differences_within(BUDGET, server).differences
+        self.differences_within(BUDGET, Doubts::Ignored, server).differences
     }
 
     /// The budget is not limited, because a breaking change that is not found here could be released.
     fn all_differences(&self, new: &Self) -> Findings {
-        self.differences_within(usize::MAX, new)
+        self.differences_within(usize::MAX, Doubts::All, new)
     }
 
-    fn differences_within(&self, budget: usize, server: &Self) -> Findings {
-        let mut found = Findings { budget, wants_doubts: budget == usize::MAX, ..Findings::default() };
+    fn differences_within(&self, budget: usize, doubts: Doubts, server: &Self) -> Findings {
+        let mut found = Findings { budget, doubts, ..Findings::default() };
         // Reversed, so that the first method with a name counts.
         let others: BTreeMap<_, _> = server.methods.iter().rev().map(|other| (&other.name, other)).collect();
         for method in &self.methods {
@@ -146,7 +151,11 @@ impl ServiceDescription {
         responses.types(&other.response, &old.response, &format!("{name} response"));
         responses.compare_deferred();
         responses.is_error = true;
-        responses.types(&other.error, &old.error, &format!("{name} error"));
+        // A client without an error type reports each error of a handler as such, and does not decode it.
+        responses.found.has_changed |= old.infallible != other.infallible;
+        if !old.infallible && !other.infallible {
+            responses.types(&other.error, &old.error, &format!("{name} error"));
+        }
         responses.finish();
     }
 }
@@ -172,8 +181,7 @@ struct Findings {
     differences: Vec<Difference>,
     /// The changes whose effect is unknown. Each is listed for the first method that has it.
     uncertain: Vec<String>,
-    /// Whether `uncertain` is needed. Peers have no use for it.
-    wants_doubts: bool,
+    doubts: Doubts,
     /// Whether one version has a member or a name that the other lacks, even if that is compatible.
     has_changed: bool,
     /// The number of differences, including those beyond [`DIFFERENCES_MAX`].
@@ -186,7 +194,23 @@ struct Findings {
     compatible: BTreeSet<(Pair, bool)>,
 }
 
+/// The uncertain changes that a comparison lists.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Doubts {
+    /// Peers have no use for them.
+    #[default]
+    Ignored,
+    /// The changes in which the descriptions differ.
+    Visible,
+    All,
+}
+
 impl Findings {
+    fn into_uncertain(self) -> Vec<String> {
+        let count = self.uncertain.len();
+        with_remainder(self.uncertain.into_iter().take(DIFFERENCES_MAX).collect(), count)
+    }
+
     /// Subtracts `cost` from the budget. Returns `false` if the budget is used up.
     fn spend(&mut self, cost: usize) -> bool {
         self.budget = self.budget.saturating_sub(cost);
@@ -299,12 +323,33 @@ impl<'a, 'f> Comparison<'a, 'f> {
 
     /// Adds a change whose effect is unknown.
     fn doubts(&mut self, problem: impl FnOnce() -> String) {
-        if self.found.wants_doubts && self.found.uncertain.len() <= DIFFERENCES_MAX {
+        if self.found.doubts != Doubts::Ignored && self.found.uncertain.len() <= DIFFERENCES_MAX {
             self.found.uncertain.push(printable(&problem()));
         }
     }
 
-    fn undescribed(&mut self, place: &str) {
+    /// Adds a part of which at least one version hides the structure.
+    fn undescribed<T: PartialEq>(&mut self, writer: &T, reader: &T, place: &str) {
+        if self.found.doubts != Doubts::Visible || writer != reader {
+            self.cannot_judge(place);
+        }
+    }
+
+    /// Adds enums of which at least one hides variants. Equal ones can still contain a type that has changed.
+    fn opaque_enums(&mut self, writer: &'a TypeDefinition, reader: &'a TypeDefinition, place: &str) {
+        if self.found.doubts != Doubts::Visible || writer != reader {
+            return self.cannot_judge(place);
+        }
+        let count_before = self.found.count;
+        for (written, read) in writer.data().into_iter().zip(reader.data()) {
+            self.data(written, read, place);
+        }
+        if self.found.count > count_before {
+            self.cannot_judge(place);
+        }
+    }
+
+    fn cannot_judge(&mut self, place: &str) {
         self.doubts(|| format!("`{place}` is not described in both versions, so its changes cannot be judged"));
     }
 
@@ -351,6 +396,7 @@ impl<'a, 'f> Comparison<'a, 'f> {
     }
 
     fn types_within_limits(&mut self, writer: &'a Type, reader: &'a Type, place: &str) {
+        self.meanings(writer, reader, place);
         if self.listed_integers(writer, reader, place) {
             return;
         }
@@ -363,9 +409,9 @@ impl<'a, 'f> Comparison<'a, 'f> {
         }
         match (writer, reader) {
             _ if writer.is_any_value() && reader.is_any_value() => {}
-            (Type::Opaque { .. }, _) | (_, Type::Opaque { .. }) => self.undescribed(place),
-            _ if is_mistake(self.writer, writer, self.reader, reader) => self.undescribed(place),
-            _ if is_mistake(self.reader, reader, self.writer, writer) => self.undescribed(place),
+            (Type::Opaque { .. }, _) | (_, Type::Opaque { .. }) => self.undescribed(writer, reader, place),
+            _ if is_mistake(self.writer, writer, self.reader, reader) => self.undescribed(writer, reader, place),
+            _ if is_mistake(self.reader, reader, self.writer, writer) => self.undescribed(writer, reader, place),
             (Type::Optional(writer), Type::Optional(reader)) => {
                 self.within_some_values(|values| values.types(writer, reader, place));
             }
@@ -422,7 +468,7 @@ impl<'a, 'f> Comparison<'a, 'f> {
                 TypeDefinition::Enum { tagging, variants },
                 TypeDefinition::Enum { tagging: expected, variants: known },
             ) if tagging == expected => self.within_some_values(|values| match tagging {
-                _ if writer.is_opaque() || reader.is_opaque() => values.undescribed(place),
+                _ if writer.is_opaque() || reader.is_opaque() => values.opaque_enums(writer, reader, place),
                 EnumRepresentation::Untagged => values.untagged_variants(variants, known, place),
                 _ => values.tagged_variants(variants, aliases, known, tagging, place),
             }),
@@ -439,7 +485,7 @@ impl<'a, 'f> Comparison<'a, 'f> {
         }
         // A variant that contains a struct or a tuple has the same encoding as one with their fields.
         match (Inlined::of(self.writer, writer), Inlined::of(self.reader, reader)) {
-            (Inlined::Opaque, _) | (_, Inlined::Opaque) => self.undescribed(place),
+            (Inlined::Opaque, _) | (_, Inlined::Opaque) => self.undescribed(writer, reader, place),
             (Inlined::Unit, Inlined::Unit) => {}
             (Inlined::Tuple(written), Inlined::Tuple(read)) if written.len() == read.len() => {
                 self.elements(written, read, place);

@@ -64,8 +64,12 @@ pub struct MethodDescription {
     /// Whether the method returns a stream.
     #[serde(default, skip_serializing_if = "is_default")]
     pub streams_responses: bool,
-    /// The type of the error that the handler returns.
+    /// The type of the error that the handler returns. Any value if the method is [`infallible`](Self::infallible),
+    /// because a later version may return one.
     pub error: Type,
+    /// Whether the handler returns no `Result`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub infallible: bool,
     /// Whether a call that may have run can be retried.
     #[serde(default, skip_serializing_if = "is_default")]
     pub idempotent: bool,
@@ -98,6 +102,7 @@ impl MethodDescription {
             response,
             streams_responses: false,
             error,
+            infallible: false,
             idempotent: false,
             timeout: None,
             allowed_callers: Vec::new(),
@@ -105,6 +110,12 @@ impl MethodDescription {
             cursor: None,
             no_cancel: false,
         }
+    }
+
+    /// Creates a unary method without options, whose handler cannot fail.
+    #[doc(hidden)]
+    pub fn without_error(name: &str, arguments: Vec<Field>, response: Type) -> Self {
+        Self { infallible: true, ..Self::new(name, arguments, response, Type::any_value()) }
     }
 }
 

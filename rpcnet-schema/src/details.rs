@@ -23,6 +23,9 @@ pub struct TypeDetails {
     /// files.
     #[serde(skip_serializing_if = "is_default")]
     pub hides_aliases: bool,
+    /// The parts that were taken from a JSON Schema, and of which the type has accepted no sample value.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unchecked: Vec<String>,
     /// The type that earlier versions of rpcnet describe in place of this one, such as `Duration` for `SystemTime`.
     #[serde(skip_serializing_if = "is_default")]
     pub mistaken_for: Option<String>,

@@ -54,10 +54,11 @@ impl Display for MethodDescription {
             write!(f, ", requests: Streaming<{requests}>")?;
         }
         let (response, error) = (&self.response, &self.error);
-        if self.streams_responses {
-            write!(f, ") -> Result<impl Stream<Item = Result<{response}, {error}>>, {error}>;")
-        } else {
-            write!(f, ") -> Result<{response}, {error}>;")
+        match (self.streams_responses, self.infallible) {
+            (true, true) => write!(f, ") -> impl Stream<Item = {response}>;"),
+            (true, false) => write!(f, ") -> Result<impl Stream<Item = Result<{response}, {error}>>, {error}>;"),
+            (false, true) => write!(f, ") -> {response};"),
+            (false, false) => write!(f, ") -> Result<{response}, {error}>;"),
         }
     }
 }

@@ -183,13 +183,15 @@ impl Search<'_> {
                 }
             }
             (Tagged { key, .. }, Struct(written)) if !may_have(written, key) => Overlap::Never,
+            // The tag decides, as it does among the variants of a tagged enum.
+            (Tagged { .. }, Any | Map(..) | Struct(_)) => Overlap::Checked,
             (Any, _)
             | (Nil, Nil)
             | (Bool, Bool)
             | (Integer | Float, Integer)
             | (Float, Float)
             | (Text | Names(_), Text | Formatted(_) | Names(_))
-            | (Map(..) | Struct(_) | Tagged { .. }, Map(..) | Struct(_) | Tagged { .. })
+            | (Map(..) | Struct(_), Map(..) | Struct(_) | Tagged { .. })
             | (_, Any | Unknown(_) | UnknownFields) => self.contents(read),
             _ => Overlap::Never,
         }

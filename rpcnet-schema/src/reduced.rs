@@ -50,6 +50,18 @@ impl ServiceDescription {
         description
     }
 
+    /// Returns the description without its [unchecked](TypeDetails::unchecked) parts, as earlier versions write it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_unchecked_parts(&self) -> Self {
+        let mut description = self.clone();
+        description.type_details.retain(|_, details| {
+            details.unchecked.clear();
+            *details != TypeDetails::default()
+        });
+        description
+    }
+
     /// Returns only the parts that all versions of rpcnet find by tracing `Deserialize`. In addition to
     /// [`for_lock_file`](Self::for_lock_file), removes timeouts, how streams resume, how serializing differs from
     /// deserializing, sets, the formats of texts, and the details of types.

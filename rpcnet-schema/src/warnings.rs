@@ -1,11 +1,15 @@
-//! Lists the parts of a description whose structure is unknown.
+//! Lists the parts of a description that are unknown, or not known to be right.
 
 use std::collections::BTreeSet;
 
-use crate::{Fields, ServiceDescription, Type, TypeDefinition, names::printable};
+use crate::{
+    Fields, ServiceDescription, Type, TypeDefinition,
+    names::{printable, short_name},
+};
 
 impl ServiceDescription {
-    /// Returns a sentence for each part whose structure is unknown, which says how to describe it.
+    /// Returns a sentence for each part whose structure is unknown or unchecked, which says how to describe it, and
+    /// for each name that depends on the order of the methods.
     ///
     /// `serde_json::Value` causes no warning, because it has no structure.
     pub fn warnings(&self) -> Vec<String> {
@@ -26,8 +30,28 @@ impl ServiceDescription {
             }
         }
         let service = printable(&self.name);
-        unknown.into_iter().map(|problem| format!("in `{service}`, {problem}")).collect()
+        let shared_names = self.types.keys().filter(|name| name.contains("::")).map(|name| about_shared_name(name));
+        let unchecked = self.type_details.values().flat_map(|details| &details.unchecked);
+        let problems = shared_names.chain(unchecked.map(|part| about_unchecked(part))).chain(unknown);
+        problems.map(|problem| format!("in `{service}`, {problem}")).collect()
     }
+}
+
+/// A type has its full path as its name only if an earlier one has taken the short name.
+fn about_shared_name(path: &str) -> String {
+    let (name, path) = (printable(&short_name(path)), printable(path));
+    format!(
+        "another type has the name of `{path}`, so the order of the methods decides which one is `{name}` in generated \
+         code: rename one, for example with `#[serde(rename = \"…\")]`"
+    )
+}
+
+fn about_unchecked(part: &str) -> String {
+    format!(
+        "the description of `{}` may be wrong, because the type refuses the values that its JSON Schema describes: \
+         give each field with `with`, `serialize_with` or `deserialize_with` a `#[schemars(with = \"…\")]`",
+        printable(part)
+    )
 }
 
 fn about_opaque(name: &str) -> String {

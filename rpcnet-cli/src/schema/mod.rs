@@ -99,6 +99,7 @@ impl Schema {
                 let breaking_changes = breaking_changes(&old, &new);
                 let is_compatible = breaking_changes.is_empty();
                 let uncertain_changes = uncertain_changes(&old, &new);
+                output::print_warnings(new.iter().flat_map(ServiceDescription::warnings))?;
                 output::print(format, &BreakingChanges { breaking_changes, uncertain_changes })?;
                 return Ok(is_compatible);
             }
@@ -135,7 +136,7 @@ fn breaking_changes(earlier: &[ServiceDescription], current: &[ServiceDescriptio
 fn uncertain_changes(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Vec<String> {
     let versions = earlier.iter().filter_map(|old| Some((old, current.iter().find(|new| new.name == old.name)?)));
     let changes =
-        versions.flat_map(|(old, new)| old.uncertain_changes(new).into_iter().map(move |change| (old, change)));
+        versions.flat_map(|(old, new)| old.visible_uncertain_changes(new).into_iter().map(move |change| (old, change)));
     changes.map(|(old, change)| format!("{}: {change}", old.name)).collect()
 }
 

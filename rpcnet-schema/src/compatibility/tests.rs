@@ -503,7 +503,7 @@ fn finds_changes_at_any_depth_and_says_that_the_list_is_cut() {
 #[test]
 fn compares_linked_types_once_for_all_methods() {
     let (service, budget) = (chain(Primitive::U8), usize::MAX);
-    let spent = budget - service.differences_within(budget, &service.clone()).budget;
+    let spent = budget - service.differences_within(budget, super::Doubts::All, &service.clone()).budget;
     assert!(spent < 1_000 * (service.types.len() + service.methods.len()), "{spent}");
 }
 
@@ -513,4 +513,23 @@ fn compares_newtypes_that_contain_themselves() {
     #[allow(dead_code)]
     struct Tree<T>(Vec<(Tree<T>, Tree<T>, T)>);
     check::<Tree<u8>, Tree<u16>>(&["`call response[].2`: sent as `u16`, but the receiver expects `u8`"]);
+}
+
+#[test]
+fn change_in_a_known_variant_of_a_partly_described_enum_is_visible() {
+    #[derive(Deserialize)]
+    #[allow(dead_code)]
+    enum Event {
+        Created(Id),
+    }
+    let mut old = service::<Event>();
+    let Some(TypeDefinition::Enum { variants, .. }) = old.types.get_mut("Event") else { panic!("{old}") };
+    let mut hidden = variants[0].clone();
+    (hidden.name, hidden.fields) = (crate::OTHER_VARIANTS.into(), Fields::Opaque);
+    variants.push(hidden);
+    assert_eq!(old.visible_uncertain_changes(&old), [""; 0]);
+
+    let mut new = old.clone();
+    new.types.insert("Id".into(), TypeDefinition::Struct(Fields::Newtype(Type::Binary)));
+    assert_ne!(old.visible_uncertain_changes(&new), [""; 0]);
 }

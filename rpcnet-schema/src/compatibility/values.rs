@@ -8,7 +8,7 @@ impl Comparison<'_, '_> {
         let problem = || format!("`{place}`: sent as `{writer}`, but the receiver expects `{reader}`");
         let known = self.known(writer, reader);
         let summary = || Some(format!("`{place}`: the server uses another type than `{known}`"));
-        let is_text = *reader == Type::Primitive(Primitive::Str);
+        let is_text = accepts_any_text(reader);
         self.found.has_changed |=
             matches!((writer, reader), (Type::Primitive(from), Type::Primitive(to)) if from != to);
         match decoding(writer, reader) {
@@ -30,6 +30,10 @@ impl Comparison<'_, '_> {
                 if let Some(value) = written.iter().find(|value| !accepted.contains(value)) {
                     let summary = format!("`{place}`: the server has other values");
                     self.may_break(format!("`{place}`: the receiver does not know the value {value}"), Some(summary));
+                } else if let Some(value) = accepted.iter().find(|value| !written.contains(value)) {
+                    // The names of the variants are unknown, so an inserted one looks like an appended one.
+                    let risk = "which may have renumbered the other variants";
+                    self.doubts(|| format!("`{place}`: only the receiver has the value {value}, {risk}"));
                 }
             }
             (None, Type::Primitive(primitive)) if primitive.integer().is_some() => {
@@ -72,6 +76,13 @@ enum Decoding {
     Error,
 }
 
+fn accepts_any_text(ty: &Type) -> bool {
+    match ty {
+        Type::Text(name) => matches!(name.as_str(), "PathBuf" | "Utf8PathBuf" | "SmolStr" | "CompactString"),
+        _ => *ty == Type::Primitive(Primitive::Str),
+    }
+}
+
 /// Returns whether a point in time is always written with the offset 0.
 fn is_in_utc(name: &str) -> bool {
     matches!(name, "DateTime<Utc>" | "Timestamp") || name.ends_with(texts::IN_UTC)
@@ -83,7 +94,7 @@ fn decoding(writer: &Type, reader: &Type) -> Decoding {
     let is_text = |ty: &Type| matches!(ty, Type::Text(_) | Type::Primitive(Primitive::Str | Primitive::Char));
     match (writer, reader) {
         (writer, reader) if writer == reader => Decoding::Exact,
-        (Type::Text(_) | Type::Primitive(Primitive::Char), Type::Primitive(Primitive::Str)) => Decoding::Exact,
+        (writer, reader) if is_text(writer) && accepts_any_text(reader) => Decoding::Exact,
         (Type::Text(from), Type::Text(to)) => match texts::native(writer).zip(texts::native(reader)) {
             // The versions of an address have the same format.
             Some((Native::Ip, Native::Ip)) if to != "IpAddr" => Decoding::ExactOrError,

@@ -1,6 +1,6 @@
 //! Compares the variants of an enum.
 
-use super::Comparison;
+use super::{Comparison, Doubts};
 use crate::{
     EnumRepresentation, Fields, OTHER_VARIANTS, Variant,
     overlap::{Overlap, overlap},
@@ -99,7 +99,7 @@ impl<'a> Comparison<'a, '_> {
             };
             let place = format!("{place}.{}", self.known(&variant.name, &reader[position].name));
             self.data(&variant.fields, &reader[position].fields, &place);
-            if !self.found.wants_doubts {
+            if self.found.doubts == Doubts::Ignored {
                 continue;
             }
             let accepts = |service, earlier: &Variant| {

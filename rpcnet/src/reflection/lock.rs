@@ -136,9 +136,10 @@ fn changed(
             if locked.service == current {
                 return Ok(None);
             }
-            let judged = judge(locked, &current.for_lock_file(), accept)?;
+            let (uncertain, is_refined) = judge(locked, &current.for_lock_file(), accept)?;
+            let adds_only_details = is_refined || locked.service == current.without_unchecked_parts();
             *locked = Entry { revision: REVISION, documented, service: current };
-            judged
+            (uncertain, adds_only_details)
         }
         None => {
             entries.push(Entry { revision: REVISION, documented, service: current.clone() });
@@ -155,7 +156,7 @@ fn judge(entry: &Entry, current: &ServiceDescription, accept: bool) -> Result<(V
     let locked = &entry.service.for_lock_file();
     let is_refined_by = |current: &ServiceDescription| entry.revision < REVISION && locked.is_refined_by(current);
     let breaking = locked.breaking_changes(current);
-    let mut uncertain = locked.uncertain_changes(current);
+    let mut uncertain = locked.visible_uncertain_changes(current);
     if breaking.is_empty() {
         return Ok((uncertain, is_refined_by(current)));
     }
@@ -341,7 +342,8 @@ mod tests {
         assert_eq!(changed(&plain, &current, &[], false)?, None);
 
         let marked = plain.replacen('{', r#"{"documented": true,"#, 1);
-        let lock = changed(&marked, &current, &[], false)?.expect("a comment").text;
+        let Change { text: lock, adds_only_details, .. } = changed(&marked, &current, &[], false)?.expect("a comment");
+        assert!(!adds_only_details);
         assert_eq!(changed(&lock, &current, &[], false)?, None);
         current.name = "Other".into();
         let lock = changed(&lock, &current, &[], false)?.expect("a service").text;
@@ -356,6 +358,25 @@ mod tests {
         for ty in [r#"{"primitive": "u64"}"#, r#"{"opaque": {"name": "Id"}}"#] {
             assert!(!changed(&lock, &with_id(ty), &[], false)?.expect("a change").adds_only_details, "{ty}");
         }
+        Ok(())
+    }
+
+    #[test]
+    fn unchanged_opaque_part_is_not_reported_beside_another_change() -> Result<(), String> {
+        const ID: &str = r#"{"name": "id", "type": {"opaque": {"name": "Id"}}}"#;
+        const NOTE: &str = r#"{"name": "note", "type": {"optional": "binary"}, "optional": true}"#;
+        let lock = changed("", &service(ID), &[], false)?.expect("a new file").text;
+        let change = changed(&lock, &service(&format!("{ID}, {NOTE}")), &[], false)?.expect("a new argument");
+        assert_eq!(change.uncertain, [""; 0]);
+        Ok(())
+    }
+
+    #[test]
+    fn unchecked_part_is_only_a_detail() -> Result<(), String> {
+        let mut current = service("");
+        let lock = changed("", &current, &[], false)?.expect("a new file").text;
+        current.type_details.entry("Event".into()).or_default().unchecked.push("Event.id".into());
+        assert!(changed(&lock, &current, &[], false)?.expect("a detail").adds_only_details);
         Ok(())
     }
 

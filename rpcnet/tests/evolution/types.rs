@@ -114,6 +114,8 @@ macro_rules! changes {
                 super::check(super::Verdict::$verdict, &old, &new, super::harm::<old::T, new::T>(&old, &new));
                 assert_eq!(old.service.breaking_changes(&old.service), [""; 0], "an unchanged type");
                 assert_eq!(new.service.breaking_changes(&new.service), [""; 0], "an unchanged type");
+                assert_eq!(old.service.visible_uncertain_changes(&old.service), [""; 0], "an unchanged type");
+                assert_eq!(new.service.visible_uncertain_changes(&new.service), [""; 0], "an unchanged type");
             }
         }
     )*};
@@ -228,6 +230,19 @@ changes! {
         => { pub(super) struct T(u8, bool); } ["[1,true]"];
     extend_tuple: Breaking, { pub(super) struct T(u8, bool); } ["[1,true]"]
         => { pub(super) struct T(u8, bool, bool); } ["[1,true,true]"];
+    string_to_path: Compatible, { pub(super) struct T { a: String } } [r#"{"a":"x"}"#]
+        => { pub(super) struct T { a: std::path::PathBuf } } [r#"{"a":"/y"}"#];
+    swap_newtypes_in_tuple: Uncertain,
+        { pub(super) struct T((A, B)); pub(super) struct A(u8); pub(super) struct B(u8); } ["[1,2]"]
+        => { pub(super) struct T((B, A)); pub(super) struct A(u8); pub(super) struct B(u8); } ["[1,2]"];
+    swap_structs_in_variant: Uncertain,
+        { pub(super) enum T { V(A, Vec<B>) } pub(super) struct A { id: u8 } pub(super) struct B { id: u8 } }
+        [r#"{"V":[{"id":1},[]]}"#]
+        => { pub(super) enum T { V(B, Vec<A>) } pub(super) struct A { id: u8 } pub(super) struct B { id: u8 } }
+        [r#"{"V":[{"id":1},[]]}"#];
+    rename_one_of_two_newtypes: Compatible,
+        { pub(super) struct T(A, B); pub(super) struct A(u8); pub(super) struct B(u8); } ["[1,2]"]
+        => { pub(super) struct T(A, C); pub(super) struct A(u8); pub(super) struct C(u8); } ["[1,2]"];
     other_map: Compatible, { pub(super) struct T(BTreeMap<u8, bool>); } [r#"{"1":true}"#]
         => { pub(super) struct T(HashMap<u8, bool>); } [r#"{"1":true}"#];
     other_key: Breaking, { pub(super) struct T(BTreeMap<u8, bool>); } [r#"{"1":true}"#]

@@ -1,5 +1,7 @@
 //! Creates values from a description, to be decoded as the described type.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
@@ -81,8 +83,8 @@ impl Style {
     pub(super) const OTHER: Self = Self { number: 2, depth: 2 };
 }
 
-/// The index of a field, and the value to use for it. `None` leaves out a field with a name.
-pub(super) type Replacement = (usize, Option<Given>);
+/// The values to use for some fields, keyed by index. `None` leaves out a field with a name.
+pub(super) type Replacements = BTreeMap<usize, Option<Given>>;
 
 /// Creates values. Its methods return `None` if a value would be infinite or too large.
 pub(super) struct Builder<'a> {
@@ -110,7 +112,7 @@ impl<'a> Builder<'a> {
                 Given::Map(item(value).and_then(|value| self.entry(key, value)).into_iter().collect())
             }
             Type::Array(ty, length) => Given::List((0..*length).map(|_| self.value(ty, style)).collect::<Option<_>>()?),
-            Type::Tuple(types) => self.elements(types, style, None)?,
+            Type::Tuple(types) => self.elements(types, style, Replacements::new())?,
             Type::Named(name) => self.named(name, style)?,
             Type::TensorOf(element) => Given::tensor(*element, style.number),
             Type::Binary => Given::Binary(vec![1; style.number.into()].into()),
@@ -153,12 +155,13 @@ impl<'a> Builder<'a> {
         self.open.push(name);
         let value = match definition {
             TypeDefinition::Struct(Fields::Newtype(ty)) => self.value(ty, style),
-            TypeDefinition::Struct(fields) => self.data(fields, inner, None),
+            TypeDefinition::Struct(fields) => self.data(fields, inner, Replacements::new()),
             TypeDefinition::Enum { tagging, variants } => {
                 let first = self.attempt + usize::from(style.number / 2);
                 let mut variants = variants.iter().cycle().skip(first).take(variants.len());
-                variants
-                    .find_map(|one| Some(self.data(&one.fields, inner, None)?.tagged(tagging, &one.name, &one.fields)))
+                variants.find_map(|one| {
+                    Some(self.data(&one.fields, inner, Replacements::new())?.tagged(tagging, &one.name, &one.fields))
+                })
             }
         };
         self.open.pop();
@@ -166,23 +169,18 @@ impl<'a> Builder<'a> {
     }
 
     /// Creates the data of a struct or variant.
-    pub(super) fn data(
-        &mut self,
-        fields: &'a Fields,
-        style: Style,
-        mut replaced: Option<Replacement>,
-    ) -> Option<Given> {
+    pub(super) fn data(&mut self, fields: &'a Fields, style: Style, mut replaced: Replacements) -> Option<Given> {
         let fields = match fields {
             Fields::Unit => return Some(Given::Null),
             Fields::Opaque => &[][..],
-            Fields::Newtype(ty) => return replaced.map_or_else(|| self.value(ty, style), |(_, value)| value),
+            Fields::Newtype(ty) => return replaced.remove(&0).unwrap_or_else(|| self.value(ty, style)),
             Fields::Tuple(types) => return self.elements(types, style, replaced),
             Fields::Named(fields) => fields,
         };
         let mut entries = Vec::new();
         for (index, field) in fields.iter().enumerate() {
-            let value = match replaced.take_if(|(other, _)| *other == index) {
-                Some((_, value)) => value,
+            let value = match replaced.remove(&index) {
+                Some(value) => value,
                 None if field.optional && style.depth == 0 => None,
                 None => Some(self.value(&field.ty, style)?),
             };
@@ -194,9 +192,9 @@ impl<'a> Builder<'a> {
         Some(Given::Map(entries))
     }
 
-    fn elements(&mut self, types: &'a [Type], style: Style, mut replaced: Option<Replacement>) -> Option<Given> {
-        let element = |(index, ty)| match replaced.take_if(|(other, _)| *other == index) {
-            Some((_, value)) => value,
+    fn elements(&mut self, types: &'a [Type], style: Style, mut replaced: Replacements) -> Option<Given> {
+        let element = |(index, ty)| match replaced.remove(&index) {
+            Some(value) => value,
             None => self.value(ty, style),
         };
         types.iter().enumerate().map(element).collect::<Option<_>>().map(Given::List)
@@ -208,14 +206,14 @@ impl<'a> Builder<'a> {
         let part = self.around(step.apply(ty, self.types)?, rest, inner)?;
         match ty.without_options() {
             Type::Named(name) => match self.types.get(name)? {
-                TypeDefinition::Struct(fields) => self.data(fields, Style::LEAST, Some((step.part, Some(part)))),
+                TypeDefinition::Struct(fields) => self.data(fields, Style::LEAST, [(step.part, Some(part))].into()),
                 TypeDefinition::Enum { tagging, variants } => {
                     let variant = variants.get(step.variant)?;
-                    let data = self.data(&variant.fields, Style::LEAST, Some((step.part, Some(part))))?;
+                    let data = self.data(&variant.fields, Style::LEAST, [(step.part, Some(part))].into())?;
                     Some(data.tagged(tagging, &variant.name, &variant.fields))
                 }
             },
-            Type::Tuple(types) => self.elements(types, Style::LEAST, Some((step.part, Some(part)))),
+            Type::Tuple(types) => self.elements(types, Style::LEAST, [(step.part, Some(part))].into()),
             Type::Map(_, value) if step.part == 0 => Some(Given::Map(vec![(part, self.value(value, Style::LEAST)?)])),
             Type::Map(key, _) => Some(Given::Map(vec![self.entry(key, part)?])),
             Type::Array(_, length) => (*length <= VALUES_MAX).then(|| Given::List(vec![part; *length])),

@@ -13,6 +13,7 @@ mod given;
 mod place;
 mod refine;
 mod subject;
+mod unchecked;
 mod written;
 
 use std::{
@@ -83,6 +84,7 @@ pub(super) fn complete(service: &mut ServiceDescription, traced: &ServiceDescrip
             places.extend(observer.visit(&place));
         }
     }
+    observer.list_unobserved();
     observer.assume_omitted();
     observer.apply_corrections();
     service.types = types.definitions;
@@ -114,7 +116,11 @@ struct Observer<'a> {
     corrections: Vec<Correction>,
 }
 
-impl Observer<'_> {
+impl<'a> Observer<'a> {
+    fn traced_data(&self, name: &str, index: usize) -> Option<&'a Fields> {
+        self.traced.get(name)?.data().get(index).copied()
+    }
+
     /// Observes the type at a place, and returns the places of the parts that have yet to be observed.
     fn visit<'p>(&mut self, place: &Place<'p>) -> Vec<Place<'p>> {
         let name = match place.ty(self.types).map(Type::without_options) {
@@ -128,6 +134,7 @@ impl Observer<'_> {
             {
                 self.observed.insert((name.clone(), index));
                 let misfits = self.check(place, &name, index).unwrap_or_default();
+                self.list_refused(place, &name, index, &misfits);
                 let places = place.parts(index, count).into_iter().enumerate();
                 parts.extend(places.filter(|(part, _)| !misfits.contains(part)).map(|(_, place)| place));
             }
@@ -156,8 +163,8 @@ impl Observer<'_> {
         }
         let (variant, variants) = variant_of(definition, index)?;
         let subject = Subject::new(place, self.types, variant, definition.data().get(index)?)?;
-        let owner = variant.map_or_else(|| name.to_owned(), |(_, variant)| format!("{name}.{variant}"));
-        let traced = self.traced.get(name).and_then(|traced| traced.data().get(index).copied());
+        let owner = owner_name(name, variant);
+        let traced = self.traced_data(name, index);
         let is_derived = traced.is_none_or(|fields| *fields == Fields::Opaque);
         let undescribed = subject.undescribed(&owner, is_derived);
         let misfits = subject.misfits(&owner);
@@ -197,7 +204,7 @@ impl Observer<'_> {
         let (variant, variants) = variant_of(definition, index)?;
         let original = *definition.data().get(index)?;
         let subject = Subject::new(place, self.types, variant, original)?;
-        let traced = self.traced.get(name).and_then(|traced| traced.data().get(index).copied());
+        let traced = self.traced_data(name, index);
         // The tag of an adjacently tagged enum is written as a variant, and that of an internally tagged one as text.
         if let (None, Some((EnumRepresentation::Internal(_), _))) = (traced, variant)
             && let Some(Written::Variant(_)) = subject.tag
@@ -212,12 +219,8 @@ impl Observer<'_> {
 
         let mut fields = original.clone();
         subject.observe_names(fields.named_mut());
+        subject.refine(&mut fields, &derived_parts(original, traced));
         let traced_parts = traced.map(Fields::parts).unwrap_or_default();
-        for (part, ty) in original.parts().into_iter().enumerate() {
-            if traced_parts.get(part) != Some(&ty) {
-                subject.refine(&mut fields, part);
-            }
-        }
         let mut group = None;
         if let (Fields::Named(fields), []) = (&mut fields, &*traced_parts) {
             subject.sort(fields);
@@ -298,6 +301,18 @@ fn variant_of(definition: &TypeDefinition, index: usize) -> Option<(Tag<'_>, &[V
         TypeDefinition::Struct(_) => (None, &[]),
         TypeDefinition::Enum { tagging, variants } => (Some((tagging, &variants.get(index)?.name)), variants),
     })
+}
+
+/// Returns the name of a struct or variant in messages.
+fn owner_name(name: &str, variant: Tag<'_>) -> String {
+    variant.map_or_else(|| name.to_owned(), |(_, variant)| format!("{name}.{variant}"))
+}
+
+/// Returns the indices of the parts that were taken from a JSON Schema.
+fn derived_parts(fields: &Fields, traced: Option<&Fields>) -> Vec<usize> {
+    let traced = traced.map(Fields::parts).unwrap_or_default();
+    let parts = fields.parts().into_iter().enumerate();
+    parts.filter(|(index, ty)| traced.get(*index) != Some(ty)).map(|(index, _)| index).collect()
 }
 
 /// The maximum number of times that a struct or variant is corrected.

@@ -1,10 +1,13 @@
 //! Experiments with the fields of one struct or variant.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use super::{
     Types,
-    given::{ATTEMPTS, Builder, Given, Replacement, Style},
+    given::{ATTEMPTS, Builder, Given, Replacements, Style},
     place::{self, Place, split_variant, written_name},
     refine::refine,
     written::Written,
@@ -41,12 +44,12 @@ impl<'a> Subject<'a> {
             [Style::FILLED, Style::LEAST].into_iter().flat_map(|style| (0..ATTEMPTS).zip([style; ATTEMPTS]));
         choices.find_map(|(attempt, style)| {
             let subject = Self { place, types, variant, fields, style, attempt, tag: None, data: Written::Nothing };
-            subject.write(None).map(|(tag, data)| Self { tag, data, ..subject })
+            subject.write(Replacements::new()).map(|(tag, data)| Self { tag, data, ..subject })
         })
     }
 
     /// Returns the written tag and data.
-    fn write(&self, replaced: Option<Replacement>) -> Option<(Option<Written>, Written)> {
+    fn write(&self, replaced: Replacements) -> Option<(Option<Written>, Written)> {
         self.write_data(Builder::new(self.types, self.attempt).data(self.fields, self.style, replaced)?)
     }
 
@@ -74,13 +77,14 @@ impl<'a> Subject<'a> {
         let count = if style == Style::EMPTY { 1 } else { ATTEMPTS };
         (0..ATTEMPTS).cycle().skip(self.attempt).take(count).find_map(|attempt| {
             let value = Builder::new(self.types, attempt).value(ty, style)?;
-            Some(self.write(Some((index, Some(value))))?.1)
+            Some(self.write([(index, Some(value))].into())?.1)
         })
     }
 
     /// Returns the written data if the value has a further entry.
     pub(super) fn with_entry(&self, name: &str, value: Given) -> Option<Written> {
-        let mut entries = Builder::new(self.types, self.attempt).data(self.fields, self.style, None)?.into_entries();
+        let mut entries =
+            Builder::new(self.types, self.attempt).data(self.fields, self.style, Replacements::new())?.into_entries();
         entries.push((Given::text(name), value));
         Some(self.write_data(Given::Map(entries))?.1)
     }
@@ -92,7 +96,45 @@ impl<'a> Subject<'a> {
     /// Returns the written data if an optional field is left out.
     fn without(&self, index: usize) -> Option<Written> {
         self.fields.named().get(index).filter(|field| field.optional)?;
-        Some(self.write(Some((index, None)))?.1)
+        Some(self.write([(index, None)].into())?.1)
+    }
+
+    /// Returns the written data for each of these fields if it has a value of this style, or with `None`, if it is left
+    /// out. A field whose type refuses that has no entry.
+    ///
+    /// All fields are changed at once, because a value for each would take quadratic time. If the type refuses that,
+    /// each half of them is tried.
+    fn each_with(&self, indices: &[usize], style: Option<Style>) -> BTreeMap<usize, Rc<Written>> {
+        let data = match (indices, style) {
+            ([], _) => None,
+            ([index], Some(style)) => self.with(*index, style),
+            ([index], None) => self.without(*index),
+            _ => self.all_with(indices, style),
+        };
+        match data.map(Rc::new) {
+            Some(data) => indices.iter().map(|index| (*index, Rc::clone(&data))).collect(),
+            None if indices.len() <= 1 => BTreeMap::new(),
+            None => indices.chunks(indices.len().div_ceil(2)).flat_map(|half| self.each_with(half, style)).collect(),
+        }
+    }
+
+    fn all_with(&self, indices: &[usize], style: Option<Style>) -> Option<Written> {
+        let parts = self.fields.parts();
+        let mut replaced = Replacements::new();
+        for &index in indices {
+            let value = match style {
+                Some(style) => Some(Builder::new(self.types, self.attempt).value(parts.get(index)?, style)?),
+                None => None,
+            };
+            replaced.insert(index, value);
+        }
+        Some(self.write(replaced)?.1)
+    }
+
+    /// Returns the parts among `indices` of which the type accepts no value.
+    pub(super) fn refused(&self, indices: &[usize]) -> Vec<usize> {
+        let accepted = self.each_with(indices, Some(Style::FILLED));
+        indices.iter().copied().filter(|index| !accepted.contains_key(index)).collect()
     }
 
     /// Sets the names with which `fields` are written, whether they can be missing, and what that means.
@@ -100,27 +142,40 @@ impl<'a> Subject<'a> {
         if !matches!(self.data, Written::Map(_)) {
             return;
         }
-        for (index, field) in fields.iter_mut().enumerate().filter(|(_, field)| !field.flattened) {
-            let [empty, filled, other] =
-                [Style::EMPTY, Style::FILLED, Style::OTHER].map(|style| self.with(index, style));
-            let missing = self.without(index);
-            let null_and_missing = empty.clone().zip(missing.clone()).filter(|_| matches!(field.ty, Type::Optional(_)));
-            let all: Vec<_> = [empty, filled, other, missing].into_iter().flatten().collect();
-            if all.iter().all(|data| data.get(&field.name).is_none()) {
+        let own: Vec<_> = (0..fields.len()).filter(|index| !fields[*index].flattened).collect();
+        let together = self.trials(&own);
+        for index in own {
+            let field = &mut fields[index];
+            // Only a trial in which no other field changes can attribute these effects.
+            let is_unusual = together.is_never_written(index, &field.name) || together.tells_null(index, &field.name);
+            let alone = is_unusual.then(|| self.trials(&[index]));
+            let trials = alone.as_ref().unwrap_or(&together);
+            let all = trials.of(index);
+            if trials.is_never_written(index, &field.name) {
                 field.written_as = self.other_name(field, &all);
             }
             field.omitted |= all.iter().any(|data| data.get(written_name(field)).is_none());
-            field.never_written = !all.is_empty() && all.iter().all(|data| data.get(written_name(field)).is_none());
-            if let Some((null, missing)) = null_and_missing {
-                field.distinguishes_null = null.get(written_name(field)) != missing.get(written_name(field));
+            field.never_written = !all.is_empty() && trials.is_never_written(index, written_name(field));
+            if matches!(field.ty, Type::Optional(_)) && trials.has_null_and_missing(index) {
+                field.distinguishes_null = trials.tells_null(index, written_name(field));
             }
         }
     }
 
+    fn trials(&self, indices: &[usize]) -> Trials {
+        let optional: Vec<_> = indices.iter().copied().filter(|index| self.fields.named()[*index].optional).collect();
+        Trials {
+            empty: self.each_with(indices, Some(Style::EMPTY)),
+            filled: self.each_with(indices, Some(Style::FILLED)),
+            other: self.each_with(indices, Some(Style::OTHER)),
+            missing: self.each_with(&optional, None),
+        }
+    }
+
     /// Returns the name of the entry that stands for a field, given the data for different values of this field.
-    fn other_name(&self, field: &Field, all: &[Written]) -> Option<String> {
+    fn other_name(&self, field: &Field, all: &[&Written]) -> Option<String> {
         let is_unknown = |name: &&str| !self.fields.named().iter().any(|field| field.name == *name);
-        let unknown: BTreeSet<_> = all.iter().flat_map(Written::names).filter(is_unknown).collect();
+        let unknown: BTreeSet<_> = all.iter().flat_map(|data| data.names()).filter(is_unknown).collect();
         let varies = |name: &&&str| all.iter().any(|data| data.get(name) != all[0].get(name));
         let is_similar = |name: &&&str| capitalized(name).to_lowercase() == capitalized(&field.name).to_lowercase();
         match unknown.iter().filter(varies).collect::<Vec<_>>()[..] {
@@ -130,11 +185,14 @@ impl<'a> Subject<'a> {
         }
     }
 
-    /// Corrects the type of a field that was derived from a JSON Schema.
-    pub(super) fn refine(&self, fields: &mut Fields, index: usize) {
-        let written = self.with(index, Style::FILLED).and_then(|data| place::part(fields, index, &data));
-        if let Some((ty, written)) = fields.parts_mut().into_iter().nth(index).zip(written) {
-            refine(ty, &written, self.types);
+    /// Corrects the types of the fields that were derived from a JSON Schema.
+    pub(super) fn refine(&self, fields: &mut Fields, derived: &[usize]) {
+        let filled = self.each_with(derived, Some(Style::FILLED));
+        let written = filled.into_iter().filter_map(|(index, data)| Some((index, place::part(fields, index, &data)?)));
+        let written: Vec<_> = written.collect();
+        let mut parts = fields.parts_mut();
+        for (index, written) in written {
+            refine(parts[index], &written, self.types);
         }
     }
 
@@ -153,7 +211,8 @@ impl<'a> Subject<'a> {
             let data = self.without(index).filter(|data| matches!(data, Written::Map(_)))?;
             Some(self.data.names().filter(|name| data.get(name).is_none()).collect::<Vec<_>>())
         };
-        let own = self.fields.named().iter().enumerate().filter(|(_, field)| !field.flattened);
+        let may_be_required = |field: &Field| !field.flattened && !matches!(field.ty, Type::Optional(_));
+        let own = self.fields.named().iter().enumerate().filter(|(_, field)| may_be_required(field));
         let dropped: Vec<_> = own.filter_map(|(index, field)| Some((&field.name, dropped(index)?))).collect();
         let names = &dropped.iter().map(|(_, names)| names).max_by_key(|names| names.len())?[..];
         let is_member = |field: &Field| !field.flattened && names.contains(&written_name(field));
@@ -165,5 +224,34 @@ impl<'a> Subject<'a> {
             Field { optional: !is_required, omitted: false, never_written: false, ..field }
         });
         Some(members.collect())
+    }
+}
+
+/// The written data for different values of some fields, keyed by the index of the field.
+struct Trials {
+    empty: BTreeMap<usize, Rc<Written>>,
+    filled: BTreeMap<usize, Rc<Written>>,
+    other: BTreeMap<usize, Rc<Written>>,
+    missing: BTreeMap<usize, Rc<Written>>,
+}
+
+impl Trials {
+    fn of(&self, index: usize) -> Vec<&Written> {
+        let trials = [&self.empty, &self.filled, &self.other, &self.missing];
+        trials.into_iter().filter_map(|trial| trial.get(&index)).map(Rc::as_ref).collect()
+    }
+
+    fn is_never_written(&self, index: usize, name: &str) -> bool {
+        self.of(index).iter().all(|data| data.get(name).is_none())
+    }
+
+    fn has_null_and_missing(&self, index: usize) -> bool {
+        self.empty.contains_key(&index) && self.missing.contains_key(&index)
+    }
+
+    /// Returns whether the entry `name` differs between an empty and a missing field.
+    fn tells_null(&self, index: usize, name: &str) -> bool {
+        let pair = self.empty.get(&index).zip(self.missing.get(&index));
+        pair.is_some_and(|(empty, missing)| empty.get(name) != missing.get(name))
     }
 }
