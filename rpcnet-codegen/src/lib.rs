@@ -28,6 +28,7 @@ mod options;
 mod parse;
 mod peer;
 mod recover;
+mod returned;
 mod stream;
 
 use std::io;

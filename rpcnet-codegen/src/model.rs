@@ -8,6 +8,8 @@ use syn::ext::IdentExt;
 use syn::{Attribute, ItemTrait, PatType, TraitItemFn, Type};
 
 use crate::options::{MethodOptions, ServiceOptions};
+use crate::returned::Returned;
+use crate::stream;
 
 /// A trait with the attribute `#[rpcnet::service]`.
 pub(crate) struct Service {
@@ -95,19 +97,32 @@ pub(crate) enum Output {
 }
 
 impl Output {
-    /// Returns the type of the response, or of each response in a stream. It is a `Result`.
+    /// Returns the type of the response, or of each response in a stream.
     pub(crate) fn responded(&self) -> &Type {
         match self {
             Self::Value(output) => output,
             Self::Stream(responses) => &responses.item,
         }
     }
+
+    /// Returns whether the type of the responses is a `Result`.
+    pub(crate) fn returned(&self) -> Returned {
+        Returned::of(self.responded())
+    }
+
+    /// Returns the `Result` around a stream, if there is one.
+    pub(crate) fn around_stream(&self) -> Option<&Type> {
+        match self {
+            Self::Stream(responses) if !stream::is_opaque(&responses.original) => Some(&responses.original),
+            Self::Stream(_) | Self::Value(_) => None,
+        }
+    }
 }
 
-/// `Result<impl Stream<Item = Result<T, E>>, E>`, or an alias of `Result` around the stream.
+/// `impl Stream<Item = T>`, alone or in a `Result` or an alias of it.
 pub(crate) struct Responses {
     pub(crate) original: Type,
-    /// The item type of the stream, `Result<T, E>`.
+    /// The item type of the stream.
     pub(crate) item: Type,
 }
 

@@ -6,8 +6,8 @@ use syn::ext::IdentExt;
 
 use crate::model::Service;
 
-/// Methods that the standard library provides for all types. They take `self` by value, so `client.into()` always calls
-/// them instead of a method of the service.
+/// Methods that the standard library provides for all types. They take `self` by value, so `client.into()` finds them
+/// before any method that takes `&self`.
 pub(crate) const SHADOWED: [&str; 2] = ["into", "try_into"];
 
 /// The methods that each generated client has. Methods of a service cannot have these names.

@@ -20,31 +20,41 @@ pub(crate) fn streaming(segment: &PathSegment) -> Option<&Type> {
     if segment.ident == "Streaming" { types(segment).next() } else { None }
 }
 
-/// Returns the stream in `Result<impl Stream<Item = T>, E>`, and its `T`.
+/// Returns the stream in `Result<impl Stream<Item = T>, E>` or `impl Stream<Item = T>`, and its `T`.
 pub(crate) fn responses(output: &Type) -> Option<(&TypeImplTrait, &Type)> {
     let opaque = match output {
         Type::Group(group) => return responses(&group.elem),
         Type::Paren(paren) => return responses(&paren.elem),
         Type::Path(path) => opaque(types(path.path.segments.last()?).next()?)?,
+        Type::ImplTrait(opaque) => opaque,
         _ => return None,
     };
     Some((opaque, item(&opaque.bounds)?))
 }
 
+/// Returns whether the type is an `impl Trait` itself, and does not only contain one.
+pub(crate) fn is_opaque(ty: &Type) -> bool {
+    opaque(ty).is_some()
+}
+
 /// Like [`responses`], but returns a mutable reference to the stream.
 pub(crate) fn responses_mut(output: &mut Type) -> Option<&mut TypeImplTrait> {
-    let segment = match output {
-        Type::Group(group) => return responses_mut(&mut group.elem),
-        Type::Paren(paren) => return responses_mut(&mut paren.elem),
+    if is_opaque(output) { opaque_mut(output) } else { opaque_mut(first_argument_mut(output)?) }
+}
+
+/// Returns the first type argument, such as the `T` of `Result<T, E>`.
+pub(crate) fn first_argument_mut(ty: &mut Type) -> Option<&mut Type> {
+    let segment = match ty {
+        Type::Group(group) => return first_argument_mut(&mut group.elem),
+        Type::Paren(paren) => return first_argument_mut(&mut paren.elem),
         Type::Path(path) => path.path.segments.last_mut()?,
         _ => return None,
     };
     let PathArguments::AngleBracketed(arguments) = &mut segment.arguments else { return None };
-    let first = arguments.args.iter_mut().find_map(|argument| match argument {
+    arguments.args.iter_mut().find_map(|argument| match argument {
         GenericArgument::Type(ty) => Some(ty),
         _ => None,
-    });
-    opaque_mut(first?)
+    })
 }
 
 fn opaque(ty: &Type) -> Option<&TypeImplTrait> {
@@ -102,15 +112,6 @@ pub(crate) fn result_types(ty: &Type) -> Option<(&Type, &Type)> {
     types.next().is_none().then_some(pair)
 }
 
-/// Returns whether the name of `ty` ends with `Result`, like the alias `ChatResult<Line>`.
-pub(crate) fn is_named_result(ty: &Type) -> bool {
-    match ty {
-        Type::Group(group) => is_named_result(&group.elem),
-        Type::Path(path) => path.path.segments.last().is_some_and(|last| last.ident.to_string().ends_with("Result")),
-        _ => false,
-    }
-}
-
 /// The bounds after `impl` or `dyn`.
 pub(crate) type Bounds = Punctuated<TypeParamBound, Token![+]>;
 
@@ -152,11 +153,11 @@ mod tests {
     }
 
     #[test]
-    fn recognizes_streams_of_responses_in_a_result() {
+    fn recognizes_streams_of_responses_with_and_without_a_result() {
         let item: fn(&Type) -> Option<&Type> = |ty| responses(ty).map(|(_, item)| item);
         check("Result<impl Stream<Item = T>, E>", item, Some("T"));
         check("io::Result<impl Send + futures::Stream<Item = T> + Unpin>", item, Some("T"));
-        check("impl Stream<Item = T>", item, None);
+        check("impl Stream<Item = T>", item, Some("T"));
         check("Result<impl Stream, E>", item, None);
         check("Result<impl Iterator<Item = T>, E>", item, None);
         check("Result<Vec<impl Stream<Item = T>>, E>", item, None);

@@ -3,10 +3,10 @@
 use base64::Engine;
 use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
 use hyper::header::HeaderValue;
-use rpcnet::{__internal::channel::ABANDONED, __internal::timing::LogLimit, ErrorClass, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::channel::ABANDONED, __internal::timing::LogLimit, ErrorKind, Executed, RpcError};
 use rpcnet_protobuf::{BoundMethod, TranscodeError};
 
-use crate::{budget::Exhausted, metadata::BASE64};
+use crate::{Code, budget::Exhausted, metadata::BASE64};
 
 /// Adds the trailer that tells whether the handler has run.
 pub(crate) fn with_executed(mut error: ConnectError, executed: Executed) -> ConnectError {
@@ -59,23 +59,12 @@ pub(crate) fn of_channel(error: &RpcError) -> ConnectError {
 fn of_handler(method: &BoundMethod, error: &RpcError) -> ConnectError {
     let typed = method.error(error.body());
     let chosen = typed.code.and_then(|code| ErrorCode::from_grpc_code(code.into()));
-    let mut status = status(chosen.unwrap_or(code_of_class(error.class())), &typed.message);
+    let of_class = || ErrorCode::from_grpc_code(Code::of_class(error.class()) as u32);
+    let mut status = status(chosen.or_else(of_class).unwrap_or(ErrorCode::Unknown), &typed.message);
     if let Some((type_url, value)) = typed.detail.filter(|(_, value)| value.len() <= DETAIL_BYTES_MAX) {
         status.details.push(ErrorDetail { type_url, value: Some(BASE64.encode(value)), debug: None });
     }
     status
-}
-
-fn code_of_class(class: Option<ErrorClass>) -> ErrorCode {
-    match class {
-        Some(ErrorClass::Invalid) => ErrorCode::InvalidArgument,
-        Some(ErrorClass::NotFound) => ErrorCode::NotFound,
-        Some(ErrorClass::Conflict) => ErrorCode::FailedPrecondition,
-        Some(ErrorClass::Denied) => ErrorCode::PermissionDenied,
-        Some(ErrorClass::Unavailable) => ErrorCode::Unavailable,
-        Some(ErrorClass::Internal) => ErrorCode::Internal,
-        _ => ErrorCode::Unknown,
-    }
 }
 
 /// Returns the code and the message. Only refusals keep their own message, because others can name internal addresses.

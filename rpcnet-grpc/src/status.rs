@@ -1,22 +1,32 @@
 //! An error type that chooses its gRPC status.
 
-use rpcnet::{ClassifiedError, ErrorClass};
+use std::{error::Error, fmt::Debug, io};
+
+use rpcnet::{__internal::channel::ErrorMessage, CallError, ClassifiedError, ErrorClass, HandlerError, RpcError};
 use serde::{Deserialize, Serialize};
 
 /// An error of a handler with one of gRPC's status codes.
 ///
 /// Any other error type with the fields `grpc_code` and `message` chooses its status in the same way.
+///
+/// `?` converts the errors of nested calls, of the stream of requests and of IO as for a [`HandlerError`]: the caller
+/// gets no internal text, and the server logs it. [`Status::from_error`] converts any other error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{:?}: {message}", self.code())]
+#[error("{:?}: {}", self.code(), self.message())]
 pub struct Status {
     grpc_code: u8,
-    message: String,
+    message: ErrorMessage,
 }
 
 impl Status {
     /// Creates an error. gRPC clients get the first 1,024 bytes of the message.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { grpc_code: code as u8, message: message.into() }
+        Self { grpc_code: code as u8, message: ErrorMessage::new(message.into()) }
+    }
+
+    /// Converts any error as [`HandlerError`] does, as in `.map_err(Status::from_error)?`.
+    pub fn from_error(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        HandlerError::from(error).into()
     }
 
     /// Returns the status code.
@@ -26,7 +36,31 @@ impl Status {
 
     /// Returns the message.
     pub fn message(&self) -> &str {
-        &self.message
+        self.message.as_str()
+    }
+}
+
+impl From<HandlerError> for Status {
+    fn from(error: HandlerError) -> Self {
+        Self { grpc_code: Code::of_class(Some(error.class())) as u8, message: error.into_message() }
+    }
+}
+
+impl From<RpcError> for Status {
+    fn from(error: RpcError) -> Self {
+        Self::from_error(error)
+    }
+}
+
+impl<E: Debug + Send + Sync + 'static> From<CallError<E>> for Status {
+    fn from(error: CallError<E>) -> Self {
+        Self::from_error(error)
+    }
+}
+
+impl From<io::Error> for Status {
+    fn from(error: io::Error) -> Self {
+        Self::from_error(error)
     }
 }
 
@@ -81,6 +115,19 @@ pub enum Code {
 }
 
 impl Code {
+    /// Returns the code for an error of a handler that has chosen none.
+    pub(crate) fn of_class(class: Option<ErrorClass>) -> Self {
+        match class {
+            Some(ErrorClass::Invalid) => Self::InvalidArgument,
+            Some(ErrorClass::NotFound) => Self::NotFound,
+            Some(ErrorClass::Conflict) => Self::FailedPrecondition,
+            Some(ErrorClass::Denied) => Self::PermissionDenied,
+            Some(ErrorClass::Unavailable) => Self::Unavailable,
+            Some(ErrorClass::Internal) => Self::Internal,
+            _ => Self::Unknown,
+        }
+    }
+
     /// Returns the code with this number, or [`Code::Unknown`] if it is not within 1 to 16.
     pub const fn from_i32(number: i32) -> Self {
         match number {
@@ -101,5 +148,28 @@ impl Code {
             16 => Self::Unauthenticated,
             _ => Self::Unknown,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rpcnet::__internal::encoding::{decode_message, encode_message};
+
+    use super::*;
+
+    #[test]
+    fn converted_errors_send_no_internal_text() -> Result<(), RpcError> {
+        let hidden = Status::new(Code::Internal, "the handler failed: see the log of the server");
+        let converted: [Status; 4] = [
+            io::Error::other("secret").into(),
+            RpcError::permission_denied("secret").into(),
+            CallError::Application("secret").into(),
+            Status::from_error("secret"),
+        ];
+        for status in converted {
+            assert_eq!(decode_message::<Status>(&encode_message(&status)?)?, hidden);
+        }
+        assert_eq!(Status::from(HandlerError::not_found("no order")), Status::new(Code::NotFound, "no order"));
+        Ok(())
     }
 }

@@ -4,8 +4,8 @@
 pub mod channel {
     pub use crate::{
         call::{
-            Encode, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline, UnaryCall, Verdict,
-            visits::Fate,
+            Encode, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
+            UnaryCall, Verdict, visits::Fate,
         },
         channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
         error::ABANDONED,

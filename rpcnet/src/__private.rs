@@ -13,19 +13,23 @@ pub use core::{
 };
 pub use std::{convert::Into, sync::Arc};
 
+pub use futures::FutureExt;
+
 #[cfg(feature = "schemars")]
 pub use crate::reflection::detect::WithoutJsonSchema;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
-    __describe as describe, __forward as forward, __lock as lock, __register_errors as register_errors,
-    BlockingCallResult, BlockingRequests, BlockingResponses, CallError, CallResult, CapturedMetadata, Client,
-    ClientConfig, Metadata, Method, MethodResult, Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor,
-    StreamingCallResult, Target,
+    __declared as declared, __describe as describe, __forward as forward, __lock as lock,
+    __register_errors as register_errors, BlockingCallResult, BlockingRequests, BlockingResponses, CallError,
+    CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult, PlainBlockingResponses,
+    PlainResponseStream, Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor, StreamingCallResult,
+    Target,
     blocking::Blocking,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
-        signature::{Checked, ErrorOf, OutputOf, OwnStream, Signature},
+        returned::{Classified, Declared, NoError, NotResult, Plain, ReturnType},
+        signature::{AroundStream, Checked, ErrorOf, OutputOf, OwnStream, Signature},
     },
     channel::{
         Caller, Channel,
@@ -33,6 +37,7 @@ pub use crate::{
     },
     codec::{Wire, advice},
     forward::{Forward, ForwardedCall, ForwardedReply, Route, forward_to, forward_with},
+    plain::received,
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},
 };

@@ -37,8 +37,9 @@ pub struct RpcError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The handler returned an error. Only raw calls return this kind: typed clients return
-    /// [`CallError::Application`](crate::CallError::Application) instead.
+    /// The handler returned an error. Typed clients return
+    /// [`CallError::Application`](crate::CallError::Application) instead, unless their version of the method has no
+    /// error type.
     Application,
     /// The connection could not be established, or was lost.
     Connection,
@@ -137,6 +138,8 @@ struct Inner {
     refused: bool,
     is_behind_director: bool,
     is_abandoned: bool,
+    /// Whether the error has ended a handler's stream of requests, and so describes what its caller has sent.
+    is_of_requests: bool,
     /// Whether the message of a missed deadline already describes how the call spent its time.
     explained: bool,
     /// The response that the error was created from. Set only while [interceptors](crate::interceptors) handle the
@@ -291,6 +294,7 @@ impl RpcError {
                 refused: false,
                 is_behind_director: false,
                 is_abandoned: false,
+                is_of_requests: false,
                 explained: false,
                 response: None,
                 ended_by: EndedBy::default(),
@@ -361,6 +365,16 @@ impl RpcError {
     #[doc(hidden)]
     pub fn is_abandoned(&self) -> bool {
         self.inner.is_abandoned
+    }
+
+    /// Marks the error as the end of a handler's stream of requests.
+    pub(crate) fn of_requests(mut self) -> Self {
+        self.inner.is_of_requests = true;
+        self
+    }
+
+    pub(crate) fn is_of_requests(&self) -> bool {
+        self.inner.is_of_requests
     }
 
     /// Records that this error was caused by the connection or the server, not by an interceptor.

@@ -75,6 +75,7 @@ mod login;
 #[cfg(feature = "metrics")]
 pub mod metrics;
 mod peer_text;
+mod plain;
 pub mod prelude;
 mod proto;
 #[cfg(feature = "reflection")]
@@ -97,11 +98,12 @@ pub use batcher::{BatchError, Batcher};
 pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
 pub use call::{
-    CallError, CallResult, CapturedMetadata, Context, Credentials, FallibleRequests, Metadata, Method, MethodKind,
-    MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User, fallible_requests,
+    CallError, CallResult, CapturedMetadata, Context, Credentials, FallibleRequests, HandlerError, Metadata, Method,
+    MethodKind, MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User,
+    fallible_requests,
 };
 pub use channel::{
-    Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
+    AnyChannel, Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
     StreamingCallResult,
 };
 #[cfg(feature = "json")]
@@ -111,7 +113,7 @@ pub use codec::Wire;
 // These traits are not in a hidden module, so that rustc prints only their names instead of full paths.
 #[doc(hidden)]
 pub use codec::advice::{
-    ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, Wrapper,
+    ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, RemoteObject, Wrapper,
 };
 pub use config::{
     CipherSuite, ClientConfig, ClientConfigBuilder, ConfigError, CongestionController, Identity, IpAndPort, Pem,
@@ -123,6 +125,7 @@ pub use error::{ErrorKind, Executed, RpcError};
 pub use forward::RoutedCall;
 pub use in_process::InProcess;
 pub use invalid_argument::InvalidArgument;
+pub use plain::{PlainBlockingResponses, PlainResponseStream};
 pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
 ///
@@ -135,8 +138,8 @@ pub use proto::ErrorClass;
 ///   `GreetingServer::forward(channel)` passes all calls on to a [`Channel`] instead, and `forward_with` chooses
 ///   one for each [`RoutedCall`].
 /// - `GreetingClient`, the typed client. `GreetingClient::connect(target, config)` opens a connection, and
-///   `GreetingClient::new(channel)` uses an existing [`Client`] or an [`InProcess`] channel. It can be cloned, and its
-///   futures are `'static`.
+///   `GreetingClient::new(channel)` uses an existing [`Client`] or another [`Channel`], which [`AnyChannel`] can
+///   hide. It can be cloned, and its futures are `'static`.
 /// - `GreetingMethods`, the descriptors of the methods.
 ///
 /// # Methods
@@ -150,6 +153,10 @@ pub use proto::ErrorClass;
 ///
 /// A handler reads the requests from a [`Streaming`], which the returned stream may borrow. A client passes any stream
 /// (see [`Requests`]) and receives a [`ResponseStream`].
+///
+/// A handler that cannot fail needs no `Result`: it returns a plain value, nothing, or `impl Stream<Item = T>`. The
+/// client's error is then an [`RpcError`], and its stream a [`PlainResponseStream`]. A stream may also have only one of
+/// its two `Result`s. With [`HandlerError`] as `E`, `?` accepts any error. Methods can have default bodies.
 ///
 /// Methods have up to 16 arguments. The arguments, `T` and `E` must be owned types that derive serde's `Serialize` and
 /// `Deserialize`. The client's methods have the same arguments, and return the handler's error as a

@@ -1,5 +1,4 @@
-// The generated client and the table of methods have items with these names, and `client.into()` would call
-// `Into::into`.
+// The generated client and the table of methods have items with these names.
 // Remedy: rename the method. `rename` keeps its name on the wire.
 
 #[rpcnet::service]
@@ -7,7 +6,6 @@ pub trait Greeting {
     async fn new(&self) -> Result<(), String>;
     async fn connect(&self) -> Result<(), String>;
     async fn with_timeout(&self) -> Result<(), String>;
-    async fn into(&self) -> Result<(), String>;
     async fn SERVICE(&self) -> Result<(), String>;
 }
 

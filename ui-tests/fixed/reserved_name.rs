@@ -6,8 +6,6 @@ pub trait Greeting {
     async fn join(&self) -> Result<(), String>;
     #[rpc(rename = "with_timeout")]
     async fn in_time(&self) -> Result<(), String>;
-    #[rpc(rename = "into")]
-    async fn convert(&self) -> Result<(), String>;
     #[rpc(rename = "SERVICE")]
     async fn service(&self) -> Result<(), String>;
 }

@@ -15,7 +15,7 @@ pub(super) fn run(method: &Method, errors: &mut Errors) {
     let values = method.arguments.iter().map(|argument| (argument, &*argument.original.ty));
     for (index, (argument, travels)) in values.chain(requests).enumerate() {
         argument_attribute(argument, errors);
-        argument_pattern(argument, errors);
+        argument_pattern(method, argument, errors);
         duplicate_argument(argument, method.arguments.get(..index).unwrap_or_default(), errors);
         unsupported_argument(travels, errors);
     }
@@ -40,11 +40,11 @@ fn argument_attribute(argument: &Argument, errors: &mut Errors) {
 }
 
 /// Arguments are encoded with their names, so patterns are not supported.
-fn argument_pattern(argument: &Argument, errors: &mut Errors) {
+fn argument_pattern(method: &Method, argument: &Argument, errors: &mut Errors) {
     let message = "an argument needs a name instead of a pattern: write, for example, `point: (i64, i64)`";
     match &*argument.original.pat {
         Pat::Ident(pattern) => {
-            if let Some(mutable) = pattern.mutability {
+            if let Some(mutable) = pattern.mutability.filter(|_| method.original.default.is_none()) {
                 errors.at(mutable, "`mut` has no effect on the arguments of a trait: write it in the `impl`");
             } else if pattern.by_ref.is_some() || pattern.subpat.is_some() {
                 errors.at(pattern, message);
@@ -68,9 +68,6 @@ fn unsupported_argument(travels: &Type, errors: &mut Errors) {
             Unsupported::Borrow { tokens, remedy } => {
                 let message = format!("arguments are sent to the server and cannot be borrowed: {remedy}");
                 errors.at(tokens, message);
-            }
-            Unsupported::Opaque(tokens) => {
-                errors.at(tokens, "`impl Trait` cannot be deserialized: use a concrete type");
             }
             other => other.report(errors),
         }

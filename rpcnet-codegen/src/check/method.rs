@@ -8,7 +8,7 @@ use super::to_source;
 use crate::attributes::conditional_metas;
 use crate::errors::Errors;
 use crate::model::Method;
-use crate::names::{Names, RESERVED_BY_CLIENT, SHADOWED, TABLE};
+use crate::names::{Names, RESERVED_BY_CLIENT, TABLE};
 use crate::options::{METHOD_OPTIONS, is_rpc};
 
 pub(super) fn run(names: &Names, method: &Method, errors: &mut Errors) {
@@ -22,7 +22,6 @@ pub(super) fn run(names: &Names, method: &Method, errors: &mut Errors) {
     generic_method(signature, errors);
     missing_receiver(signature, errors);
     receiver_by_value(signature, errors);
-    default_body(method, errors);
 }
 
 fn option_outside_rpc(method: &Method, errors: &mut Errors) {
@@ -59,6 +58,7 @@ fn foreign_attribute(method: &Method, errors: &mut Errors) {
     for attribute in &method.attributes.kept {
         let Some(name) = attribute.path().segments.last().map(|last| last.ident.to_string()) else { continue };
         let message = match &*name {
+            "instrument" if method.original.default.is_some() => continue,
             "instrument" => "`#[instrument]` needs a method with a body: move it to the `impl`".to_owned(),
             "method" => match wire_name(attribute) {
                 Some(wire_name) => {
@@ -108,13 +108,6 @@ fn not_async(signature: &Signature, errors: &mut Errors) {
 
 fn reserved_name(names: &Names, method: &Method, errors: &mut Errors) {
     let name = method.ident();
-    if SHADOWED.iter().any(|shadowed| name == shadowed) {
-        let message = format!(
-            "`client.{name}(..)` would call the method of the standard library: rename the method; \
-             `#[rpc(rename = \"{name}\")]` keeps its name on the wire"
-        );
-        return errors.at(name, message);
-    }
     let owner = if RESERVED_BY_CLIENT.iter().any(|reserved| name == reserved) {
         &names.client
     } else if name == TABLE {
@@ -162,12 +155,4 @@ fn receiver_by_value(signature: &Signature, errors: &mut Errors) {
 
 fn is_shared_reference(receiver: &Receiver) -> bool {
     receiver.colon_token.is_none() && receiver.reference.is_some() && receiver.mutability.is_none()
-}
-
-fn default_body(method: &Method, errors: &mut Errors) {
-    if let Some(body) = &method.original.default {
-        let message =
-            "default implementations are not supported: end the method with `;` and write the body in the `impl`";
-        errors.at(body, message);
-    }
 }

@@ -1,14 +1,14 @@
-//! Rules for the stream of responses, `Result<impl Stream<Item = Result<T, E>>, E>`.
+//! Rules for the stream of responses, `impl Stream<Item = T>`.
 
 use quote::ToTokens;
 use syn::Type;
 
-use super::output::is_not_a_result;
 use super::to_source;
 use super::types::{Stream, StreamKind, streams};
 use crate::errors::Errors;
 use crate::model::{Method, Output, Responses};
-use crate::stream::{is_named_result, result_types};
+use crate::returned::Returned;
+use crate::stream::result_types;
 
 pub(super) fn run(method: &Method, errors: &mut Errors) {
     match &method.output {
@@ -18,27 +18,16 @@ pub(super) fn run(method: &Method, errors: &mut Errors) {
                     StreamKind::Requests => returned_streaming(output, &stream, errors),
                     StreamKind::Boxed => boxed_stream(output, &stream, errors),
                     StreamKind::Opaque if stream.item.is_none() => stream_without_item(output, &stream, errors),
-                    StreamKind::Opaque if is_stream(output) => stream_outside_result(output, &stream, errors),
                     StreamKind::Opaque => nested_response_stream(output, &stream, errors),
                 }
             }
         }
-        Output::Stream(responses) if is_not_a_result(&responses.original) => {
+        Output::Stream(responses) if method.output.around_stream().map(Returned::of) == Some(Returned::Plain) => {
             for stream in streams(&responses.original) {
-                stream_outside_result(&responses.original, &stream, errors);
+                nested_response_stream(&responses.original, &stream, errors);
             }
         }
-        Output::Stream(responses) if is_not_a_result(&responses.item) => stream_item_not_a_result(responses, errors),
         Output::Stream(responses) => stream_error_differs(responses, errors),
-    }
-}
-
-fn is_stream(output: &Type) -> bool {
-    match output {
-        Type::Group(group) => is_stream(&group.elem),
-        Type::Paren(paren) => is_stream(&paren.elem),
-        Type::ImplTrait(_) => true,
-        _ => false,
     }
 }
 
@@ -58,27 +47,12 @@ fn stream_without_item(output: &Type, stream: &Stream, errors: &mut Errors) {
     errors.at(&stream.tokens, message);
 }
 
-fn stream_outside_result(output: &Type, stream: &Stream, errors: &mut Errors) {
-    let (written, error) = (written(output, stream), error_named(output, stream));
-    let message = format!(
-        "calls can fail before the stream starts, so methods must return a `Result`: write `-> Result<{written}, {error}>`"
-    );
-    errors.at(output, message);
-}
-
 fn nested_response_stream(output: &Type, stream: &Stream, errors: &mut Errors) {
-    let (written, error) = (written(output, stream), error_named(output, stream));
-    let message = format!("a stream cannot be nested in another type: write `-> Result<{written}, {error}>`");
-    errors.at(&stream.tokens, message);
-}
-
-fn stream_item_not_a_result(responses: &Responses, errors: &mut Errors) {
-    let error = error(&responses.original).map_or_else(|| "E".to_owned(), to_source);
-    let item = to_source(&responses.item);
-    let message = format!(
-        "streams can fail after they have started, so their items must be `Result`s: write `Item = Result<{item}, {error}>`"
-    );
-    errors.at(&responses.item, message);
+    let written = match error(output) {
+        Some(error) => format!("Result<{}, {}>", written(output, stream), to_source(error)),
+        None => written(output, stream),
+    };
+    errors.at(&stream.tokens, format!("a stream cannot be nested in another type: write `-> {written}`"));
 }
 
 /// The method and its stream must have the same error type, so that callers handle only one. If a type alias hides the
@@ -99,16 +73,10 @@ fn error(result: &Type) -> Option<&Type> {
 
 /// Returns the type that the user should write instead of `stream`, which is a part of the return type `output`.
 fn written(output: &Type, stream: &Stream) -> String {
-    let item = match &stream.item {
-        Some(item) if is_named_result(item) => to_source(item),
-        Some(item) => format!("Result<{}, {}>", to_source(item), error_named(output, stream)),
-        None => format!("Result<T, {}>", error_named(output, stream)),
+    let item = match (&stream.item, error(output)) {
+        (Some(item), _) => to_source(item),
+        (None, Some(error)) => format!("Result<T, {}>", to_source(error)),
+        (None, None) => "T".to_owned(),
     };
     format!("impl Stream<Item = {item}>")
-}
-
-/// Returns the method's error type as source code. It is taken from `output`, or else from the items of `stream`.
-fn error_named(output: &Type, stream: &Stream) -> String {
-    let in_item = || stream.item.as_ref().and_then(error);
-    error(output).or_else(in_item).map_or_else(|| "E".to_owned(), to_source)
 }

@@ -37,7 +37,9 @@ fn unsafe_trait(original: &ItemTrait, errors: &mut Errors) {
 /// Rejects generic traits, because the name on the wire does not tell which types a generic service would use.
 fn generic_trait(original: &ItemTrait, errors: &mut Errors) {
     if !original.generics.params.is_empty() {
-        errors.at(&original.generics.params, "generic services are not supported: write one trait for each type");
+        let message = "generic services are not supported: write one trait for each type, or use an enum of the types; \
+             the handler can still be generic";
+        errors.at(&original.generics.params, message);
     }
 }
 

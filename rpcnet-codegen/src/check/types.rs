@@ -51,7 +51,10 @@ impl Unsupported {
     /// Reports the errors that arguments and return types have in common.
     pub(super) fn report(self, errors: &mut Errors) {
         match self {
-            Self::Stream(_) | Self::Borrow { .. } | Self::Opaque(_) => {}
+            Self::Stream(_) | Self::Borrow { .. } => {}
+            Self::Opaque(tokens) => {
+                errors.at(tokens, format!("`impl Trait` cannot be deserialized: use a concrete type; {REMOTE_OBJECT}"));
+            }
             Self::Dynamic(tokens) => dynamic_type(tokens, errors),
             Self::Pointer(tokens) => pointer_type(tokens, errors),
             Self::Inferred(tokens) => inferred_type(tokens, errors),
@@ -61,8 +64,11 @@ impl Unsupported {
 }
 
 fn dynamic_type(tokens: TokenStream, errors: &mut Errors) {
-    errors.at(tokens, "trait objects cannot be deserialized: use a concrete type, such as an enum");
+    let message = "trait objects cannot be deserialized: use a concrete type, such as an enum";
+    errors.at(tokens, format!("{message}; {REMOTE_OBJECT}"));
 }
+
+const REMOTE_OBJECT: &str = "for a remote object, send an id that later calls pass";
 
 fn pointer_type(tokens: TokenStream, errors: &mut Errors) {
     errors.at(tokens, "pointers and functions cannot be sent to another process: use the type of the value");
@@ -95,10 +101,6 @@ pub(super) fn streams(ty: &Type) -> impl Iterator<Item = Box<Stream>> {
         Unsupported::Stream(stream) => Some(stream),
         _ => None,
     })
-}
-
-pub(super) fn has_stream(ty: &Type) -> bool {
-    streams(ty).next().is_some()
 }
 
 struct Finder {
@@ -210,7 +212,7 @@ fn starts_with_self(path: &Path) -> bool {
 }
 
 /// Returns the owned type to use instead of a reference to `ty`, as source code.
-pub(super) fn owned(ty: &Type) -> String {
+fn owned(ty: &Type) -> String {
     match ty {
         Type::Path(path) if path.path.is_ident("str") => "String".to_owned(),
         Type::TraitObject(_) | Type::ImplTrait(_) => "T".to_owned(),

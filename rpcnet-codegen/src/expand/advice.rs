@@ -37,7 +37,9 @@ struct Finder {
 
 impl<'ast> Visit<'ast> for Finder {
     fn visit_path(&mut self, path: &'ast Path) {
-        self.found = self.found.or_else(|| advice(path));
+        let is_client = path.segments.last().is_some_and(|last| last.ident.to_string().ends_with("Client"));
+        let remote_object = is_client.then_some("RemoteObject");
+        self.found = self.found.or_else(|| advice(path)).or(remote_object);
         visit::visit_path(self, path);
     }
 }
@@ -64,6 +66,7 @@ mod tests {
     fn advice_depends_on_the_names_in_a_type() {
         check("Greeting", None);
         check("Request", None);
+        check("Option<CounterClient>", Some("RemoteObject"));
         check("tonic::Request<Greeting>", Some("Wrapper"));
         check("Vec<(u8, uuid::Uuid)>", Some("ForeignType"));
     }

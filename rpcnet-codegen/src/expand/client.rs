@@ -6,9 +6,11 @@ use syn::spanned::Spanned;
 
 use super::Context;
 use super::modules::ItemModule;
+use super::returned::ReturnType;
 use crate::model::{Argument, Method, Output, Requests, Shape};
-use crate::names::{generated, generated_at, located};
-use crate::stream::{is_named_result, result_types};
+use crate::names::{SHADOWED, generated, generated_at, located};
+use crate::returned::Returned;
+use crate::stream::result_types;
 
 /// The default limit of clippy's lint `too_many_arguments`.
 const MANY_ARGUMENTS: usize = 7;
@@ -135,7 +137,6 @@ pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: 
     // report the client's method, too.
     let many =
         (method.original.sig.inputs.len() > MANY_ARGUMENTS).then(|| quote!(#[allow(clippy::too_many_arguments)]));
-    let place = Literal::usize_unsuffixed(place);
     let (mut generics, mut requests) = (None, None);
     if let Some(Requests { argument: Argument { name, .. }, item }) = &method.requests {
         let parameter = &names.requests;
@@ -143,15 +144,12 @@ pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: 
         generics = Some(quote!(<#parameter: #private::#bound<#item>>));
         requests = Some(quote!(#name: #parameter,));
     }
-    let call = invocation(context, &place, method, style);
-    let blocking = || output(context, &place, &method.output, style);
-    let (returned, body) = match (style, &method.output) {
-        (Style::Async, _) => (future(context, &place, method), quote!(self.caller.#call)),
-        (Style::Blocking, Output::Value(_)) => (blocking(), quote!(self.inner.wait(self.inner.caller.#call))),
-        (Style::Blocking, Output::Stream(_)) => {
-            (blocking(), quote!(self.inner.wait_for_stream(self.inner.caller.#call)))
-        }
+    let returned = match style {
+        Style::Async => future(context, place, method),
+        Style::Blocking => output(context, place, method, style),
     };
+    let body = body(context, place, method, style);
+    let receiver = if SHADOWED.iter().any(|name| ident == name) { quote!(self) } else { quote!(&self) };
     quote! {
         #documentation
         #(#cfgs)*
@@ -159,12 +157,38 @@ pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: 
         #(#allows)*
         #many
         #visibility fn #ident #generics(
-            &self,
+            #receiver,
             #(#parameters,)*
             #requests
         ) -> #returned {
             #body
         }
+    }
+}
+
+/// Generates the body of a client's method, which makes the call and converts its result.
+fn body(context: &Context<'_>, place: usize, method: &Method, style: Style) -> TokenStream {
+    let private = &context.private;
+    let return_type = ReturnType::of(context, place, method);
+    let call = invocation(context, &Literal::usize_unsuffixed(place), method, style);
+    let (result, conversion) = match (style, &method.output) {
+        (Style::Async, Output::Value(_)) => (quote!(self.caller.#call), quote!(value)),
+        (Style::Async, Output::Stream(_)) => (quote!(self.caller.#call), quote!(stream)),
+        (Style::Blocking, Output::Value(_)) => (quote!(self.inner.wait(self.inner.caller.#call)), quote!(value)),
+        (Style::Blocking, Output::Stream(_)) => {
+            (quote!(self.inner.wait_for_stream(self.inner.caller.#call)), quote!(iterator))
+        }
+    };
+    if !return_type.may_be_infallible() {
+        return result;
+    }
+    let declared = return_type.declared();
+    match style {
+        Style::Async => quote! {
+            let call = #result;
+            #private::received::#conversion::<#declared, _>(call)
+        },
+        Style::Blocking => quote!(<#declared as #private::received::Received>::#conversion(#result)),
     }
 }
 
@@ -197,11 +221,11 @@ pub(super) fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStr
 }
 
 /// Returns the type of a client method's future. It borrows nothing, so that it can be spawned.
-fn future(context: &Context<'_>, place: &Literal, method: &Method) -> TokenStream {
+fn future(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
     let Context { names, private, .. } = context;
     let channel = &names.channel;
     let requests = method.requests.as_ref().map(|_| &names.requests).into_iter();
-    let output = output(context, place, &method.output, Style::Async);
+    let output = output(context, place, method, Style::Async);
     quote! {
         impl #private::Future<Output = #output> + #private::Send + use<#channel #(, #requests)*>
     }
@@ -209,31 +233,39 @@ fn future(context: &Context<'_>, place: &Literal, method: &Method) -> TokenStrea
 
 /// Returns the type of a call's result. Aliases are avoided where possible, since the type appears in the
 /// documentation.
-fn output(context: &Context<'_>, place: &Literal, output: &Output, style: Style) -> TokenStream {
-    let Context { names, private, .. } = context;
-    let responded = output.responded();
-    let Some((value, error)) = result_types(responded) else {
-        let result = match output {
-            Output::Value(_) => quote!(CallResult),
-            Output::Stream(_) if style == Style::Blocking => quote!(BlockingCallResult),
-            Output::Stream(_) => quote!(StreamingCallResult),
-        };
-        // If the type is not a `Result`, rustc reports it at the signature. Using the type here would cause a second
-        // error.
-        let alias = if is_named_result(responded) {
-            responded.to_token_stream()
-        } else {
-            let types = &names.types;
-            quote!(#private::OutputOf<#types, #place>)
-        };
-        return quote!(#private::#result<#alias>);
+fn output(context: &Context<'_>, place: usize, method: &Method, style: Style) -> TokenStream {
+    let private = &context.private;
+    let (return_type, responded) = (ReturnType::of(context, place, method), method.output.responded());
+    let (declared, [value, error]) = (return_type.declared(), return_type.parts());
+    // The result of a call with one response, with a stream, and with the responses of a blocking client.
+    let [single, stream, iterator] = match (return_type.returned, return_type.may_be_infallible()) {
+        (Returned::Unknown, true) => {
+            [quote!(Value), quote!(Stream), quote!(Iterator)].map(|name| quote!(#private::received::#name<#declared>))
+        }
+        (Returned::Unknown, false) => results_of_alias(private, &quote!(<#declared as #private::Declared>::Result)),
+        (Returned::Result, _) if result_types(responded).is_none() => results_of_alias(private, responded),
+        (Returned::Plain, true) => {
+            let stream = quote!(#private::PlainResponseStream<#value>);
+            let iterator = quote!(#private::PlainBlockingResponses<#value>);
+            [value, stream, iterator].map(|value| quote!(#private::Result<#value, #private::RpcError>))
+        }
+        (Returned::Result | Returned::Plain, _) => {
+            let stream = quote!(#private::ResponseStream<#value, #error>);
+            let iterator = quote!(#private::BlockingResponses<#value, #error>);
+            [value, stream, iterator].map(|value| quote!(#private::Result<#value, #private::CallError<#error>>))
+        }
     };
-    let value = match output {
-        Output::Value(_) => value.to_token_stream(),
-        Output::Stream(_) if style == Style::Blocking => quote!(#private::BlockingResponses<#value, #error>),
-        Output::Stream(_) => quote!(#private::ResponseStream<#value, #error>),
-    };
-    quote!(#private::Result<#value, #private::CallError<#error>>)
+    match (&method.output, style) {
+        (Output::Value(_), _) => single,
+        (Output::Stream(_), Style::Async) => stream,
+        (Output::Stream(_), Style::Blocking) => iterator,
+    }
+}
+
+/// Returns the three kinds of results of a method that returns `alias`, an alias of `Result`.
+fn results_of_alias(private: &TokenStream, alias: &dyn ToTokens) -> [TokenStream; 3] {
+    [quote!(CallResult), quote!(StreamingCallResult), quote!(BlockingCallResult)]
+        .map(|name| quote!(#private::#name<#alias>))
 }
 
 /// Returns the function of rpcnet's `Caller` for methods of this shape.

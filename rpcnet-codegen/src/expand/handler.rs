@@ -49,7 +49,7 @@ fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let attributes = &method.attributes.kept;
     let signature = &method.original.sig;
     let (token, ident, inputs) = (signature.fn_token, &signature.ident, &signature.inputs);
-    let semicolon = method.original.semi_token;
+    let end = default_body(private, method).unwrap_or_else(|| method.original.semi_token.to_token_stream());
     // If a handler's future is not `Send`, rustc's error points to this method.
     let span = generated_at(signature.asyncness.span());
     let output = output(private, &method.output);
@@ -61,8 +61,36 @@ fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let future = quote_spanned!(span=> #opaque #private::Send + #private::Future<Output = #output #close);
     quote! {
         #(#attributes)*
-        #token #ident(#inputs) -> #future #semicolon
+        #token #ident(#inputs) -> #future #end
     }
+}
+
+/// Wraps the default body of a method in a future, if it has one.
+fn default_body(private: &TokenStream, method: &Method) -> Option<TokenStream> {
+    let block = method.original.default.as_ref()?;
+    let statements = &block.stmts;
+    // The names of arguments are part of the contract, so an unused one cannot get an underscore. Naming them also
+    // moves them into the future, as in an `async fn`.
+    let arguments = method.arguments.iter().chain(method.requests.iter().map(|requests| &requests.argument));
+    let arguments = arguments.map(|argument| &argument.name);
+    // An async block has no return type, which `return` and the last expression need for coercions.
+    let return_type = match &method.output {
+        Output::Value(output) => Some(quote! {
+            if let #private::Option::Some(output) = #private::Option::<#output>::None {
+                return output;
+            }
+        }),
+        Output::Stream(_) => None,
+    };
+    Some(quote_spanned! {generated_at(block.span())=>
+        {
+            async move {
+                #(let _ = &#arguments;)*
+                #return_type
+                #(#statements)*
+            }
+        }
+    })
 }
 
 /// Returns the spans of the first and the last token.

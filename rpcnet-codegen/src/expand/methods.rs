@@ -4,14 +4,15 @@ use std::collections::HashSet;
 
 use proc_macro2::{Literal, TokenStream};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
-use syn::Type;
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
 
+use super::returned::ReturnType;
 use super::{Context, advice, description};
 use crate::duration::Duration;
 use crate::model::{Method, Shape};
 use crate::names::{generated, generated_at, located};
+use crate::returned::Returned;
 use crate::stream::result_types;
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
@@ -84,13 +85,17 @@ fn signature(context: &Context<'_>, place: usize, method: &Method) -> TokenStrea
     let Context { names, private, names_methods, .. } = context;
     let (cfgs, ident) = (&method.attributes.cfgs, generated(method.ident()));
     let (table, types) = (&names.methods, &names.types);
-    let (place, output) = (Literal::usize_unsuffixed(place), method.output.responded());
+    let return_type = ReturnType::of(context, place, method);
+    let attributes = quote!(#(#cfgs)* #names_methods);
+    let (alias, output) = (return_type.alias(&attributes), return_type.declared());
+    let place = Literal::usize_unsuffixed(place);
     let arguments = method.arguments.iter().map(|argument| &argument.original.ty);
     let requests = method.requests.iter().map(|requests| &requests.argument.original.ty);
-    let fits = fits(private, method);
+    let fits = fits(private, method, &return_type);
     quote! {
-        #(#cfgs)*
-        #names_methods
+        #alias
+
+        #attributes
         impl #private::Signature<#place> for #types {
             const DESCRIPTOR: &'static #private::Method = &#table::#ident;
             type Types = #private::Checked<((#(#arguments,)*), #(#requests,)* #output), { #fits }>;
@@ -105,8 +110,8 @@ fn errors(context: &Context<'_>) -> TokenStream {
     let types = &names.types;
     let mut seen = HashSet::new();
     let methods = service.methods.iter().enumerate().filter_map(|(place, method)| {
+        let error = ReturnType::of(context, place, method).error_key();
         let (cfgs, place) = (&method.attributes.cfgs, Literal::usize_unsuffixed(place));
-        let [_, error] = results(private, method.output.responded());
         seen.insert(quote!(#(#cfgs)* #error).to_string()).then(|| quote!(#(#cfgs)* #place))
     });
     quote!(#private::register_errors!(#types: #(#methods)*);)
@@ -114,7 +119,7 @@ fn errors(context: &Context<'_>) -> TokenStream {
 
 /// Returns an expression that is `true` if all arguments and results of the method can be sent over the
 /// network, and causes a compile error otherwise.
-fn fits(private: &TokenStream, method: &Method) -> TokenStream {
+fn fits(private: &TokenStream, method: &Method, return_type: &ReturnType<'_>) -> TokenStream {
     let check = |ty: &dyn ToTokens, wire: TokenStream| {
         // If the type borrows, rustc reports the error at the whole expression, so all of its tokens need the type's
         // span.
@@ -125,28 +130,22 @@ fn fits(private: &TokenStream, method: &Method) -> TokenStream {
     };
     let wire = |ty| advice::of(ty).map_or_else(|| quote!(Wire), |advice| quote!(advice::#advice));
     let responded = method.output.responded();
-    let [value, error] = results(private, responded);
-    let value_wire = result_types(responded).map_or_else(|| quote!(Wire), |(value, _)| wire(value));
+    let [value, error] = return_type.parts();
+    let value_wire = match return_type.returned {
+        Returned::Result => result_types(responded).map_or_else(|| quote!(Wire), |(value, _)| wire(value)),
+        Returned::Plain | Returned::Unknown => wire(responded),
+    };
     let arguments = method.arguments.iter().map(|argument| &*argument.original.ty);
     let sent = arguments.chain(method.requests.iter().map(|requests| &requests.item));
     let mut checks: Vec<_> = sent.map(|ty| check(ty, wire(ty))).collect();
     checks.extend([check(&value, value_wire), check(&error, quote!(advice::ApplicationError))]);
     checks.extend(method.requests.iter().map(|requests| check(&requests.argument.original.ty, quote!(OwnStream))));
+    let alias_around_stream = return_type.around_stream().filter(|around| result_types(around).is_none());
+    checks.extend(alias_around_stream.map(|alias| check(&alias, quote!(AroundStream))));
     // Remove duplicate checks, because clippy reports equal operands.
     let mut seen = HashSet::new();
     checks.retain(|check| seen.insert(check.to_string()));
     quote!(#(#checks)&&*)
-}
-
-/// Returns the value and error types of a `Result`.
-fn results(private: &TokenStream, output: &Type) -> [TokenStream; 2] {
-    if let Some((value, error)) = result_types(output) {
-        return [value.to_token_stream(), error.to_token_stream()];
-    }
-    // The type may be an alias of `Result`, which only rustc can resolve.
-    let (span, private) = (output.span(), located(private, output.span()));
-    let part = |name| quote_spanned!(span=> <#output as #private::MethodResult>::#name);
-    [part(quote_spanned!(span=> Ok)), part(quote_spanned!(span=> Error))]
 }
 
 fn shape(method: &Method) -> Option<TokenStream> {

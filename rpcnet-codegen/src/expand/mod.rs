@@ -12,6 +12,7 @@ pub(crate) mod fallback;
 mod handler;
 mod methods;
 mod modules;
+mod returned;
 mod server;
 mod warnings;
 

@@ -5,6 +5,7 @@ use quote::{quote, quote_spanned};
 use syn::spanned::Spanned;
 
 use super::modules::ItemModule;
+use super::returned::ReturnType;
 use super::{Context, client};
 use crate::model::{Method, Output, Shape};
 use crate::names::{Names, generated, generated_at, located};
@@ -140,6 +141,7 @@ fn dispatch(context: &Context<'_>, server: &TokenStream) -> TokenStream {
 fn arm(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
     let Names { service, methods, types, implementor, .. } = &context.names;
     let (cfgs, allows) = (&method.attributes.cfgs, &method.attributes.allows);
+    let return_type = ReturnType::of(context, place, method);
     let (place, ident) = (Literal::usize_unsuffixed(place), generated(method.ident()));
     let arguments: Vec<_> = method.arguments.iter().map(|argument| &argument.name).collect();
     let requests: Vec<_> = method.requests.iter().map(|requests| &requests.argument.name).collect();
@@ -156,12 +158,13 @@ fn arm(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
     };
     let call = located(&call, span);
     let answer = quote_spanned!(span=> return call.#call(handle).await;);
+    let handler = quote!(<#implementor as #service>::#ident(&self.handler, #(#arguments,)* #(#requests)*));
+    let handler = return_type.convert_handler(handler);
     quote! {
         #(#cfgs)*
         #(#allows)*
         if call.is(&#methods::#ident) {
-            let handle = |(#(#arguments,)*) #(, #requests)*|
-                <#implementor as #service>::#ident(&self.handler, #(#arguments,)* #(#requests)*);
+            let handle = |(#(#arguments,)*) #(, #requests)*| #handler;
             #answer
         }
     }

@@ -14,6 +14,7 @@ use self::json::Value;
 use self::types::{Comparison, is_required};
 use crate::errors::Errors;
 use crate::model::{Method, Output, Service};
+use crate::returned::Returned;
 use crate::stream;
 
 /// Compares `service` with its version in `lock`, the content of a lock file, and reports breaking changes.
@@ -78,6 +79,8 @@ fn method(method: &Method, locked: &Value, definitions: &Value, errors: &mut Err
     if let Some((response, error)) = stream::result_types(method.output.responded()) {
         received(locked.get("response"), response, definitions, errors);
         received(locked.get("error"), error, definitions, errors);
+    } else if method.output.returned() == Returned::Plain {
+        received(locked.get("response"), method.output.responded(), definitions, errors);
     }
 }
 

@@ -103,52 +103,47 @@ impl ::rpcnet::__private::Signature<0> for __OrdersTypes {
     >;
 }
 #[allow(deprecated)]
+type __OrdersDeclared1 = ::rpcnet::__private::declared!(Answer < OrderId >);
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<1> for __OrdersTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &OrdersMethods::place_order;
     type Types = ::rpcnet::__private::Checked<
-        ((String, u32), Answer<OrderId>),
+        ((String, u32), __OrdersDeclared1),
         {
             <String as ::rpcnet::__private::Wire>::FITS
                 && <u32 as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    OrderId,
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    OrderId,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__OrdersDeclared1 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__OrdersDeclared1 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
         },
     >;
 }
 #[allow(deprecated)]
+type __OrdersDeclared2 = ::rpcnet::__private::declared!(Answer < OrderId >);
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<2> for __OrdersTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &OrdersMethods::order;
     type Types = ::rpcnet::__private::Checked<
-        ((String,), Answer<OrderId>),
+        ((String,), __OrdersDeclared2),
         {
             <String as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    OrderId,
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    OrderId,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__OrdersDeclared2 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__OrdersDeclared2 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
         },
     >;
 }
 #[cfg(feature = "returns")]
 #[allow(deprecated)]
+type __OrdersDeclared3 = ::rpcnet::__private::declared!(Answer < () >);
+#[cfg(feature = "returns")]
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<3> for __OrdersTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &OrdersMethods::take_back;
     type Types = ::rpcnet::__private::Checked<
-        ((OrderId,), Answer<()>),
+        ((OrderId,), __OrdersDeclared3),
         {
             <OrderId as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    (),
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<Answer<
-                    (),
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__OrdersDeclared3 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__OrdersDeclared3 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
         },
     >;
 }
@@ -257,11 +252,10 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
         item: String,
         amount: u32,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::CallResult<
-            ::rpcnet::__private::OutputOf<__OrdersTypes, 1>,
-        >,
+        Output = ::rpcnet::__private::received::Value<__OrdersDeclared1>,
     > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__OrdersTypes, 1>((item, amount))
+        let call = self.caller.unary::<__OrdersTypes, 1>((item, amount));
+        ::rpcnet::__private::received::value::<__OrdersDeclared1, _>(call)
     }
     /// The old way.
     #[deprecated(note = "place it")]
@@ -270,11 +264,10 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
         &self,
         item: String,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::CallResult<
-            ::rpcnet::__private::OutputOf<__OrdersTypes, 2>,
-        >,
+        Output = ::rpcnet::__private::received::Value<__OrdersDeclared2>,
     > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__OrdersTypes, 2>((item,))
+        let call = self.caller.unary::<__OrdersTypes, 2>((item,));
+        ::rpcnet::__private::received::value::<__OrdersDeclared2, _>(call)
     }
     /// Calls `shop.Orders.take_back`.
     #[cfg_attr(docsrs, doc = "Takes it back.")]
@@ -283,11 +276,10 @@ impl<C: ::rpcnet::__private::Channel> __OrdersClient::OrdersClient<C> {
         &self,
         order: OrderId,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::CallResult<
-            ::rpcnet::__private::OutputOf<__OrdersTypes, 3>,
-        >,
+        Output = ::rpcnet::__private::received::Value<__OrdersDeclared3>,
     > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__OrdersTypes, 3>((order,))
+        let call = self.caller.unary::<__OrdersTypes, 3>((order,));
+        ::rpcnet::__private::received::value::<__OrdersDeclared3, _>(call)
     }
 }
 #[allow(non_snake_case)]

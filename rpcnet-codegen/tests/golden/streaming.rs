@@ -116,19 +116,21 @@ impl ::rpcnet::__private::Signature<2> for __ChatTypes {
         },
     >;
 }
+type __ChatDeclared3 = ::rpcnet::__private::declared!(
+    ChatResult < Line >, < < ::rpcnet::__private::declared!(ChatResult < () >) as
+    ::rpcnet::__private::Declared > ::Result as ::rpcnet::__private::MethodResult >
+    ::Error
+);
 impl ::rpcnet::__private::Signature<3> for __ChatTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ChatMethods::join;
     type Types = ::rpcnet::__private::Checked<
-        ((), rpcnet::Streaming<Line>, ChatResult<Line>),
+        ((), rpcnet::Streaming<Line>, __ChatDeclared3),
         {
             <Line as ::rpcnet::__private::Wire>::FITS
-                && <<ChatResult<
-                    Line,
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<ChatResult<
-                    Line,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__ChatDeclared3 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__ChatDeclared3 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
                 && <rpcnet::Streaming<Line> as ::rpcnet::__private::OwnStream>::FITS
+                && <ChatResult<()> as ::rpcnet::__private::AroundStream>::FITS
         },
     >;
 }
@@ -259,7 +261,9 @@ impl<C: ::rpcnet::__private::Channel> __ChatClient::ChatClient<C> {
         &self,
         lines: S,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::StreamingCallResult<ChatResult<Line>>,
+        Output = ::rpcnet::__private::StreamingCallResult<
+            <__ChatDeclared3 as ::rpcnet::__private::Declared>::Result,
+        >,
     > + ::rpcnet::__private::Send + use<C, S> {
         self.caller.bidirectional::<__ChatTypes, 3, S>((), lines)
     }

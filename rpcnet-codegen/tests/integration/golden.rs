@@ -71,3 +71,8 @@ fn conflicting_names() {
 fn streaming_methods() {
     check("streaming");
 }
+
+#[test]
+fn plain() {
+    check("plain");
+}

@@ -38,10 +38,8 @@ fn reports_all_errors_of_a_trait_without_duplicates() {
             "write `&self`",
             "cannot be borrowed",
             "duplicate argument `a`",
-            "-> Result<(), E>",
             "the name `new` is reserved",
-            "default implementations",
-            "-> Result<Box<dyn Error>, E>",
+            "trait objects",
             "the name `new` is reserved",
             "a name instead of a pattern",
             "pointers and functions",
@@ -54,12 +52,7 @@ fn reports_all_errors_of_a_trait_without_duplicates() {
 #[test]
 fn one_mistake_leads_to_one_error() {
     check("trait T { async fn f(&self, a: &dyn Error) -> Result<(), E>; }", &["trait objects"]);
-    check("trait T { async fn f(&self) -> &dyn Error; }", &["-> Result<T, E>"]);
-    check(
-        "trait T { async fn f(&self) -> impl Stream<Item = u8>; }",
-        &["Result<impl Stream<Item = Result<u8, E>>, E>"],
-    );
-    check("trait T { async fn f(&self) -> Result<impl Stream<Item = u8>, F>; }", &["Item = Result<u8, F>"]);
+    check("trait T { async fn f(&self) -> &dyn Error; }", &["trait objects"]);
     check("trait T { async fn f(&self) -> Pin<Box<dyn Stream<Item = R> + Send>>; }", &["a boxed stream is not needed"]);
     check(
         "trait T { async fn f(&self, a: Streaming<R>, b: Streaming<R>, c: u8) -> R; }",
@@ -79,6 +72,8 @@ fn one_mistake_leads_to_one_error() {
 #[test]
 fn unusual_but_valid_traits_are_accepted() {
     check("trait T { async fn f(&self) -> R; }", &[]);
+    check("trait T { async fn f(&self) -> impl Stream<Item = u8>; }", &[]);
+    check("trait T { async fn f(&self) -> Result<impl Stream<Item = u8>, F>; }", &[]);
     check("trait T { async fn f(&self,) -> (Result<Cow<'static, str>, [u8; 4]>); }", &[]);
     check(
         "trait T: Debug + 'static where Self: Sized { async fn f(&self, r#type: m::T<U, 3>) -> m::Result<()>; }",

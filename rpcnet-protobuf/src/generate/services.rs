@@ -134,7 +134,7 @@ impl Generator<'_> {
 
     /// Declares the message of a method's errors, if they have data.
     fn detail(&mut self, rpc: &Rpc<'_>) -> Option<String> {
-        let error = Some(&rpc.method.error).filter(|error| self.types.has_detail(error))?;
+        let error = Some(&rpc.method.error).filter(|error| !rpc.method.infallible && self.types.has_detail(error))?;
         let old = rpc.old.as_ref().and_then(|old| descriptors::message_near(old, &descriptors::error_detail(old)?));
         if let Shape::Undescribed = self.types.shape(error) {
             self.problems.push(self.types.advice(error));

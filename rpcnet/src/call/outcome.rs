@@ -31,11 +31,11 @@ pub enum CallError<E> {
 /// The result of a typed call to a method that returns `R`. For `Result<T, E>`, this is `Result<T, CallError<E>>`.
 pub type CallResult<R> = Result<<R as MethodResult>::Ok, CallError<<R as MethodResult>::Error>>;
 
-/// The return type of a service's method: `Result<T, E>` or an alias for it. No other type implements this trait.
+/// `Result<T, E>` or an alias for it, as the return type of a service's method. No other type implements this trait.
 #[diagnostic::on_unimplemented(
-    message = "a service's method must return a `Result`",
-    label = "not a `Result<T, E>`",
-    note = "write `-> Result<T, E>`, where both types derive `Serialize` and `Deserialize`"
+    message = "`{Self}` is not a `Result<T, E>`",
+    label = "named like a `Result`",
+    note = "to return it as a plain value, give the type another name"
 )]
 pub trait MethodResult: sealed::Sealed + Sized {
     /// The type of the value that the method returns on success.

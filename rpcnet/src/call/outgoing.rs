@@ -129,6 +129,16 @@ pub trait Encode {
     }
 }
 
+impl<E: Encode + ?Sized> Encode for &mut E {
+    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
+        E::encode(self, encoding, out)
+    }
+
+    fn large(&self) -> Option<Bytes> {
+        E::large(self)
+    }
+}
+
 /// A request of a raw call.
 #[doc(hidden)]
 #[derive(Clone, Debug)]

@@ -10,9 +10,12 @@
 //! - A function with a bound adds a note about that function.
 //! - A constant that panics does not show where the type is defined.
 
+use std::any::TypeId;
+
 use super::{
     CallError, CallResult, MethodResult, Reply, Response, Streaming,
     error_traits::{self, RegisterErrors},
+    returned::{Declared, NoError},
 };
 use crate::{
     Method, RpcError,
@@ -31,7 +34,7 @@ pub trait Signature<const METHOD: usize>: RegisterErrors + Described {
     /// The method's name and options.
     const DESCRIPTOR: &'static Method;
 
-    /// `(Arguments, Output)`, or with a stream of requests, `(Arguments, Streaming<Request>, Output)`.
+    /// `(Arguments, Declared)`, or with a stream of requests, `(Arguments, Streaming<Request>, Declared)`.
     type Types: Types;
 }
 
@@ -40,6 +43,8 @@ pub trait Types {
     /// The arguments, which are the first message of a call.
     type Arguments: Arguments;
     /// The handler's result, or the items of the stream that it returns.
+    type Declared: Declared<Result = Self::Output>;
+    /// The same type as a `Result`.
     type Output: WireOutcome;
 }
 
@@ -49,22 +54,30 @@ pub trait RequestTypes: Types {
     type Request: Payload + 'static;
 }
 
-impl<A: Arguments, O: WireOutcome> Types for (A, O) {
+impl<A: Arguments, D: Declared<Result: WireOutcome>> Types for (A, D) {
     type Arguments = A;
-    type Output = O;
+    type Declared = D;
+    type Output = D::Result;
 }
 
-impl<A: Arguments, R: Payload + 'static, O: WireOutcome> Types for (A, Streaming<R>, O) {
+impl<A: Arguments, R: Payload + 'static, D: Declared<Result: WireOutcome>> Types for (A, Streaming<R>, D) {
     type Arguments = A;
-    type Output = O;
+    type Declared = D;
+    type Output = D::Result;
 }
 
-impl<A: Arguments, R: Payload + 'static, O: WireOutcome> RequestTypes for (A, Streaming<R>, O) {
+impl<A: Arguments, R: Payload + 'static, D: Declared<Result: WireOutcome>> RequestTypes for (A, Streaming<R>, D) {
     type Request = R;
 }
 
 /// The arguments of the method with the index `METHOD`.
 pub(crate) type ArgumentsOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Types>::Arguments;
+
+/// What the method with the index `METHOD` declares as its response.
+pub(crate) type DeclaredOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Types>::Declared;
+
+/// What the handler of the method with the index `METHOD` returns, or the items of its stream.
+pub(crate) type ReturnedOf<S, const METHOD: usize> = <DeclaredOf<S, METHOD> as Declared>::Returned;
 
 /// The result of the method with the index `METHOD`, or the items of the stream that it returns.
 pub type OutputOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Types>::Output;
@@ -107,11 +120,28 @@ pub trait OwnStream {
 #[diagnostic::do_not_recommend]
 impl<T> OwnStream for Streaming<T> {}
 
+/// Implemented only for `Result`. The macro takes any type around a returned stream for an alias of it.
+#[diagnostic::on_unimplemented(
+    message = "a stream can only be returned directly, or in a `Result`",
+    label = "not a `Result<T, E>`",
+    note = "write `-> impl Stream<Item = T>` or `-> Result<impl Stream<Item = Result<T, E>>, E>`"
+)]
+pub trait AroundStream {
+    /// See [`Wire::FITS`](crate::Wire::FITS).
+    const FITS: bool = true;
+}
+
+#[diagnostic::do_not_recommend]
+impl<T, E> AroundStream for Result<T, E> {}
+
 /// Appends an encoded item of a handler's stream to a batch. An error is returned as the reply that ends the call.
 pub(crate) type EncodeItem<R> = fn(R, &mut SentLists, &mut Vec<u8>) -> Result<(), Reply>;
 
 /// A `Result` whose types can be sent over the network.
-pub trait WireOutcome: MethodResult {
+pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
+    /// Returns whether the handler cannot fail. A later version of it may, and its error then stays encoded.
+    fn is_infallible() -> bool;
+
     /// Creates a successful result.
     fn from_value(value: Self::Ok) -> Self;
 
@@ -122,7 +152,7 @@ pub trait WireOutcome: MethodResult {
     fn from_response(response: Response, message_bytes_max: usize) -> Result<CallResult<Self>, RpcError>;
 
     /// Returns the function that encodes the items of a handler's stream.
-    fn item_encoder(encoding: Encoding) -> EncodeItem<Self>;
+    fn item_encoder<D: Declared<Result = Self>>(encoding: Encoding) -> EncodeItem<D::Returned>;
 
     /// Encodes the application error of a handler as the reply to the call.
     fn error_reply(error: Self::Error, encoding: Encoding) -> Reply;
@@ -139,6 +169,10 @@ pub trait WireOutcome: MethodResult {
 }
 
 impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
+    fn is_infallible() -> bool {
+        TypeId::of::<E>() == TypeId::of::<NoError>()
+    }
+
     fn from_value(value: T) -> Self {
         Ok(value)
     }
@@ -155,20 +189,22 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
             Status::Ok => {
                 Self::decode_value((&response.message).into(), &mut ReceivedLists::default(), message_bytes_max).map(Ok)
             }
-            Status::Application(_) => codec::decode(&response.message).map(|error| Err(CallError::Application(error))),
+            Status::Application(_) if !Self::is_infallible() => {
+                codec::decode(&response.message).map(|error| Err(CallError::Application(error)))
+            }
             status => Err(RpcError::from_status(status, response.message.into_bytes())),
         }
     }
 
-    fn item_encoder(encoding: Encoding) -> EncodeItem<Self> {
+    fn item_encoder<D: Declared<Result = Self>>(encoding: Encoding) -> EncodeItem<D::Returned> {
         match encoding {
             Encoding::MessagePack | Encoding::Rows => |item, lists, out| {
-                let value = item.map_err(|error| Self::error_reply(error, Encoding::MessagePack))?;
+                let value = D::result(item).map_err(|error| Self::error_reply(error, Encoding::MessagePack))?;
                 codec::encode_item(&value, lists, out).map_err(item_not_encoded)
             },
             #[cfg(feature = "json")]
             Encoding::Json => |item, _, out| {
-                let value = item.map_err(|error| Self::error_reply(error, Encoding::Json))?;
+                let value = D::result(item).map_err(|error| Self::error_reply(error, Encoding::Json))?;
                 codec::json::encode(&value, out).map_err(item_not_encoded)
             },
         }

@@ -41,22 +41,22 @@ use crate::{
 /// Most handlers are dropped when the call is cancelled, and do not see that error. Handlers of `no_cancel` methods do.
 ///
 /// ```
-/// use rpcnet::prelude::*;
+/// use rpcnet::{HandlerError, prelude::*};
 ///
 /// #[rpcnet::service]
 /// pub trait Files {
 ///     /// Returns the number of uploaded bytes.
-///     async fn upload(&self, chunks: Streaming<Vec<u8>>) -> Result<u64, String>;
+///     async fn upload(&self, chunks: Streaming<Vec<u8>>) -> Result<u64, HandlerError>;
 /// }
 ///
 /// struct Counter;
 ///
 /// impl Files for Counter {
-///     async fn upload(&self, mut chunks: Streaming<Vec<u8>>) -> Result<u64, String> {
+///     async fn upload(&self, mut chunks: Streaming<Vec<u8>>) -> Result<u64, HandlerError> {
 ///         let mut bytes = 0;
 ///         while let Some(chunk) = chunks.next().await {
 ///             // An error means that the upload is incomplete.
-///             bytes += chunk.map_err(|error| error.to_string())?.len() as u64;
+///             bytes += chunk?.len() as u64;
 ///         }
 ///         Ok(bytes)
 ///     }
@@ -111,7 +111,7 @@ impl<T> Stream for Streaming<T> {
         if !self.ended {
             self.messages.count_received();
         }
-        Poll::Ready(item)
+        Poll::Ready(item.map(|item| item.map_err(RpcError::of_requests)))
     }
 }
 
@@ -136,12 +136,14 @@ pub trait Requests<T>: sealed::Sealed<T> + Send + 'static {
     fn poll_request(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Result<T, RpcError>>>;
 }
 
+#[diagnostic::do_not_recommend]
 impl<T, S: Stream<Item = T> + Send + 'static> Requests<T> for S {
     fn poll_request(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Option<Result<T, RpcError>>> {
         self.poll_next(cx).map(|item| item.map(Ok))
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<T, E, S> Requests<T> for FallibleRequests<S>
 where
     S: Stream<Item = Result<T, E>> + Send + 'static,

@@ -279,7 +279,7 @@ impl<C: Channel> Caller<C> {
 
 /// Converts the error of a raw call into the error of a typed call.
 fn typed_error<S: Signature<METHOD>, const METHOD: usize>(error: RpcError) -> CallError<ErrorOf<S, METHOD>> {
-    if error.kind() != ErrorKind::Application {
+    if error.kind() != ErrorKind::Application || OutputOf::<S, METHOD>::is_infallible() {
         return CallError::Rpc(error);
     }
     match OutputOf::<S, METHOD>::decode_error(error.body()) {

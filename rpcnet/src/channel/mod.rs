@@ -3,6 +3,7 @@
 //! Generated clients use a [`Caller`], which encodes arguments and decodes responses. The [`Channel`] transports them.
 //! The rest of this module implements the client side of streaming calls, which is the same for all channels.
 
+mod any;
 mod attempts;
 mod caller;
 mod dynamic;
@@ -23,6 +24,7 @@ pub(crate) mod streaming;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
+pub use any::AnyChannel;
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
 pub use dynamic::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream, NextRequest, call_encoded_stream};
@@ -51,7 +53,7 @@ use crate::{
 /// The destination of a typed client's calls.
 ///
 /// A [`Client`](crate::Client) is a channel to one server, and an [`InProcess`](crate::InProcess) is one to a service
-/// in the same process. The trait is sealed: only rpcnet's own crates can implement it.
+/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates can implement it.
 pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     /// Sends one request and waits for the response.
     #[doc(hidden)]

@@ -26,7 +26,8 @@ variants! {
     ApplicationError:
         "the error `{Self}` cannot be sent",
         "not `Serialize + Deserialize`",
-        "return an error type of your own that derives both: `#[derive(serde::Serialize, serde::Deserialize)]`";
+        "return `rpcnet::HandlerError`, to which `?` converts any error, or a type of your own with \
+         `#[derive(serde::Serialize, serde::Deserialize)]`";
 
     /// The variant for arguments that look like the context of a call, which other frameworks pass as an argument.
     ContextArgument:
@@ -57,6 +58,13 @@ variants! {
         "`{Self}` cannot be an argument",
         "remove this argument",
         "clients send all arguments: put state of the server into fields of the handler, and use `self`";
+
+    /// The variant for types that look like the client of a service, which some frameworks send as a remote object.
+    RemoteObject:
+        "`{Self}` cannot be sent",
+        "not `Serialize + Deserialize`",
+        "remote objects are not supported: send an id that later calls pass, or call the client back with \
+         `rpcnet::Context::caller`; for plain data, write `#[derive(serde::Serialize, serde::Deserialize)]`";
 
     /// The variant for types that look like the sender or receiver of a channel, or like a stream of its messages.
     ChannelEnd:

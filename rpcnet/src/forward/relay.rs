@@ -172,7 +172,7 @@ impl Relay {
         if let Some(context) = Context::current() {
             context.set_awaits_worker(false);
         }
-        let encode_value = R::item_encoder(self.encoding);
+        let encode_value = R::item_encoder::<R>(self.encoding);
         let items = KeptStream::new(responses, &self.response_metadata.get()).map(|item| match item {
             Ok(value) => Item::Value(R::from_value(value), encode_value),
             Err(error) => Item::End(self.error_reply::<R>(error, Executed::Yes)),
@@ -201,6 +201,15 @@ impl Relay {
 
     /// Returns the reply for a worker's encoded error. Its class takes precedence over that of the error's type.
     fn application_reply<R: WireOutcome>(&self, error: &RpcError) -> Reply {
+        if R::is_infallible() {
+            // The worker's version of the method has gained an error, which the caller may know.
+            let status = Status::Application(error.class());
+            return match self.encoding {
+                Encoding::MessagePack | Encoding::Rows => Reply::status(status, error.body().clone()),
+                #[cfg(feature = "json")]
+                Encoding::Json => Reply::encode_with(status, |out| crate::codec::json::convert(error.body(), out)),
+            };
+        }
         let mut reply = match R::decode_error(error.body()) {
             Ok(decoded) => R::error_reply(decoded, self.encoding),
             Err(undecodable) => failure::reply(&undecodable.with_executed(Executed::Yes)),

@@ -26,6 +26,16 @@ impl<I: Interceptor> Interceptor for Arc<I> {
     }
 }
 
+/// Runs the interceptor if there is one.
+impl<I: Interceptor> Interceptor for Option<I> {
+    async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
+        match self {
+            Some(interceptor) => interceptor.intercept(call, next).await,
+            None => next.run(call).await,
+        }
+    }
+}
+
 /// Checks the call, and continues it if the closure returns `Ok`.
 impl<F> Interceptor for F
 where

@@ -60,7 +60,7 @@
 //!
 //! The interceptor that is added first to a server sees a call first, and its result last. Each interceptor added to a
 //! channel wraps the channel with all earlier ones, so the last one sees a call first. A tuple `(a, b)` is an
-//! interceptor that runs `a` before `b`.
+//! interceptor that runs `a` before `b`, and an `Option` of an interceptor does nothing if it is `None`.
 //!
 //! # Streams and cancellation
 //!

@@ -1,8 +1,12 @@
 //! The classes of application errors, which a field of the response carries.
 
+use serde::{Deserialize, Serialize};
+
 /// The class of an application error, which tells whose fault the error is. See
 /// [`ClassifiedError`](crate::ClassifiedError).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[non_exhaustive]
 pub enum ErrorClass {
     /// The arguments are invalid.
@@ -17,6 +21,7 @@ pub enum ErrorClass {
     /// client retries the call of an `idempotent` method at another worker.
     Unavailable,
     /// The handler has failed, and a retry is unlikely to help.
+    #[serde(other)]
     Internal,
 }
 

@@ -11,7 +11,7 @@ use rpcnet_schema::{
 
 use crate::{
     MethodKind, MethodResult, Streaming,
-    call::signature::{ErrorOf, OutputOf, Signature},
+    call::signature::{ErrorOf, OutputOf, Signature, WireOutcome},
     codec::{self, Payload},
 };
 
@@ -66,8 +66,11 @@ impl Describer {
         let name = method.full_name().strip_prefix(&service.name).and_then(|name| name.strip_prefix('.'));
         let (arguments, requests) = S::Types::describe(method.arguments(), types);
         let response = types.describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>();
-        let error = types.describe::<ErrorOf<S, METHOD>>();
-        let mut described = MethodDescription::new(name.unwrap_or(method.full_name()), arguments, response, error);
+        let name = name.unwrap_or(method.full_name());
+        let mut described = match OutputOf::<S, METHOD>::is_infallible() {
+            true => MethodDescription::without_error(name, arguments, response),
+            false => MethodDescription::new(name, arguments, response, types.describe::<ErrorOf<S, METHOD>>()),
+        };
         described.documentation = documentation.to_owned();
         described.requests = requests;
         described.streams_responses = matches!(method.kind(), MethodKind::ServerStreaming | MethodKind::Bidirectional);

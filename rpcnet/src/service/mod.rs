@@ -13,7 +13,8 @@ use crate::{
     ErrorKind, Method, MethodResult, ServiceDescriptor, Streaming,
     call::{
         CallStreams, MessageCounts, ReservedMemory, decode_counted,
-        signature::{ArgumentsOf, OutputOf, RequestOf, RequestTypes, Signature, WireOutcome},
+        returned::Declared,
+        signature::{ArgumentsOf, DeclaredOf, ErrorOf, RequestOf, RequestTypes, ReturnedOf, Signature, WireOutcome},
     },
     codec::{self, Arguments as _, Body},
     interceptors::Interceptor,
@@ -148,7 +149,7 @@ impl EncodedCall {
     where
         S: Signature<METHOD>,
         H: FnOnce(ArgumentsOf<S, METHOD>) -> F,
-        F: Future<Output = OutputOf<S, METHOD>>,
+        F: Future<Output = ReturnedOf<S, METHOD>>,
     {
         let encoding = self.encoding;
         let (arguments, reserved) = match self.arguments::<S, METHOD>() {
@@ -158,7 +159,7 @@ impl EncodedCall {
         // The call is dropped before the handler runs, because its message keeps a packet buffer allocated. It is
         // dropped as a whole, because this method's future would otherwise have room for two copies of it.
         drop(self);
-        let output = handler(arguments).await;
+        let output = DeclaredOf::<S, METHOD>::result(handler(arguments).await);
         drop(reserved);
         output.into_reply(encoding).with_response_metadata()
     }
@@ -169,15 +170,15 @@ impl EncodedCall {
     where
         S: Signature<METHOD>,
         H: FnOnce(ArgumentsOf<S, METHOD>) -> F,
-        F: Future<Output = Result<St, <OutputOf<S, METHOD> as MethodResult>::Error>>,
-        St: Stream<Item = OutputOf<S, METHOD>>,
+        F: Future<Output = Result<St, ErrorOf<S, METHOD>>>,
+        St: Stream<Item = ReturnedOf<S, METHOD>>,
     {
         let encoding = self.encoding;
         match self.open::<S, METHOD>() {
             Ok((arguments, _reserved, streams)) => {
                 // This kind of method takes no request stream, so the queue of requests is closed.
                 streams.requests.close();
-                send_items::<OutputOf<S, METHOD>, St>(handler(arguments).await, encoding, streams).await
+                send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments).await, encoding, streams).await
             }
             Err(refusal) => refusal,
         }
@@ -189,14 +190,14 @@ impl EncodedCall {
     where
         S: Signature<METHOD, Types: RequestTypes>,
         H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F,
-        F: Future<Output = OutputOf<S, METHOD>>,
+        F: Future<Output = ReturnedOf<S, METHOD>>,
     {
         let encoding = self.encoding;
         match self.open::<S, METHOD>() {
             Ok((arguments, _reserved, streams)) => {
                 let requests = Streaming::new(&streams, codec::item_decoder(encoding));
-                let reply = handler(arguments, requests).await.into_reply(encoding);
-                reply.with_response_metadata()
+                let output = DeclaredOf::<S, METHOD>::result(handler(arguments, requests).await);
+                output.into_reply(encoding).with_response_metadata()
             }
             Err(refusal) => refusal,
         }
@@ -208,14 +209,14 @@ impl EncodedCall {
     where
         S: Signature<METHOD, Types: RequestTypes>,
         H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F,
-        F: Future<Output = Result<St, <OutputOf<S, METHOD> as MethodResult>::Error>>,
-        St: Stream<Item = OutputOf<S, METHOD>>,
+        F: Future<Output = Result<St, ErrorOf<S, METHOD>>>,
+        St: Stream<Item = ReturnedOf<S, METHOD>>,
     {
         let encoding = self.encoding;
         match self.open::<S, METHOD>() {
             Ok((arguments, _reserved, streams)) => {
                 let requests = Streaming::new(&streams, codec::item_decoder(encoding));
-                send_items::<OutputOf<S, METHOD>, St>(handler(arguments, requests).await, encoding, streams).await
+                send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments, requests).await, encoding, streams).await
             }
             Err(refusal) => refusal,
         }
@@ -266,15 +267,16 @@ impl EncodedCall {
     }
 }
 
-async fn send_items<R: WireOutcome, St: Stream<Item = R>>(
-    begun: Result<St, R::Error>,
+async fn send_items<D: Declared<Result: WireOutcome>, St: Stream<Item = D::Returned>>(
+    begun: Result<St, <D::Result as MethodResult>::Error>,
     encoding: Encoding,
     streams: CallStreams,
 ) -> Reply {
-    match begun {
-        Ok(items) => SendItems::new(items, R::item_encoder(encoding), encoding, streams).await.with_response_metadata(),
-        Err(error) => R::error_reply(error, encoding).with_response_metadata(),
-    }
+    let reply = match begun {
+        Ok(items) => SendItems::new(items, D::Result::item_encoder::<D>(encoding), encoding, streams).await,
+        Err(error) => D::Result::error_reply(error, encoding),
+    };
+    reply.with_response_metadata()
 }
 
 /// Defines the test that compares a service with its lock file. With `tracked`, cargo rebuilds the crate when the file

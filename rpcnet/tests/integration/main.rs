@@ -9,6 +9,7 @@ mod common;
 mod testing;
 
 mod addresses;
+mod any_channel;
 mod batcher;
 mod black_hole;
 mod blocked_thread;
@@ -65,6 +66,7 @@ mod mistyped_settings;
 #[cfg(all(feature = "websocket", linux))]
 mod networks;
 mod other_executor;
+mod plain_returns;
 #[cfg(linux)]
 mod port_unreachable;
 mod raw;

@@ -27,8 +27,6 @@ mod boxed_stream;
 mod conditional_option;
 #[path = "../../fixed/cursor_without_resume.rs"]
 mod cursor_without_resume;
-#[path = "../../fixed/default_body.rs"]
-mod default_body;
 #[path = "../../fixed/doubtful_type.rs"]
 mod doubtful_type;
 #[path = "../../fixed/duplicate_argument.rs"]
@@ -77,8 +75,6 @@ mod inferred_type;
 mod locked_version;
 #[path = "../../fixed/malformed_options.rs"]
 mod malformed_options;
-#[path = "../../fixed/missing_output.rs"]
-mod missing_output;
 #[path = "../../fixed/missing_receiver.rs"]
 mod missing_receiver;
 #[path = "../../fixed/nested_request_stream.rs"]
@@ -97,8 +93,6 @@ mod not_async;
 mod option_outside_rpc;
 #[path = "../../fixed/option_value.rs"]
 mod option_value;
-#[path = "../../fixed/output_not_a_result.rs"]
-mod output_not_a_result;
 #[path = "../../fixed/pointer_type.rs"]
 mod pointer_type;
 #[path = "../../fixed/qualified_method.rs"]
@@ -123,10 +117,6 @@ mod rpc_on_trait;
 mod self_type;
 #[path = "../../fixed/stream_error_differs.rs"]
 mod stream_error_differs;
-#[path = "../../fixed/stream_item_not_a_result.rs"]
-mod stream_item_not_a_result;
-#[path = "../../fixed/stream_outside_result.rs"]
-mod stream_outside_result;
 #[path = "../../fixed/stream_without_item.rs"]
 mod stream_without_item;
 #[path = "../../fixed/too_many_arguments.rs"]
@@ -141,10 +131,12 @@ mod type_argument_not_serde;
 mod type_item_name_taken;
 #[path = "../../fixed/type_of_another_framework.rs"]
 mod type_of_another_framework;
-#[path = "../../fixed/type_output_not_a_result.rs"]
-mod type_output_not_a_result;
 #[path = "../../fixed/type_output_not_serde.rs"]
 mod type_output_not_serde;
+#[path = "../../fixed/type_plain_output_not_serde.rs"]
+mod type_plain_output_not_serde;
+#[path = "../../fixed/type_remote_object.rs"]
+mod type_remote_object;
 #[path = "../../fixed/type_request_not_serde.rs"]
 mod type_request_not_serde;
 #[path = "../../fixed/type_resume_cursor.rs"]
@@ -157,8 +149,8 @@ mod type_resume_position;
 mod type_static_reference;
 #[path = "../../fixed/type_stream_error_differs.rs"]
 mod type_stream_error_differs;
-#[path = "../../fixed/type_stream_item_not_a_result.rs"]
-mod type_stream_item_not_a_result;
+#[path = "../../fixed/type_stream_in_a_struct.rs"]
+mod type_stream_in_a_struct;
 #[path = "../../fixed/type_stream_item_not_serde.rs"]
 mod type_stream_item_not_serde;
 #[path = "../../fixed/type_stream_not_imported.rs"]

@@ -34,21 +34,8 @@ impl<'a> Module<'a> {
             let names: Vec<_> = service.methods.iter().map(|method| method.name.as_str()).collect();
             let names = self.members.members(&names, str::to_owned, input);
             for (method, name) in service.methods.iter().zip(&names) {
-                // In a plain module, an enum that is encoded as an integer shares the exception of integers.
-                let is_integer = input.types.details(&method.error).is_some_and(|details| !details.values.is_empty());
-                let error = match input.style {
-                    Style::Plain if is_integer => input.types.resolve(&method.error),
-                    _ => &method.error,
-                };
-                let annotation = self.spell(error)?.annotation;
-                let exception = exceptions.entry(annotation).or_insert_with_key(|annotation| {
-                    let name =
-                        self.scope.add(&format!("{}Exception", exception_name(method, error, input.style)), input);
-                    let head = format!("class {name}(rpcnet.ApplicationError[\"{annotation}\"])");
-                    code += &text::class(&head, "The error of a handler, whose value is `error`.", "");
-                    name
-                });
-                let added = self.method(service, method, name, exception, &mut classes);
+                let exception = self.exception(method, &mut exceptions, &mut code)?;
+                let added = self.method(service, method, name, &exception, &mut classes);
                 added.map_err(|error| format!("cannot generate `{}.{}`: {error}", service.name, method.name))?;
             }
             let [client, blocking, handler, server] = ["Client", "BlockingClient", "Handler", "Server"].map(|suffix| {
@@ -69,6 +56,33 @@ impl<'a> Module<'a> {
             code += &text::class(&format!("class {server}(rpcnet.Service)"), documentation, &body);
         }
         Ok(code)
+    }
+
+    /// Returns the exception for the errors of a method's handler, and adds its class to `code` if it is new.
+    /// `exceptions` has the classes so far, keyed by the annotation of their values.
+    fn exception(
+        &mut self,
+        method: &'a MethodDescription,
+        exceptions: &mut BTreeMap<String, String>,
+        code: &mut String,
+    ) -> Result<String, String> {
+        if method.infallible {
+            return Ok("rpcnet.ApplicationError".to_owned());
+        }
+        let input = self.input;
+        // In a plain module, an enum that is encoded as an integer shares the exception of integers.
+        let is_integer = input.types.details(&method.error).is_some_and(|details| !details.values.is_empty());
+        let error = match input.style {
+            Style::Plain if is_integer => input.types.resolve(&method.error),
+            _ => &method.error,
+        };
+        let exception = exceptions.entry(self.spell(error)?.annotation).or_insert_with_key(|annotation| {
+            let name = self.scope.add(&format!("{}Exception", exception_name(method, error, input.style)), input);
+            let head = format!("class {name}(rpcnet.ApplicationError[\"{annotation}\"])");
+            *code += &text::class(&head, "The error of a handler, whose value is `error`.", "");
+            name
+        });
+        Ok(exception.clone())
     }
 
     fn method(

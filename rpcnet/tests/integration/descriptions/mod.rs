@@ -6,6 +6,8 @@ mod checked;
 #[cfg(feature = "schemars")]
 mod derived;
 #[cfg(feature = "schemars")]
+mod doubts;
+#[cfg(feature = "schemars")]
 mod tensors;
 #[cfg(feature = "schemars")]
 mod versions;

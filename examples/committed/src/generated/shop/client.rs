@@ -93,9 +93,10 @@ impl<C: ::rpcnet::__private::Channel> __ShopClient::ShopClient<C> {
         &self,
         name: String,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::CallResult<ShopResult<u32>>,
+        Output = ::rpcnet::__private::received::Value<__ShopDeclared0>,
     > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__ShopTypes, 0>((name,))
+        let call = self.caller.unary::<__ShopTypes, 0>((name,));
+        ::rpcnet::__private::received::value::<__ShopDeclared0, _>(call)
     }
     /// Buys an item. The purchase is completed even if the client disconnects.
     pub fn buy(
@@ -138,7 +139,9 @@ impl<C: ::rpcnet::__private::Channel> __ShopClient::ShopClient<C> {
         &self,
         names: S,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::StreamingCallResult<ShopResult<Item>>,
+        Output = ::rpcnet::__private::StreamingCallResult<
+            <__ShopDeclared4 as ::rpcnet::__private::Declared>::Result,
+        >,
     > + ::rpcnet::__private::Send + use<C, S> {
         self.caller.bidirectional::<__ShopTypes, 4, S>((), names)
     }
@@ -147,8 +150,9 @@ impl<C: ::rpcnet::__private::Channel> __ShopClient::ShopClient<C> {
     pub fn open(
         &self,
     ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::CallResult<ShopResult<bool>>,
+        Output = ::rpcnet::__private::received::Value<__ShopDeclared5>,
     > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__ShopTypes, 5>(())
+        let call = self.caller.unary::<__ShopTypes, 5>(());
+        ::rpcnet::__private::received::value::<__ShopDeclared5, _>(call)
     }
 }

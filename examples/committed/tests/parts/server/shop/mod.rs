@@ -72,18 +72,17 @@ impl ShopMethods {
 struct __ShopTypes;
 
 #[allow(deprecated)]
+type __ShopDeclared0 = ::rpcnet::__private::declared!(ShopResult < u32 >);
+
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<0> for __ShopTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::count;
     type Types = ::rpcnet::__private::Checked<
-        ((String,), ShopResult<u32>),
+        ((String,), __ShopDeclared0),
         {
             <String as ::rpcnet::__private::Wire>::FITS
-                && <<ShopResult<
-                    u32,
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<ShopResult<
-                    u32,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__ShopDeclared0 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__ShopDeclared0 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
         },
     >;
 }
@@ -128,35 +127,38 @@ impl ::rpcnet::__private::Signature<3> for __ShopTypes {
 }
 
 #[allow(deprecated)]
+type __ShopDeclared4 = ::rpcnet::__private::declared!(
+    ShopResult < Item >, < < ::rpcnet::__private::declared!(ShopResult < () >) as
+    ::rpcnet::__private::Declared > ::Result as ::rpcnet::__private::MethodResult >
+    ::Error
+);
+
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<4> for __ShopTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::ask;
     type Types = ::rpcnet::__private::Checked<
-        ((), Streaming<String>, ShopResult<Item>),
+        ((), Streaming<String>, __ShopDeclared4),
         {
             <String as ::rpcnet::__private::Wire>::FITS
-                && <<ShopResult<
-                    Item,
-                > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<ShopResult<
-                    Item,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+                && <<<__ShopDeclared4 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__ShopDeclared4 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
                 && <Streaming<String> as ::rpcnet::__private::OwnStream>::FITS
+                && <ShopResult<()> as ::rpcnet::__private::AroundStream>::FITS
         },
     >;
 }
 
 #[allow(deprecated)]
+type __ShopDeclared5 = ::rpcnet::__private::declared!(ShopResult < bool >);
+
+#[allow(deprecated)]
 impl ::rpcnet::__private::Signature<5> for __ShopTypes {
     const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::open;
     type Types = ::rpcnet::__private::Checked<
-        ((), ShopResult<bool>),
+        ((), __ShopDeclared5),
         {
-            <<ShopResult<
-                bool,
-            > as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<ShopResult<
-                    bool,
-                > as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+            <<<__ShopDeclared5 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
+                && <<<__ShopDeclared5 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
         },
     >;
 }

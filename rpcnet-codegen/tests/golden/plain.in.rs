@@ -1,0 +1,6 @@
+#[rpcnet::service]
+pub trait Lamp {
+    async fn toggle(&self) {}
+    async fn level(&self) -> Level;
+    async fn watch(&self) -> impl Stream<Item = u8>;
+}

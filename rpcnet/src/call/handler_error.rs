@@ -1,0 +1,206 @@
+//! An error type for handlers, to which any other error converts.
+
+use std::{
+    error::Error,
+    fmt::{self, Write as _},
+    iter,
+    sync::Arc,
+};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tracing::Level;
+
+use super::{Context, error_traits::ClassifiedError};
+use crate::{ErrorKind, RpcError, log_limit::LogLimit, peer_text::printable, proto::ErrorClass};
+
+/// An error of a handler with a [class](ErrorClass) and a message, to which `?` converts any other error.
+///
+/// | error | class | message for the caller |
+/// |---|---|---|
+/// | from a constructor | as given | as given |
+/// | of the handler's [stream of requests](crate::Streaming) | `Invalid`; `Unavailable` if the server lacks memory | the reason |
+/// | any other: of a nested call, `io::Error`, `anyhow::Error`, a text | `Internal` | a fixed text |
+///
+/// The server logs such an unexpected error with its sources when it sends it. In each case, the caller learns that the
+/// handler has run.
+///
+/// ```
+/// use rpcnet::HandlerError;
+///
+/// #[rpcnet::service]
+/// pub trait Notes {
+///     async fn read(&self, id: u64) -> Result<String, HandlerError>;
+/// }
+///
+/// struct Folder;
+///
+/// impl Notes for Folder {
+///     async fn read(&self, id: u64) -> Result<String, HandlerError> {
+///         if id == 0 {
+///             return Err(HandlerError::invalid("ids start at 1"));
+///         }
+///         Ok(std::fs::read_to_string(format!("notes/{id}.txt"))?)
+///     }
+/// }
+/// ```
+///
+/// Like `anyhow::Error`, this type cannot implement [`Error`] beside that conversion. The caller's
+/// [`CallError`](crate::CallError) does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(description = "An error of a handler."))]
+pub struct HandlerError {
+    class: ErrorClass,
+    #[cfg_attr(feature = "schemars", schemars(with = "String"))]
+    message: ErrorMessage,
+}
+
+impl HandlerError {
+    /// Creates an error whose message the caller receives.
+    pub fn new(class: ErrorClass, message: impl Into<String>) -> Self {
+        Self { class, message: ErrorMessage::new(message.into()) }
+    }
+
+    /// Creates an error of the class [`ErrorClass::Invalid`].
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::Invalid, message)
+    }
+
+    /// Creates an error of the class [`ErrorClass::NotFound`].
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::NotFound, message)
+    }
+
+    /// Creates an error of the class [`ErrorClass::Conflict`].
+    pub fn conflict(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::Conflict, message)
+    }
+
+    /// Creates an error of the class [`ErrorClass::Denied`].
+    pub fn denied(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::Denied, message)
+    }
+
+    /// Creates an error of the class [`ErrorClass::Unavailable`].
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self::new(ErrorClass::Unavailable, message)
+    }
+
+    /// Returns the class.
+    pub fn class(&self) -> ErrorClass {
+        self.class
+    }
+
+    /// Returns the message for the caller.
+    pub fn message(&self) -> &str {
+        self.message.as_str()
+    }
+
+    /// Returns the message with its cause, for another error type with the same behaviour.
+    #[doc(hidden)]
+    pub fn into_message(self) -> ErrorMessage {
+        self.message
+    }
+
+    fn from_error(error: &(dyn Error + 'static)) -> Self {
+        match error.downcast_ref::<RpcError>().filter(|error| error.is_of_requests()) {
+            Some(error) if error.kind() == ErrorKind::Overloaded => Self::unavailable(error.to_string()),
+            Some(error) => Self::invalid(error.to_string()),
+            None => Self { class: ErrorClass::Internal, message: ErrorMessage::unexpected(error) },
+        }
+    }
+}
+
+impl<E: Into<Box<dyn Error + Send + Sync>>> From<E> for HandlerError {
+    fn from(error: E) -> Self {
+        Self::from_error(&*error.into())
+    }
+}
+
+impl ClassifiedError for HandlerError {
+    fn class(&self) -> ErrorClass {
+        self.class
+    }
+}
+
+impl fmt::Display for HandlerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.message())
+    }
+}
+
+/// The text that a caller receives, and the unexpected error that it stands for.
+///
+/// Serializing the message logs that error. So an error that the handler recovers from is not logged, and one inside
+/// the application's own error type is.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct ErrorMessage {
+    text: String,
+    /// The messages of the error and its sources. `Debug` omits them, because handlers pass its output on to callers.
+    cause: Option<Arc<str>>,
+}
+
+impl ErrorMessage {
+    /// Creates a message without a cause.
+    pub fn new(text: String) -> Self {
+        Self { text, cause: None }
+    }
+
+    fn unexpected(error: &(dyn Error + 'static)) -> Self {
+        let mut cause = printable(&error.to_string());
+        for source in iter::successors(error.source(), |&error| error.source()).take(SOURCES_MAX) {
+            // Writing to a string cannot fail.
+            let _ = write!(cause, ": {}", printable(&source.to_string()));
+        }
+        Self { text: UNEXPECTED.to_owned(), cause: Some(cause.into()) }
+    }
+
+    /// Returns the text for the caller.
+    pub fn as_str(&self) -> &str {
+        &self.text
+    }
+}
+
+impl Serialize for ErrorMessage {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if let Some(cause) = &self.cause {
+            log(cause);
+        }
+        serializer.serialize_str(&self.text)
+    }
+}
+
+impl<'de> Deserialize<'de> for ErrorMessage {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(Self::new)
+    }
+}
+
+impl PartialEq for ErrorMessage {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for ErrorMessage {}
+
+impl fmt::Debug for ErrorMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text.fmt(f)
+    }
+}
+
+/// Logs an unexpected error. Each method has a limit of its own, so that a frequent error hides no others.
+#[cold]
+fn log(cause: &str) {
+    static LOG: LogLimit = LogLimit::new();
+    let method = Context::current().map_or("a task", |context| context.method());
+    if let Some(suppressed) = LOG.next_change(Level::ERROR, method) {
+        tracing::error!(suppressed, "{method} failed: {cause}");
+    }
+}
+
+const UNEXPECTED: &str = "the handler failed: see the log of the server";
+
+/// An error may name itself as its source.
+const SOURCES_MAX: usize = 32;

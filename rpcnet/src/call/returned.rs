@@ -1,0 +1,95 @@
+//! Gives every return type of a method the form `Result<T, E>`, which the rest of the crate works with.
+//!
+//! The macro cannot tell an alias of `Result` from a struct. So it asks rustc with `declared!`.
+
+use std::marker::PhantomData;
+
+use serde::{Deserialize, Serialize};
+
+use super::MethodResult;
+
+/// What a method declares as its response, or as the items of its stream: a `Result` or a [`Plain`] value.
+pub trait Declared {
+    /// The type that the handler returns.
+    type Returned;
+    /// The same type as a `Result`.
+    type Result: MethodResult;
+
+    /// Converts what the handler has returned.
+    fn result(returned: Self::Returned) -> Self::Result;
+}
+
+impl<T, E> Declared for Result<T, E> {
+    type Returned = Self;
+    type Result = Self;
+
+    #[inline(always)]
+    fn result(returned: Self) -> Self {
+        returned
+    }
+}
+
+/// Stands for a `T` without a `Result`. `E` is the error of a `Result` around the stream whose item it is.
+#[derive(Debug)]
+pub struct Plain<T, E = NoError>(PhantomData<(T, E)>);
+
+impl<T, E> Declared for Plain<T, E> {
+    type Returned = T;
+    type Result = Result<T, E>;
+
+    #[inline(always)]
+    fn result(returned: T) -> Result<T, E> {
+        Ok(returned)
+    }
+}
+
+/// The error of a handler that cannot fail.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum NoError {}
+
+/// Selects the [`Declared`] type of a return type.
+pub trait Classified<const IS_RESULT: bool, E = NoError> {
+    /// The type itself, or [`Plain`].
+    type Declared;
+}
+
+impl<R, E> Classified<true, E> for R {
+    type Declared = R;
+}
+
+impl<R, E> Classified<false, E> for R {
+    type Declared = Plain<R, E>;
+}
+
+/// Has the constant `IS_RESULT`. The inherent one takes precedence over that of [`NotResult`].
+#[derive(Debug)]
+pub struct ReturnType<R>(PhantomData<R>);
+
+impl<T, E> ReturnType<Result<T, E>> {
+    /// Says that the type is a `Result`.
+    pub const IS_RESULT: bool = true;
+}
+
+/// Provides the constant of [`ReturnType`] for all other types.
+pub trait NotResult {
+    /// Says that the type is a plain value.
+    const IS_RESULT: bool = false;
+}
+
+impl<R> NotResult for ReturnType<R> {}
+
+/// Expands to the [`Declared`] type of a return type. The second argument is the error of a [`Plain`] type.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __declared {
+    ($type:ty $(, $error:ty)?) => {
+        <$type as $crate::__private::Classified<
+            {
+                #[allow(unused_imports)]
+                use $crate::__private::NotResult as _;
+                <$crate::__private::ReturnType<$type>>::IS_RESULT
+            }
+            $(, $error)?
+        >>::Declared
+    };
+}

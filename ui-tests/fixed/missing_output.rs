@@ -1,4 +1,0 @@
-#[rpcnet::service]
-pub trait Greeting {
-    async fn greet(&self, name: String) -> Result<(), String>;
-}
