@@ -42,6 +42,7 @@ async function start(program, ...args) {
 const languages = JSON.parse((await start("languages"))[0]);
 const values = JSON.parse((await start("languages", "values"))[0]);
 const arrays = JSON.parse((await start("languages", "arrays"))[0]);
+const plain = JSON.parse((await start("languages", "plain"))[0]);
 const [conformance] = await start("conformance", "server", "127.0.0.1:0");
 const run = (program, ...args) => execFileSync(program, args, { stdio: ["ignore", "inherit", "inherit"] });
 const generate = (name, ...args) =>
@@ -54,8 +55,9 @@ generate("unusual", "--input", "unusual.lock");
 generate("values", "--input", values.wss, "--ca", values.ca, "--service", "Values");
 generate("values-native", "--input", values.wss, "--ca", values.ca, "--service", "Values", "--native");
 generate("arrays", "--input", arrays.wss, "--ca", arrays.ca, "--service", "Arrays");
+generate("plain", "--input", plain.wss, "--ca", plain.ca, "--service", "Lamp");
 const strict = ["--strict", "--noUnusedLocals", "--noUnusedParameters", "--exactOptionalPropertyTypes"];
-const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "values-native", "arrays"];
+const names = ["languages", "conformance", "dialer", "revised", "unusual", "values", "values-native", "arrays", "plain"];
 const modules = names.map((name) => `generated/${name}.ts`);
 // The package's declarations must not need the types of browsers.
 const target = ["--target", "es2022", "--module", "nodenext", "--lib", "es2022", "--types", "node"];
@@ -72,7 +74,7 @@ const [basicCases, allCases] = [list("host"), list("client")];
 if (!basicCases.every((name) => allCases.includes(name))) throw new Error("the roles have different cases");
 const lifecycle = JSON.parse(readFileSync(`${CONFORMANCE}/lifecycle.json`, "utf8"));
 const [peer, relays] = await Promise.all([startPeer(), startRelays()]);
-const settings = { filters, languages, values, arrays, conformance, basicCases, lifecycle, peer, relays };
+const settings = { filters, languages, values, arrays, plain, conformance, basicCases, lifecycle, peer, relays };
 
 /** Returns the self-signed certificate of a conformance server. */
 async function certificateOf(url) {

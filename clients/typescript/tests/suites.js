@@ -12,6 +12,7 @@ import * as msgpack from "./msgpack.js";
 import * as native from "./native.js";
 import * as onePass from "./one-pass.js";
 import * as patterns from "./patterns.js";
+import * as plain from "./plain.js";
 import * as qmux from "./qmux.js";
 import * as query from "./query.js";
 import { closeAll, equal, platform } from "./support.js";
@@ -36,6 +37,7 @@ export async function runSuites(settings) {
     values,
     native,
     arrays,
+    plain,
     behaviour,
     application,
     faults,

@@ -6,6 +6,7 @@ mod gateway;
 mod libraries;
 mod login;
 mod patterns;
+mod plain;
 mod relay;
 mod values;
 
@@ -23,6 +24,7 @@ use crate::{
     arrays::{ArraysServer, Echo},
     behaviour::{BehaviourServer, CallbackServer, Faults, Shouter},
     patterns::{Mirror, PatternsServer},
+    plain::LampServer,
     relay::Relay,
     values::{Random, ValuesServer},
 };
@@ -58,7 +60,8 @@ async fn main() -> Outcome {
             .service(CallbackServer::new(Shouter)),
         Some("values") => server.service(ValuesServer::new(Random)),
         Some("arrays") => server.service(ArraysServer::new(Echo)),
-        Some(_) => return Err("usage: languages [values | arrays | login]".into()),
+        Some("plain") => server.service(LampServer::new(())),
+        Some(_) => return Err("usage: languages [values | arrays | plain | login]".into()),
     };
     let server = server.reflection().start().await?;
 

@@ -61,6 +61,12 @@ pub(crate) struct Column {
 }
 
 impl Column {
+    /// Returns whether a typed client or the HTTP gateway calls through an `AnyChannel`. That does not affect the
+    /// worker's slots, so it needs no columns of its own.
+    pub(crate) fn hides_channel(self) -> bool {
+        self.has_slots
+    }
+
     pub(crate) fn all() -> Vec<Self> {
         let mut columns = Vec::new();
         for &(entrance, directors) in PATHS {

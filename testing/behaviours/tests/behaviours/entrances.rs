@@ -3,8 +3,8 @@
 use std::{future::ready, io, path::PathBuf, sync::Arc};
 
 use rpcnet::{
-    Carrier, Client, InProcess, PeerIdentity, Server, ServerBuilder, ServerConfig, ServerConfigBuilder, Service,
-    Target, metrics::CallMetrics,
+    AnyChannel, Carrier, Channel, Client, InProcess, PeerIdentity, Server, ServerBuilder, ServerConfig,
+    ServerConfigBuilder, Service, Target, metrics::CallMetrics,
 };
 use rpcnet_cluster::{ClusterClient, StaticWorkers, WorkerInfo};
 use tempfile::TempDir;
@@ -96,15 +96,28 @@ impl Servers {
 
     async fn caller(&mut self, handler: &Handler) -> Box<dyn Caller> {
         match self.column.entrance {
-            Entrance::Connection(carrier) => Box::new(WordsClient::new(self.connect(carrier).await)),
-            Entrance::Reverse => Box::new(WordsClient::new(self.connect_in_reverse().await)),
+            Entrance::Connection(carrier) => self.typed(self.connect(carrier).await),
+            Entrance::Reverse => {
+                let channel = self.connect_in_reverse().await;
+                self.typed(channel)
+            }
             Entrance::InProcess => {
                 let channel = InProcess::new(service(handler)).with_peer_identity(PeerIdentity::new([MEMBER]));
-                Box::new(WordsClient::new(channel))
+                self.typed(channel)
             }
-            Entrance::ServerChannel => Box::new(WordsClient::new(self.front().channel())),
+            Entrance::ServerChannel => self.typed(self.front().channel()),
+            Entrance::Http if self.column.hides_channel() => {
+                Box::new(HttpCaller::start(AnyChannel::new(self.front().channel())).await)
+            }
             Entrance::Http => Box::new(HttpCaller::start(self.front().channel()).await),
             Entrance::Grpc => Box::new(GrpcCaller::start(self.front().channel(), built(self.config())).await),
+        }
+    }
+
+    fn typed(&self, channel: impl Channel) -> Box<dyn Caller> {
+        match self.column.hides_channel() {
+            true => Box::new(WordsClient::new(AnyChannel::new(channel))),
+            false => Box::new(WordsClient::new(channel)),
         }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt, future::BoxFuture, stream, stream::BoxStream};
 use parking_lot::Mutex;
 use rpcnet::{
-    ClassifiedError, ErrorClass, RpcError, Streaming,
+    ClassifiedError, ErrorClass, HandlerError, RpcError, Streaming,
     interceptors::{Call, Interceptor, Next, Success},
 };
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,9 @@ pub(crate) trait Words {
     #[rpc(allow = "other.example")]
     async fn secrets(&self, words: Vec<String>) -> Result<impl Stream<Item = Result<Note, Fault>>, Fault>;
     async fn validated(&self, words: Vec<Lowercase>) -> Result<Note, Fault>;
+    async fn plain(&self, words: Vec<String>) -> Note;
+    async fn series(&self, words: Vec<String>) -> impl Stream<Item = Note>;
+    async fn careless(&self, words: Vec<String>) -> Result<Note, HandlerError>;
 }
 
 pub(crate) const PROTO: &str = r#"
@@ -55,10 +58,15 @@ service Words {
   rpc Forbidden(Note) returns (Note);
   rpc Secrets(Note) returns (stream Note);
   rpc Validated(Note) returns (Note);
+  rpc Plain(Note) returns (Note);
+  rpc Series(Note) returns (stream Note);
+  rpc Careless(Note) returns (Note);
 }
 message Note { repeated string words = 1; }
 message NoteAndPosition { repeated string words = 1; uint32 from = 2; }
 message Fault { string message = 1; }
+message HandlerError { ErrorClass class = 1; string message = 2; }
+enum ErrorClass { UNSPECIFIED = 0; INVALID = 1; NOT_FOUND = 2; CONFLICT = 3; DENIED = 4; UNAVAILABLE = 5; INTERNAL = 6; }
 "#;
 
 /// The methods of [`Words`].
@@ -75,6 +83,9 @@ pub(crate) enum Method {
     Forbidden,
     Secrets,
     Validated,
+    Plain,
+    Series,
+    Careless,
 }
 
 impl Method {
@@ -90,7 +101,7 @@ impl Method {
     }
 
     pub(crate) fn streams_responses(self) -> bool {
-        matches!(self, Self::Download | Self::Resumable | Self::Chat | Self::Secrets)
+        matches!(self, Self::Download | Self::Resumable | Self::Chat | Self::Secrets | Self::Series)
     }
 }
 
@@ -274,6 +285,18 @@ impl Words for Handler {
 
     async fn validated(&self, words: Vec<Lowercase>) -> Result<Note, Fault> {
         self.unary(words.into_iter().map(|word| word.0).collect()).await
+    }
+
+    async fn plain(&self, words: Vec<String>) -> Note {
+        self.unary(words).await.expect("answers")
+    }
+
+    async fn series(&self, words: Vec<String>) -> impl Stream<Item = Note> {
+        self.respond_with_stream(listed(words)).await.expect("an answer").map(|note| note.expect("an answer"))
+    }
+
+    async fn careless(&self, words: Vec<String>) -> Result<Note, HandlerError> {
+        Ok(self.unary(words).await.map_err(|fault| RpcError::overloaded(fault.message))?)
     }
 }
 

@@ -113,7 +113,8 @@ fn failure(trailers: &Fields) -> Option<Failure> {
     let executed = trailers.get("rpcnet-executed").map_or(Executed::Maybe, |text| parse_executed(text));
     let details =
         trailers.get("grpc-status-details-bin").map(|text| BASE64_STANDARD_NO_PAD.decode(text).expect("base64"));
-    if details.is_some_and(|details| String::from_utf8_lossy(&details).contains("type.googleapis.com/Fault")) {
+    let details = String::from_utf8_lossy(details.as_deref().unwrap_or_default());
+    if ["Fault", "HandlerError"].iter().any(|name| details.contains(&format!("type.googleapis.com/{name}"))) {
         assert_eq!(executed, Executed::Yes);
         return Some(Failure::Application(trailers["grpc-message"].clone(), class_of(status)));
     }

@@ -6,7 +6,7 @@ use futures::{FutureExt, future::BoxFuture};
 use http_body_util::BodyExt;
 use hyper::{body::Incoming, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use rpcnet::ServerChannel;
+use rpcnet::Channel;
 use rpcnet_http::Gateway;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -17,7 +17,7 @@ use crate::service::{CLASSES, Method};
 pub(crate) struct HttpCaller(Gateway);
 
 impl HttpCaller {
-    pub(crate) async fn start(channel: ServerChannel) -> Self {
+    pub(crate) async fn start(channel: impl Channel) -> Self {
         let gateway = Gateway::builder(channel)
             .with_bind_addr(([127, 0, 0, 1], 0))
             .with_forwarded_header("rpcnet-priority")

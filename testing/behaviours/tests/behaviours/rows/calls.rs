@@ -61,3 +61,9 @@ pub(super) async fn burst_from_one_task_completes(rig: &Rig) {
     }
     assert_eq!(rig.handler.started.len(), outcomes.len());
 }
+
+pub(super) async fn plain_values_arrive(rig: &Rig) {
+    for method in [Method::Plain, Method::Series] {
+        rig.call(method, &["a", "b"]).await.assert_answers(&["a", "b"]);
+    }
+}

@@ -37,6 +37,14 @@ pub(super) async fn typed_error_ends_each_kind_of_call(rig: &Rig) {
     }
 }
 
+/// The unexpected error is the refusal of a nested call, which has not run.
+pub(super) async fn unexpected_error_hides_its_text(rig: &Rig) {
+    rig.handler.answer_with(fail_unless_ok);
+    let hidden = "the handler failed: see the log of the server".to_owned();
+    rig.call(Method::Careless, &["secret"]).await.assert_failure(Failure::Application(hidden, ErrorClass::Internal));
+    assert_eq!(rig.handler.started.len(), 1);
+}
+
 pub(super) async fn invalid_argument_names_its_field(rig: &Rig) {
     let invalid = Failure::Invalid("words[1]".to_owned(), "must be in lowercase".to_owned());
     rig.call(Method::Validated, &["a", "B", "c"]).await.assert_failure(invalid);

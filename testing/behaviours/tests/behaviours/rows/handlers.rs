@@ -57,3 +57,21 @@ pub(super) async fn more_handlers_can_block_than_there_are_workers(rig: &Rig) {
         outcome.assert_answers(&["a"]);
     }
 }
+
+/// Behind a director, the connection is that of the director.
+pub(super) async fn calls_of_a_connection_share_its_data(rig: &Rig) {
+    struct FirstWord(String);
+    rig.handler.answer_with(async |word| {
+        let first = super::context().connection_data(|| FirstWord(word));
+        Ok(first.map_or("none".to_owned(), |first| first.0.clone()))
+    });
+    let has_connection = match rig.column.directors.last() {
+        Some(director) => *director != Director::ServerChannel,
+        None => !matches!(rig.column.entrance, Entrance::ServerChannel | Entrance::Http | Entrance::Grpc),
+    };
+    let expected = if has_connection { "a" } else { "none" };
+    rig.call(Method::Unary, &["a"]).await.assert_answers(&[expected]);
+    for kind in rig.kinds() {
+        rig.call(kind, &["b"]).await.assert_answers(&[expected]);
+    }
+}
