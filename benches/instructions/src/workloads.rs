@@ -6,7 +6,7 @@
 use std::{error::Error, hint::black_box, net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
-use rpcnet::{Channel, Client, ClientConfig, Identity, Server, ServerConfig, prelude::*, stream};
+use rpcnet::{AnyChannel, Channel, Client, ClientConfig, Identity, Server, ServerConfig, prelude::*, stream};
 use rpcnet_cluster::{
     ClusterClient, LoadBalancingStrategy, StaticWorkers, WorkerInfo,
     balance::{CallOutcome, CandidateOptions, Candidates, PickRequest, WorkerTracker},
@@ -23,12 +23,13 @@ pub(crate) struct Workload {
 }
 
 /// The workloads in the order in which [`run`] executes them.
-pub(crate) const WORKLOADS: [Workload; 6] = [
+pub(crate) const WORKLOADS: [Workload; 7] = [
     Workload { name: "unary call", operations: 6_400 },
     Workload { name: "unary call, one at a time", operations: 500 },
     Workload { name: "100 orders", operations: 200 },
     Workload { name: "stream item", operations: 50_000 },
     Workload { name: "cluster call", operations: 6_400 },
+    Workload { name: "erased call", operations: 6_400 },
     Workload { name: "pick", operations: 20_000 },
 ];
 
@@ -48,7 +49,8 @@ pub(crate) fn run() -> Result<(), Box<dyn Error>> {
     simulation.client("client", async move {
         let config = trusting.with_simulated_network().with_server_name(SERVER).build()?;
         let client = Client::connect((SERVER, PORT), config.clone()).await?;
-        let [calls, single_calls, lists, items, cluster_calls, _] = WORKLOADS.map(|workload| workload.operations);
+        let [calls, single_calls, lists, items, cluster_calls, erased_calls, _] =
+            WORKLOADS.map(|workload| workload.operations);
         measure(calls, async |count| make_calls(&client, IN_FLIGHT, count).await).await;
         measure(single_calls, async |count| make_calls(&client, 1, count).await).await;
         measure(lists, async |count| echo_orders(&client, count).await).await;
@@ -58,6 +60,9 @@ pub(crate) fn run() -> Result<(), Box<dyn Error>> {
         let cluster = ClusterClient::new(workers, config).channel("");
         cluster.ready().await?;
         measure(cluster_calls, async |count| make_calls(&cluster, IN_FLIGHT, count).await).await;
+
+        let erased = AnyChannel::new(client);
+        measure(erased_calls, async |count| make_calls(&erased, IN_FLIGHT, count).await).await;
         Ok(())
     });
     simulation.run()?;
