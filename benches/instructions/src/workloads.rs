@@ -200,8 +200,9 @@ fn make_picks() {
     }
     let candidates = Candidates::new(workers.iter().cloned(), &CandidateOptions::default());
     let strategy = LoadBalancingStrategy::default();
+    let [.., picks] = WORKLOADS;
     boundary();
-    for pick in 0..WORKLOADS[5].operations {
+    for pick in 0..picks.operations {
         let request = PickRequest::new(Time::from_micros(10_000 + pick / 10));
         assert!(black_box(candidates.pick_or_fallback(&strategy, &request)).is_some());
     }
