@@ -58,7 +58,7 @@ impl<'a> ReturnType<'a> {
         match self.returned {
             Returned::Result => responded.to_token_stream(),
             Returned::Plain => quote_spanned!(span=> #private::Plain<#responded #(, #error)*>),
-            Returned::Unknown => quote_spanned!(span=> #private::declared!(#responded #(, #error)*)),
+            Returned::Unknown => quote_spanned!(span=> #private::declared!(#responded #(=> #error)*)),
         }
     }
 

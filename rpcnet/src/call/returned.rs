@@ -78,11 +78,11 @@ pub trait NotResult {
 
 impl<R> NotResult for ReturnType<R> {}
 
-/// Expands to the [`Declared`] type of a return type. The second argument is the error of a [`Plain`] type.
+/// Expands to the [`Declared`] type of a return type. A type after `=>` is the error of a [`Plain`] type.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __declared {
-    ($type:ty $(, $error:ty)?) => {
+    ($type:ty $(=> $error:ty)?) => {
         <$type as $crate::__private::Classified<
             {
                 #[allow(unused_imports)]

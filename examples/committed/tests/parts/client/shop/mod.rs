@@ -129,7 +129,7 @@ impl ::rpcnet::__private::Signature<3> for __ShopTypes {
 
 #[allow(deprecated)]
 type __ShopDeclared4 = ::rpcnet::__private::declared!(
-    ShopResult < Item >, < < ::rpcnet::__private::declared!(ShopResult < () >) as
+    ShopResult < Item > => < < ::rpcnet::__private::declared!(ShopResult < () >) as
     ::rpcnet::__private::Declared > ::Result as ::rpcnet::__private::MethodResult >
     ::Error
 );
