@@ -297,6 +297,9 @@ pub struct Field {
     /// Whether serialized values may lack the field, because of `skip_serializing` or `skip_serializing_if`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub omitted: bool,
+    /// Whether a scalar is left out if it is zero or empty, but not always.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub omits_zero: bool,
     /// Whether no serialized value had the field, as with `skip_serializing`. Such a field is also `omitted`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub never_written: bool,
@@ -321,6 +324,7 @@ impl Field {
             flattened: false,
             written_as: None,
             omitted: false,
+            omits_zero: false,
             never_written: false,
             distinguishes_null: false,
             documentation: String::new(),

@@ -50,11 +50,15 @@ impl ServiceDescription {
         description
     }
 
-    /// Returns the description without its [unchecked](TypeDetails::unchecked) parts, as earlier versions write it.
+    /// Returns the description as earlier versions write it, which do not note [unchecked](TypeDetails::unchecked) parts
+    /// and omitted zeros.
     #[doc(hidden)]
     #[must_use]
-    pub fn without_unchecked_parts(&self) -> Self {
+    pub fn without_recent_notes(&self) -> Self {
         let mut description = self.clone();
+        for fields in description.types.values_mut().flat_map(TypeDefinition::data_mut) {
+            fields.named_mut().iter_mut().for_each(|field| field.omits_zero = false);
+        }
         description.type_details.retain(|_, details| {
             details.unchecked.clear();
             *details != TypeDetails::default()
@@ -82,6 +86,7 @@ impl ServiceDescription {
             for field in definition.data_mut().into_iter().flat_map(Fields::named_mut) {
                 field.written_as = None;
                 field.omitted = false;
+                field.omits_zero = false;
                 field.never_written = false;
                 field.distinguishes_null = false;
             }

@@ -137,7 +137,7 @@ fn changed(
                 return Ok(None);
             }
             let (uncertain, is_refined) = judge(locked, &current.for_lock_file(), accept)?;
-            let adds_only_details = is_refined || locked.service == current.without_unchecked_parts();
+            let adds_only_details = is_refined || locked.service == current.without_recent_notes();
             *locked = Entry { revision: REVISION, documented, service: current };
             (uncertain, adds_only_details)
         }

@@ -144,6 +144,7 @@ impl<'a> Subject<'a> {
         }
         let own: Vec<_> = (0..fields.len()).filter(|index| !fields[*index].flattened).collect();
         let together = self.trials(&own);
+        let negative = self.with_negative_numbers();
         for index in own {
             let field = &mut fields[index];
             // Only a trial in which no other field changes can attribute these effects.
@@ -155,11 +156,22 @@ impl<'a> Subject<'a> {
                 field.written_as = self.other_name(field, &all);
             }
             field.omitted |= all.iter().any(|data| data.get(written_name(field)).is_none());
+            let keeps_negative =
+                !is_signed(&field.ty) || negative.as_ref().is_some_and(|data| data.get(written_name(field)).is_some());
+            field.omits_zero =
+                has_zero(&field.ty) && keeps_negative && trials.lacks_only_empty(index, written_name(field));
             field.never_written = !all.is_empty() && trials.is_never_written(index, written_name(field));
             if matches!(field.ty, Type::Optional(_)) && trials.has_null_and_missing(index) {
                 field.distinguishes_null = trials.tells_null(index, written_name(field));
             }
         }
+    }
+
+    /// Returns the written data if all signed numbers are -1, which a type may skip together with zero.
+    fn with_negative_numbers(&self) -> Option<Written> {
+        let signed = self.fields.named().iter().enumerate().filter(|(_, field)| field.optional && is_signed(&field.ty));
+        let replaced: Replacements = signed.map(|(index, _)| (index, Some(Given::Number(-1)))).collect();
+        if replaced.is_empty() { None } else { Some(self.write(replaced)?.1) }
     }
 
     fn trials(&self, indices: &[usize]) -> Trials {
@@ -221,7 +233,7 @@ impl<'a> Subject<'a> {
         }
         let members = fields.extract_if(.., |field| is_member(field)).map(|field| {
             let is_required = dropped.iter().any(|(name, others)| **name == field.name && others == names);
-            Field { optional: !is_required, omitted: false, never_written: false, ..field }
+            Field { optional: !is_required, omitted: false, omits_zero: false, never_written: false, ..field }
         });
         Some(members.collect())
     }
@@ -245,6 +257,12 @@ impl Trials {
         self.of(index).iter().all(|data| data.get(name).is_none())
     }
 
+    /// Returns whether the entry `name` is written for the filled value, but not for the empty one.
+    fn lacks_only_empty(&self, index: usize, name: &str) -> bool {
+        let is_written = |trial: &BTreeMap<usize, Rc<Written>>| trial.get(&index).map(|data| data.get(name).is_some());
+        is_written(&self.empty) == Some(false) && is_written(&self.filled) == Some(true)
+    }
+
     fn has_null_and_missing(&self, index: usize) -> bool {
         self.empty.contains_key(&index) && self.missing.contains_key(&index)
     }
@@ -254,4 +272,19 @@ impl Trials {
         let pair = self.empty.get(&index).zip(self.missing.get(&index));
         pair.is_some_and(|(empty, missing)| empty.get(name) != missing.get(name))
     }
+}
+
+/// Returns whether the empty value of a type is a zero, `false`, or has no characters or bytes.
+fn has_zero(ty: &Type) -> bool {
+    match ty {
+        Type::Primitive(primitive) => !matches!(primitive, crate::Primitive::Char | crate::Primitive::Unit),
+        Type::List(item) => **item == Type::Primitive(crate::Primitive::U8),
+        ty => *ty == Type::Binary,
+    }
+}
+
+fn is_signed(ty: &Type) -> bool {
+    let Type::Primitive(primitive) = ty else { return false };
+    matches!(primitive, crate::Primitive::F32 | crate::Primitive::F64)
+        || primitive.integer().is_some_and(|(is_signed, _)| is_signed)
 }
