@@ -3,18 +3,15 @@
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use rpcnet::{
-    __internal::{
-        gateway::{LocalServer, Source, TlsServer},
-        sockets::listen_tcp,
-    },
     CallError, Channel, IpAndPort, Metadata, ServerConfig, Service,
     reflection::{ReflectionError, ServiceDescription, describe},
 };
+use rpcnet_gateway::{ConnectionLimit, Encryption, Listener, LocalServer, Security, Source};
 
 use crate::{
     GrpcGateway, GrpcService, Proto, ProtoError,
+    connection::{ALPN, Http},
     dispatcher::Methods,
-    listener::Listener,
     standard,
     state::{Settings, State},
 };
@@ -29,12 +26,6 @@ pub struct GrpcGatewayBuilder<C> {
     reflection_metadata: Metadata,
     security: Security,
     settings: Settings,
-}
-
-enum Security {
-    PlaintextOnLoopback,
-    Plaintext,
-    Tls(ServerConfig),
 }
 
 /// The error returned if a gateway cannot be started.
@@ -65,7 +56,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
             proto,
             descriptions: Vec::new(),
             reflection_metadata: Metadata::new(),
-            security: Security::PlaintextOnLoopback,
+            security: Security::default(),
             settings: Settings::default(),
         }
     }
@@ -117,13 +108,19 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// for client certificates, its handshake timeout and its maximum connection age. The server accepts the names
     /// that the authorities of `config` certify, also if its own authorities differ.
     pub fn with_tls(mut self, config: ServerConfig) -> Self {
-        self.security = Security::Tls(config);
+        self.security.encryption = Encryption::Tls(config);
+        self
+    }
+
+    /// Sets whether [`with_tls`](Self::with_tls) also accepts TLS 1.2, for clients that lack 1.3 (default: no).
+    pub fn with_tls12(mut self, is_allowed: bool) -> Self {
+        self.security.allows_tls12 = is_allowed;
         self
     }
 
     /// Permits listening without TLS on an address other than loopback, for a proxy or a service mesh that ends it.
     pub fn without_tls(mut self) -> Self {
-        self.security = Security::Plaintext;
+        self.security.encryption = Encryption::Plaintext;
         self
     }
 
@@ -152,8 +149,9 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
 
     /// Sets the maximum size of a request message in bytes, also after decompression (default: 4 MiB).
     ///
-    /// As MessagePack, with the names of its fields, it may be four times as large, but must fit the server's
-    /// [maximum message size](rpcnet::ServerConfigBuilder::with_max_message_size).
+    /// It counts the client's bytes. As MessagePack, with the names of its fields, a message may be 16 times as large.
+    /// The [maximum message size](rpcnet::ServerConfigBuilder::with_max_message_size) of a server applies only if the
+    /// server is remote, or if that size differs from its default.
     pub fn with_max_request_size(mut self, bytes: usize) -> Self {
         self.settings.request_bytes_max = bytes;
         self
@@ -219,14 +217,21 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     pub async fn start(mut self, addr: impl Into<IpAndPort>) -> Result<GrpcGateway, StartError> {
         let malformed = |given| invalid(format!("`{given}` is not a socket address: write `127.0.0.1:50051`"));
         let addr = addr.into().parsed().map_err(malformed)?;
-        let tls = self.tls(addr)?;
-        self.settings.is_local = tls.is_none() && is_loopback(addr);
+        let server = LocalServer::of(&self.channel);
+        let tls = self.security.tls(addr, ALPN, server.as_ref()).map_err(invalid)?;
+        self.settings.is_local = self.security.is_local(addr);
         let service = self.build().await?;
-        let failed = |error| StartError::Bind(addr, error);
-        let socket = listen_tcp(addr).map_err(failed)?;
-        let local_addr = socket.local_addr().map_err(failed)?;
         let drain = service.state.drain.clone();
-        tokio::spawn(Listener::new(service, tls).run(socket, drain.begin()));
+        let listener = Listener {
+            tls,
+            server,
+            limit: ConnectionLimit::ByAddress(service.state.settings.max_connections),
+            stall_timeout: service.state.settings.stall_timeout,
+            drain: drain.clone(),
+            protocol: Http::new(service),
+        };
+        let (local_addr, serve) = listener.bind(addr).map_err(|error| StartError::Bind(addr, error))?;
+        tokio::spawn(serve);
         Ok(GrpcGateway { local_addr, drain })
     }
 
@@ -238,9 +243,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Returns an error if an origin or host name is invalid, if the services are not described, or one that lists
     /// their mismatches with the `.proto`.
     pub async fn into_service(self) -> Result<GrpcService<C>, StartError> {
-        if matches!(self.security, Security::Tls(_)) {
-            return Err(invalid("`with_tls` has no effect with `into_service`: configure TLS in the HTTP server"));
-        }
+        self.security.check_for_service().map_err(invalid)?;
         self.build().await
     }
 
@@ -257,45 +260,10 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         let standard = standard::router(&channel, &proto, &methods, &state)?;
         Ok(GrpcService::new(channel, Methods::new(methods, standard), state))
     }
-
-    /// Returns the TLS of a listener on `addr`, after checking that it protects the server.
-    fn tls(&self, addr: SocketAddr) -> Result<Option<TlsServer>, StartError> {
-        let tls = match &self.security {
-            Security::Tls(config) => {
-                let tls = TlsServer::new(config.clone());
-                Some(tls.ok_or_else(|| invalid("`with_tls` needs a configuration with a certificate"))?)
-            }
-            Security::PlaintextOnLoopback if !is_loopback(addr) => {
-                return Err(invalid(format!(
-                    "{addr} is reachable from other machines: call `with_tls`, or `without_tls` if a proxy ends TLS"
-                )));
-            }
-            Security::PlaintextOnLoopback | Security::Plaintext => None,
-        };
-        let server = LocalServer::of(&self.channel);
-        let is_for_development = server.as_ref().is_some_and(LocalServer::is_for_development)
-            || tls.as_ref().is_some_and(TlsServer::is_for_development);
-        if is_for_development && !is_loopback(addr) {
-            return Err(invalid(format!(
-                "{addr} is reachable from other machines, which `ServerConfig::development()` does not allow: use \
-                 `ServerConfig::builder()` or `ServerConfig::without_port()`"
-            )));
-        }
-        if server.is_some_and(|server| server.requires_identity())
-            && !tls.as_ref().is_some_and(TlsServer::verifies_clients)
-        {
-            return Err(invalid("the server requires client certificates: pass its configuration to `with_tls`"));
-        }
-        Ok(tls)
-    }
 }
 
 fn invalid(reason: impl Into<String>) -> StartError {
     StartError::Configuration(reason.into())
-}
-
-fn is_loopback(addr: SocketAddr) -> bool {
-    addr.ip().to_canonical().is_loopback()
 }
 
 impl fmt::Debug for StartError {

@@ -21,16 +21,15 @@ use rpcnet::{
     __internal::{
         self,
         dynamic::{AdvanceRequest, CallOptions, DynamicClient},
-        gateway::Phase,
     },
     CallError, CapturedMetadata, Channel, Executed, Requests, RpcError, fallible_requests,
 };
+use rpcnet_gateway::{Charge, Phase};
 use rpcnet_protobuf::{BoundMethod, Format};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::{
-    budget::Charge,
-    details,
+    details::{self, Details},
     errors::{self, refused, with_executed},
     exchange::Exchange,
     items::{self, Items},
@@ -65,7 +64,9 @@ impl<C: Channel> Call<C> {
         let options = CallOptions {
             timeout: time_left.or(method.description().timeout),
             default_timeout: exchange.state.settings.default_timeout,
-            metadata: Some(metadata::of_request(context.headers()).map_err(refused)?),
+            metadata: Some(
+                metadata::of_request(context.headers(), exchange.state.metadata_bytes_max).map_err(refused)?,
+            ),
             response_metadata: Some(response_metadata.clone()),
             is_idempotent: method.description().idempotent,
         };
@@ -83,13 +84,13 @@ impl<C: Channel> Call<C> {
     }
 
     pub(crate) async fn unary(mut self, message: Bytes) -> Result<EncodedResponse, ConnectError> {
-        let arguments = self.arguments(message)?;
+        let arguments = self.only_arguments(message)?;
         let result = self.client().unary(arguments).await;
         self.single_response(result)
     }
 
     pub(crate) async fn server_streaming(mut self, message: Bytes) -> StreamResult {
-        let arguments = self.arguments(message)?;
+        let arguments = self.only_arguments(message)?;
         let advance = self.method.description().resume.is_some().then(|| -> AdvanceRequest {
             let method = Arc::clone(&self.method);
             Box::new(move |arguments, item| method.next_arguments(arguments, item))
@@ -142,12 +143,19 @@ impl<C: Channel> Call<C> {
         DynamicClient::new(&self.channel, self.method.name(), &self.options)
     }
 
+    /// Transcodes the single request of a call, unless `given` stands for one that the exchange has kept.
+    fn only_arguments(&mut self, given: Bytes) -> Result<Vec<u8>, ConnectError> {
+        let kept = self.exchange.request.lock().take();
+        self.arguments(kept.unwrap_or(given))
+    }
+
     /// Takes the message, so that its memory is free during the call.
     fn arguments(&mut self, message: Bytes) -> Result<Vec<u8>, ConnectError> {
         let arguments =
             self.method.arguments(&message, self.format, self.exchange.state.settings.transcoded_bytes_max());
         let arguments = arguments.map_err(errors::of_request).map_err(refused)?;
-        self.arguments_memory.grow_to(arguments.len()).map_err(refused)?;
+        drop(message);
+        self.arguments_memory.grow_to(arguments.len()).map_err(errors::no_memory).map_err(refused)?;
         Ok(arguments)
     }
 
@@ -178,7 +186,7 @@ impl<C: Channel> Call<C> {
             memory.shrink_to(0);
             let Some(message) = ready!(messages.poll_next_unpin(cx)) else { return Poll::Ready(None) };
             let item = method.request_item(&message?, format, bytes_max).map_err(errors::of_request)?;
-            memory.grow_to(item.len())?;
+            memory.grow_to(item.len()).map_err(errors::no_memory)?;
             Poll::Ready(Some(Ok(item)))
         });
         fallible_requests(requests.map_err(move |error| request_error.get_or_init(|| error).to_string()))
@@ -189,7 +197,7 @@ impl<C: Channel> Call<C> {
         let fields = self.response_fields();
         match body {
             Ok(body) => Ok(Response { body, headers: fields.headers, trailers: fields.trailers, compress: None }),
-            Err(error) => Err(with_trailers(error, fields.trailers).with_headers(fields.headers)),
+            Err(error) => Err(self.with_trailers(error, fields.trailers).with_headers(fields.headers)),
         }
     }
 
@@ -197,7 +205,7 @@ impl<C: Channel> Call<C> {
         let ResponseFields { headers, trailers } = self.response_fields();
         let items = match started {
             Ok(items) => items,
-            Err(error) => return Err(with_trailers(self.status(&error), trailers).with_headers(headers)),
+            Err(error) => return Err(self.with_trailers(self.status(&error), trailers).with_headers(headers)),
         };
         let in_flight = self.exchange.state.drain.begin();
         let body = items::until(Phase::Cancelling, in_flight, self.responses(items, trailers));
@@ -220,7 +228,7 @@ impl<C: Channel> Call<C> {
             let mut trailers = mem::take(&mut trailers);
             trailers.extend(ResponseFields::of(&self.response_metadata.at_end()).into_trailers());
             if let Some(error) = error {
-                return Poll::Ready(Some(Err(with_trailers(error, trailers))));
+                return Poll::Ready(Some(Err(self.with_trailers(error, trailers))));
             }
             if !trailers.is_empty() {
                 self.exchange.trailers.get_or_init(|| trailers);
@@ -236,8 +244,21 @@ impl<C: Channel> Call<C> {
     fn message(&self, value: &[u8]) -> Result<EncodedBody, ConnectError> {
         let message =
             self.method.response(value, self.format).map_err(|error| errors::of_response(&self.method, &error));
-        let counted = message.and_then(|message| Ok(self.exchange.counted(message)?));
+        let counted = message.and_then(|message| self.exchange.counted(message).map_err(errors::no_memory));
         counted.map(EncodedBody::from).map_err(|error| with_executed(error, Executed::Yes))
+    }
+
+    fn with_trailers(&self, mut error: ConnectError, mut trailers: HeaderMap) -> ConnectError {
+        match details::of(&trailers) {
+            Some(Details::Typed(details)) => {
+                trailers.remove(details::TRAILER);
+                error.details = details;
+            }
+            Some(Details::Opaque(trailer)) => drop(self.exchange.opaque_details.set(trailer)),
+            None => {}
+        }
+        error.trailers_mut().extend(trailers);
+        error
     }
 
     fn status(&self, error: &RpcError) -> ConnectError {
@@ -253,14 +274,6 @@ fn boxed(started: Result<__internal::dynamic::EncodedStream, CallError<Infallibl
         error
     }
     Ok(started.map_err(untyped)?.map_err(untyped).boxed())
-}
-
-fn with_trailers(mut error: ConnectError, mut trailers: HeaderMap) -> ConnectError {
-    if let Some(details) = details::take(&mut trailers) {
-        error.details = details;
-    }
-    error.trailers_mut().extend(trailers);
-    error
 }
 
 /// How long the headers of a bidirectional call wait for the arguments, without which its handler cannot start.

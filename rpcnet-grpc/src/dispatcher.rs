@@ -4,15 +4,16 @@ use std::{collections::HashMap, marker::PhantomData, sync::Arc};
 
 use bytes::Bytes;
 use connectrpc::{
-    CodecFormat, ConnectError, EncodedStream, Payload, RequestContext, Router,
+    CodecFormat, ConnectError, EncodedStream, ErrorCode, Payload, RequestContext, Response, Router,
     dispatcher::{Dispatcher, MethodDescriptor, RequestStream, StreamingResult, UnaryResult},
     router::MethodKind,
 };
 use futures::{StreamExt, stream};
-use rpcnet::{__internal::gateway::Phase, Channel, Executed};
+use rpcnet::{Channel, Executed};
+use rpcnet_gateway::Phase;
 use rpcnet_protobuf::{BoundMethod, Format};
 
-use crate::{call::Call, errors, exchange::Exchange, items};
+use crate::{call::Call, errors, exchange::Exchange, items, standard};
 
 /// The methods of a gateway. The extensions of each request have its channel `C` and its [`Exchange`].
 pub(crate) struct Methods<C> {
@@ -68,9 +69,18 @@ impl<C: Channel> Dispatcher for Methods<C> {
             return Box::pin(async move { call?.server_streaming(request).await });
         }
         // This is `Health.Watch`, which ends only in a shutdown.
+        let exchange = exchange(&context);
         let watch = self.standard.call_server_streaming(path, context, request, codec);
-        let end = stream::iter([Err(errors::stopped(Executed::Yes))]);
-        Box::pin(async move { Ok(watch.await?.map_body(|states| -> EncodedStream { Box::pin(states.chain(end)) })) })
+        Box::pin(async move {
+            let states = match watch.await {
+                Err(error) if error.code == ErrorCode::NotFound => {
+                    Response::new(standard::watch_unknown(codec, exchange?.state.drain.begin()))
+                }
+                states => states?,
+            };
+            let end = stream::iter([Err(errors::stopped(Executed::Yes))]);
+            Ok(states.map_body(|states| -> EncodedStream { Box::pin(states.chain(end)) }))
+        })
     }
 
     fn call_client_streaming(

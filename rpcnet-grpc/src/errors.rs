@@ -4,9 +4,10 @@ use base64::Engine;
 use connectrpc::{ConnectError, ErrorCode, ErrorDetail};
 use hyper::header::HeaderValue;
 use rpcnet::{__internal::channel::ABANDONED, __internal::timing::LogLimit, ErrorKind, Executed, RpcError};
+use rpcnet_gateway::Exhausted;
 use rpcnet_protobuf::{BoundMethod, TranscodeError};
 
-use crate::{Code, budget::Exhausted, metadata::BASE64};
+use crate::{Code, metadata::BASE64};
 
 /// Adds the trailer that tells whether the handler has run.
 pub(crate) fn with_executed(mut error: ConnectError, executed: Executed) -> ConnectError {
@@ -29,8 +30,26 @@ pub(crate) fn stopped(executed: Executed) -> ConnectError {
 }
 
 pub(crate) fn of_request(error: TranscodeError) -> ConnectError {
-    let code = if error.is_too_large() { ErrorCode::ResourceExhausted } else { ErrorCode::InvalidArgument };
-    status(code, &format!("cannot read the request: {error}"))
+    let message = format!("cannot read the request: {error}");
+    if error.is_too_large() { too_large(&message) } else { status(ErrorCode::InvalidArgument, &message) }
+}
+
+/// Refuses a request for its size. It is logged, because clients such as exporters drop their data in silence.
+pub(crate) fn too_large(message: &str) -> ConnectError {
+    exhausted("gRPC request refused; see `with_max_request_size`", message)
+}
+
+pub(crate) fn no_memory(_: Exhausted) -> ConnectError {
+    let message = "the gateway has no memory left for this client: make fewer or smaller calls";
+    exhausted("gRPC call failed; see `with_max_memory_for_messages`", message)
+}
+
+fn exhausted(problem: &'static str, message: &str) -> ConnectError {
+    static LOG: LogLimit = LogLimit::new();
+    if let Some(suppressed) = LOG.next_line(problem) {
+        tracing::warn!(suppressed, "{problem}: {message}");
+    }
+    status(ErrorCode::ResourceExhausted, message)
 }
 
 pub(crate) fn of_response(method: &BoundMethod, error: &TranscodeError) -> ConnectError {
@@ -53,6 +72,10 @@ pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {
 pub(crate) fn of_channel(error: &RpcError) -> ConnectError {
     tracing::debug!(%error, "a call for a gRPC client failed");
     let (code, message) = describe(error);
+    if error.kind() == ErrorKind::MessageTooLarge {
+        let problem = "gRPC call failed; see the server's `with_max_message_size`";
+        return with_executed(exhausted(problem, message), error.executed());
+    }
     with_executed(status(code, message), error.executed())
 }
 
@@ -97,12 +120,6 @@ fn describe(error: &RpcError) -> (ErrorCode, &str) {
 fn status(code: ErrorCode, message: &str) -> ConnectError {
     // HTTP/2 forbids spaces around the value of a field.
     ConnectError::new(code, message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].trim_matches(' '))
-}
-
-impl From<Exhausted> for ConnectError {
-    fn from(_: Exhausted) -> Self {
-        Self::resource_exhausted("the gateway has no memory left for this client: make fewer or smaller calls")
-    }
 }
 
 /// With these sizes, an encoded status stays below the 8 KiB of trailers that gRPC clients accept by default.

@@ -6,27 +6,35 @@ use std::{
 };
 
 use bytes::Bytes;
-use connectrpc::dispatcher::RequestStream;
+use connectrpc::{
+    dispatcher::RequestStream,
+    envelope::{HEADER_SIZE, flags},
+};
 use hyper::HeaderMap;
 use parking_lot::Mutex;
-use rpcnet::__internal::gateway::InFlight;
+use rpcnet_gateway::{Account, Charge, Exhausted, InFlight};
 
 use crate::{
     activity::{Active, Activity},
-    budget::{Account, Charge, Exhausted},
     state::State,
+    text_mode::Mode,
 };
 
 /// A request, from its headers until its response is written.
 pub(crate) struct Exchange {
     pub(crate) state: Arc<State>,
     pub(crate) memory: Arc<Account>,
+    pub(crate) mode: Mode,
+    /// A large single request, until the call takes it. connectrpc would keep its memory during the call.
+    pub(crate) request: Mutex<Option<Bytes>>,
     /// The time in which a single request has arrived. connectrpc starts its deadline afterwards.
     pub(crate) upload_time: OnceLock<Duration>,
     /// The messages of a stream of requests, until the call takes them.
     pub(crate) requests: Mutex<Option<RequestStream>>,
     /// The trailers of a stream that has ended without an error. connectrpc accepts them only before its start.
     pub(crate) trailers: OnceLock<HeaderMap>,
+    /// The trailer with details of an error that replace those of connectrpc.
+    pub(crate) opaque_details: OnceLock<HeaderMap>,
     _guards: (InFlight, Active, Charge),
 }
 
@@ -35,14 +43,18 @@ impl Exchange {
         state: &Arc<State>,
         memory: &Arc<Account>,
         activity: &Arc<Activity>,
+        mode: Mode,
     ) -> Result<Arc<Self>, Exhausted> {
         Ok(Arc::new(Self {
             _guards: (state.drain.begin(), activity.begin(), memory.charge(EXCHANGE_BYTES)?),
             state: Arc::clone(state),
             memory: Arc::clone(memory),
+            mode,
+            request: Mutex::default(),
             upload_time: OnceLock::new(),
             requests: Mutex::default(),
             trailers: OnceLock::new(),
+            opaque_details: OnceLock::new(),
         }))
     }
 
@@ -51,15 +63,33 @@ impl Exchange {
         if message.len() < EXCHANGE_BYTES {
             return Ok(message.into());
         }
-        let _guard = self.memory.charge(message.len())?;
-        Ok(Bytes::from_owner(Guarded { data: message, _guard }))
+        let text_bytes = if self.mode == Mode::Text { base64::encoded_len(message.len(), true) } else { None };
+        let memory = self.memory.charge(message.len() + text_bytes.unwrap_or_default())?;
+        Ok(guarded(message, memory))
+    }
+
+    /// Returns the body with a single envelope that connectrpc gets. Keeps a large message that is not compressed.
+    pub(crate) fn withhold(&self, body: Bytes) -> Bytes {
+        let Some((&[flags::DATA, ref length @ ..], message)) = body.split_first_chunk::<HEADER_SIZE>() else {
+            return body;
+        };
+        if message.len() < EXCHANGE_BYTES || message.len() != u32::from_be_bytes(*length) as usize {
+            return body;
+        }
+        *self.request.lock() = Some(body.slice(HEADER_SIZE..));
+        Bytes::from_static(&[0; HEADER_SIZE])
     }
 
     /// Returns data that keeps the request in flight until it is written. hyper drops a body as soon as its last frame
     /// is queued.
     pub(crate) fn until_written(self: &Arc<Self>, data: Bytes) -> Bytes {
-        Bytes::from_owner(Guarded { data, _guard: Arc::clone(self) })
+        guarded(data, Arc::clone(self))
     }
+}
+
+/// Returns data that keeps `guard` until its last part is dropped.
+pub(crate) fn guarded(data: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(Guarded { data, _guard: guard })
 }
 
 struct Guarded<D, G> {

@@ -2,10 +2,8 @@
 
 use std::{fmt, net::SocketAddr, time::Duration};
 
-use rpcnet::{
-    __internal::gateway::{Drain, Phase},
-    Channel,
-};
+use rpcnet::Channel;
+use rpcnet_gateway::{Drain, Phase};
 
 use crate::{GrpcGatewayBuilder, Proto};
 

@@ -7,10 +7,8 @@ use futures::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
-use rpcnet::{
-    __internal::gateway::{InFlight, Phase, StalledStreams},
-    ErrorKind, Executed, RpcError,
-};
+use rpcnet::{ErrorKind, Executed, RpcError};
+use rpcnet_gateway::{InFlight, Phase, StalledStreams};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::errors;

@@ -33,20 +33,26 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! # Imported files
+//!
+//! `rpcnet import` writes the traits and types for existing `.proto` files, with the names that tonic gives them.
 
 mod activity;
 mod batching;
+#[cfg(feature = "tonic")]
+mod bridge;
 mod browsers;
-mod budget;
 mod builder;
 mod call;
+mod connection;
 mod details;
 mod dispatcher;
 mod errors;
 mod exchange;
 mod gateway;
+mod gzip;
 mod items;
-mod listener;
 mod metadata;
 mod requests;
 mod response;
@@ -54,10 +60,13 @@ mod service;
 mod standard;
 mod state;
 mod status;
+mod text_mode;
 
+#[cfg(feature = "tonic")]
+pub use bridge::propagate;
 pub use builder::{GrpcGatewayBuilder, StartError};
 pub use gateway::GrpcGateway;
 pub use response::ResponseBody;
 pub use rpcnet_protobuf::{Proto, ProtoError};
 pub use service::GrpcService;
-pub use status::{Code, Status};
+pub use status::{Code, Status, UnknownEnumValue};

@@ -12,10 +12,8 @@ use hyper::{
     HeaderMap,
     header::{HeaderName, HeaderValue},
 };
-use rpcnet::{
-    __internal::gateway::headers::{combined, to_metadata},
-    Metadata,
-};
+use rpcnet::Metadata;
+use rpcnet_gateway::headers::{combined, to_metadata};
 
 use crate::details;
 
@@ -24,7 +22,7 @@ pub(crate) const BASE64: GeneralPurpose =
     GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_padding_mode(DecodePaddingMode::Indifferent));
 
 /// Returns the headers of a request as metadata, except the reserved ones.
-pub(crate) fn of_request(headers: &HeaderMap) -> Result<Metadata, ConnectError> {
+pub(crate) fn of_request(headers: &HeaderMap, bytes_max: usize) -> Result<Metadata, ConnectError> {
     let mut entries = Vec::new();
     for header in headers.keys().filter(|name| *name == PRIORITY || !is_reserved(name.as_str())) {
         let name = header.as_str();
@@ -44,7 +42,7 @@ pub(crate) fn of_request(headers: &HeaderMap) -> Result<Metadata, ConnectError> 
         entries.push((name.to_owned(), value));
     }
     entries.sort_by_key(|(name, _)| name != "traceparent");
-    to_metadata(entries).map_err(|error| ConnectError::resource_exhausted(error.to_string()))
+    to_metadata(entries, bytes_max).map_err(|error| ConnectError::resource_exhausted(error.to_string()))
 }
 
 /// The metadata of a response, as HTTP sends it.

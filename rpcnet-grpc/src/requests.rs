@@ -14,15 +14,23 @@ use connectrpc::{
 use futures::stream;
 use http_body_util::BodyExt;
 use hyper::body::Body;
+use rpcnet_gateway::Charge;
 use tokio::time::timeout;
 
-use crate::{budget::Charge, exchange::Exchange, state::State};
+use crate::{
+    errors,
+    exchange::{Exchange, guarded},
+    state::State,
+    text_mode::{Decoder, Mode},
+};
 
 pub(crate) struct Reader<B> {
     body: Pin<Box<B>>,
     buffer: BytesMut,
     memory: Charge,
     bytes_max: usize,
+    /// `None` for a binary body.
+    text: Option<Decoder>,
     state: Arc<State>,
 }
 
@@ -30,21 +38,31 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
     /// Creates a reader for messages of up to `bytes_max`.
     pub(crate) fn new(body: B, exchange: &Exchange, bytes_max: usize) -> Self {
         let memory = Charge::empty(&exchange.memory);
-        Self { body: Box::pin(body), buffer: BytesMut::new(), memory, bytes_max, state: Arc::clone(&exchange.state) }
+        let text = (exchange.mode == Mode::Text).then(Decoder::default);
+        Self {
+            body: Box::pin(body),
+            buffer: BytesMut::new(),
+            memory,
+            bytes_max,
+            text,
+            state: Arc::clone(&exchange.state),
+        }
     }
 
-    /// Reads a body with a single message, which may be in an envelope.
-    pub(crate) async fn whole(mut self, has_envelope: bool) -> Result<(Bytes, Charge), ConnectError> {
+    /// Reads a body with a single message, which may be in an envelope. Its memory counts until it is dropped.
+    pub(crate) async fn whole(mut self, has_envelope: bool) -> Result<Bytes, ConnectError> {
         let prefix_bytes = if has_envelope { HEADER_SIZE } else { 0 };
         let announced = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
-        self.check_size(announced.saturating_sub(prefix_bytes))?;
+        if self.text.is_none() {
+            self.check_size(announced.saturating_sub(prefix_bytes))?;
+        }
         while self.fill_in_time().await? {
             self.check_size(self.buffer.len().saturating_sub(prefix_bytes))?;
             if has_envelope {
                 self.check_envelope()?;
             }
         }
-        Ok((self.buffer.freeze(), self.memory))
+        Ok(guarded(self.buffer, self.memory))
     }
 
     /// Returns the decompressed messages of a stream. A stream that is cut or malformed ends with an error.
@@ -102,7 +120,7 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
         if bytes <= self.bytes_max {
             return Ok(());
         }
-        Err(ConnectError::resource_exhausted(format!("the request is larger than {} bytes", self.bytes_max)))
+        Err(errors::too_large(&format!("the request is larger than {} bytes", self.bytes_max)))
     }
 
     async fn fill_in_time(&mut self) -> Result<bool, ConnectError> {
@@ -112,11 +130,17 @@ impl<B: Body<Data = Bytes> + Send + 'static> Reader<B> {
 
     /// Appends the next data to the buffer. Returns `false` at the end of the body.
     async fn fill(&mut self) -> Result<bool, ConnectError> {
-        let Some(frame) = self.body.frame().await else { return Ok(false) };
+        let Some(frame) = self.body.frame().await else {
+            self.text.iter().try_for_each(Decoder::finish)?;
+            return Ok(false);
+        };
         let frame = frame.map_err(|_| ConnectError::canceled("the request was cut off"))?;
         if let Some(data) = frame.data_ref() {
-            self.memory.grow_to(self.buffer.len() + data.len())?;
-            self.buffer.extend_from_slice(data);
+            self.memory.grow_to(self.buffer.len() + data.len()).map_err(errors::no_memory)?;
+            match &mut self.text {
+                Some(text) => text.decode(data, &mut self.buffer)?,
+                None => self.buffer.extend_from_slice(data),
+            }
         }
         Ok(true)
     }

@@ -23,12 +23,16 @@ use hyper::{
 };
 use serde_json::{Value, json};
 
-use crate::exchange::Exchange;
+use crate::{
+    exchange::{Exchange, guarded},
+    text_mode::{self, Mode},
+};
 
 /// The body of a response of a [`GrpcService`](crate::GrpcService). Dropping it cancels the call.
 pub struct ResponseBody {
     body: ConnectRpcBody,
     protocol: Protocol,
+    mode: Mode,
     /// `None` if the request was refused.
     exchange: Option<Arc<Exchange>>,
     /// A frame that was read to learn that the previous one was not the last.
@@ -45,7 +49,24 @@ pub(crate) fn complete(
     if protocol == Protocol::Grpc && response.headers().contains_key(STATUS) {
         send_status_once(&mut response);
     }
-    response.map(|body| ResponseBody { body, protocol, exchange, ahead: None })
+    if let Some(details) = exchange.as_ref().and_then(|exchange| exchange.opaque_details.get())
+        && response.headers().contains_key(STATUS)
+    {
+        response.headers_mut().extend(details.clone());
+    }
+    response.map(|body| ResponseBody { body, protocol, mode: Mode::Binary, exchange, ahead: None })
+}
+
+/// Makes a response of gRPC-Web one in text mode.
+pub(crate) fn convert_to_text(response: &mut Response<ResponseBody>) {
+    response.headers_mut().insert(CONTENT_TYPE, text_mode::TEXT);
+    response.body_mut().mode = Mode::Text;
+}
+
+/// Returns the trailers that connectrpc has not sent, or has sent with other values.
+fn own_trailers(exchange: &Exchange, protocol: Protocol) -> Option<&HeaderMap> {
+    // An error of Connect has its details beside its trailers.
+    exchange.trailers.get().or(exchange.opaque_details.get().filter(|_| protocol != Protocol::Connect))
 }
 
 /// connectrpc repeats the status of an error in the headers, where tonic takes it for the whole response and misses the
@@ -61,7 +82,7 @@ fn send_status_once(response: &mut Response<ConnectRpcBody>) {
     }
 }
 
-/// Adds trailers to the last frame of a successful stream.
+/// Adds trailers to the last frame of a response. They replace those with the same names.
 fn with_trailers(last: Frame<Bytes>, trailers: &HeaderMap, protocol: Protocol) -> Frame<Bytes> {
     match protocol {
         Protocol::Grpc => {
@@ -70,7 +91,12 @@ fn with_trailers(last: Frame<Bytes>, trailers: &HeaderMap, protocol: Protocol) -
             Frame::trailers(all)
         }
         Protocol::GrpcWeb => {
-            let mut lines = last.data_ref().and_then(|data| data.get(HEADER_SIZE..)).unwrap_or_default().to_vec();
+            let written = last.data_ref().and_then(|data| data.get(HEADER_SIZE..)).unwrap_or_default();
+            let is_replaced = |line: &[u8]| {
+                trailers.keys().any(|name| line.split(|byte| *byte == b':').next() == Some(name.as_ref()))
+            };
+            let kept = written.split_inclusive(|byte| *byte == b'\n').filter(|line| !is_replaced(line));
+            let mut lines: Vec<u8> = kept.flatten().copied().collect();
             for (name, value) in trailers {
                 lines.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
             }
@@ -90,19 +116,23 @@ impl Body for ResponseBody {
     type Error = Infallible;
 
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let Self { body, protocol, exchange, ahead } = self.get_mut();
+        let Self { body, protocol, mode, exchange, ahead } = self.get_mut();
         let next = match ahead.take() {
             Some(frame) => Some(Ok(frame)),
             None => ready!(Pin::new(&mut *body).poll_frame(cx)),
         };
         let Some(Ok(mut frame)) = next else { return Poll::Ready(None) };
         // The trailers are set when the items have ended, so all remaining frames are ready.
-        if let Some(trailers) = exchange.as_ref().and_then(|exchange| exchange.trailers.get()) {
+        if let Some(trailers) = exchange.as_ref().and_then(|exchange| own_trailers(exchange, *protocol)) {
             match Pin::new(body).poll_frame(cx) {
                 Poll::Ready(Some(Ok(next))) => *ahead = Some(next),
                 Poll::Ready(None) => frame = with_trailers(frame, trailers, *protocol),
                 Poll::Pending => {}
             }
+        }
+        if *mode == Mode::Text {
+            // The binary data keeps its memory counted.
+            frame = frame.map_data(|data| guarded(text_mode::encode(&data), data));
         }
         if let Some(exchange) = exchange {
             frame = frame.map_data(|data| exchange.until_written(data));

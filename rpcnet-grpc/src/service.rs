@@ -18,13 +18,8 @@ use connectrpc::{
 };
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
-use rpcnet::{
-    __internal::{
-        channel::HttpRequest,
-        gateway::{LocalServer, Phase},
-    },
-    Channel, Executed, RemoteCaller,
-};
+use rpcnet::{__internal::channel::HttpRequest, Channel, Executed, RemoteCaller};
+use rpcnet_gateway::{Account, LocalServer, Phase};
 use tokio::time::Instant;
 use tower_service::Service;
 
@@ -32,13 +27,13 @@ use crate::{
     ResponseBody,
     activity::Activity,
     browsers,
-    budget::{Account, Charge},
     dispatcher::Methods,
-    errors::{of_channel, refused, stopped},
+    errors::{no_memory, of_channel, refused, stopped},
     exchange::Exchange,
     requests::Reader,
     response,
     state::State,
+    text_mode::Mode,
 };
 
 /// A gateway inside another HTTP server, such as axum or hyper. [`GrpcGatewayBuilder::into_service`] creates it.
@@ -78,8 +73,10 @@ impl<C: Channel> GrpcService<C> {
         let limits = Limits::default()
             .with_max_request_body_size(usize::MAX)
             .with_max_message_size(state.settings.request_bytes_max);
-        let protocols =
-            ConnectRpcService::new(methods).with_limits(limits).with_compression_policy(CompressionPolicy::disabled());
+        let protocols = ConnectRpcService::new(methods)
+            .with_limits(limits)
+            .with_compression(state.compression.clone())
+            .with_compression_policy(CompressionPolicy::disabled());
         Self { state: Arc::new(state), channel, protocols }
     }
 
@@ -103,9 +100,10 @@ impl<C: Channel> GrpcService<C> {
 
     /// Returns the service for one client, which refuses calls from the phase `refuses_from` on.
     pub(crate) fn for_caller(&self, caller: &RemoteCaller, refuses_from: Phase) -> CallerService<C> {
+        let transcoded = caller.clone().with_transcoded_messages(self.state.settings.transcoded_bytes_max());
         CallerService {
             state: Arc::clone(&self.state),
-            channel: self.channel.for_caller(caller),
+            channel: self.channel.for_caller(&transcoded),
             protocols: self.protocols.clone(),
             memory: self.state.memory.account(caller),
             activity: Arc::default(),
@@ -150,7 +148,8 @@ impl<C: Channel> CallerService<C> {
         &self,
         request: Request<B>,
     ) -> Response<ResponseBody> {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        let mode = Mode::take(&mut head.headers);
         let detected = Protocol::detect(&head.headers).filter(|_| head.method == Method::POST);
         let protocol = detected.map_or(Protocol::Connect, |detected| detected.protocol);
         let content_type = head.headers.get(CONTENT_TYPE).cloned();
@@ -158,14 +157,16 @@ impl<C: Channel> CallerService<C> {
             let headers = HeaderMap::from_iter(content_type.map(|value| (CONTENT_TYPE, value)));
             response::complete(error.into_http_response(&headers), protocol, None)
         };
-        let origin = match browsers::check(&self.state.settings, &head, protocol) {
-            Ok(origin) => origin,
-            Err(error) => return fail(refused(error)),
+        let (origin, mut response) = match browsers::check(&self.state.settings, &head, protocol) {
+            Err(error) => (None, fail(refused(error))),
+            Ok(origin) if head.method == Method::OPTIONS => {
+                (origin, response::complete(browsers::preflight(&head.headers), protocol, None))
+            }
+            Ok(origin) => (origin, self.admit(head, body, protocol, mode).await.unwrap_or_else(fail)),
         };
-        let mut response = match head.method {
-            Method::OPTIONS => response::complete(browsers::preflight(&head.headers), protocol, None),
-            _ => self.admit(head, body, protocol).await.unwrap_or_else(fail),
-        };
+        if mode == Mode::Text && protocol == Protocol::GrpcWeb {
+            response::convert_to_text(&mut response);
+        }
         if let Some(origin) = origin {
             browsers::share(origin, response.headers_mut());
         }
@@ -178,8 +179,10 @@ impl<C: Channel> CallerService<C> {
         head: Parts,
         body: B,
         protocol: Protocol,
+        mode: Mode,
     ) -> Result<Response<ResponseBody>, ConnectError> {
-        let exchange = Exchange::begin(&self.state, &self.memory, &self.activity).map_err(refused)?;
+        let exchange =
+            Exchange::begin(&self.state, &self.memory, &self.activity, mode).map_err(no_memory).map_err(refused)?;
         if self.state.drain.phase() >= self.refuses_from {
             return Err(stopped(Executed::No));
         }
@@ -200,7 +203,7 @@ impl<C: Channel> CallerService<C> {
         exchange: &Arc<Exchange>,
     ) -> Result<Response<ConnectRpcBody>, ConnectError> {
         let channel = self.channel_for(&head).await?;
-        let (body, _memory) = self.read(&head, body, exchange).await.map_err(refused)?.unzip();
+        let body = self.read(&head, body, exchange).await.map_err(refused)?;
         head.extensions.insert(channel);
         head.extensions.insert(Arc::clone(exchange));
         let request = Request::from_parts(head, Full::new(body.unwrap_or_default()));
@@ -229,12 +232,12 @@ impl<C: Channel> CallerService<C> {
         head: &Parts,
         body: B,
         exchange: &Exchange,
-    ) -> Result<Option<(Bytes, Charge)>, ConnectError> {
+    ) -> Result<Option<Bytes>, ConnectError> {
         let path = head.uri.path();
         let method = self.protocols.dispatcher().lookup(path.strip_prefix('/').unwrap_or(path));
-        let detected = Protocol::detect(&head.headers).filter(|detected| !detected.is_text_mode);
-        let Some((method, detected)) = method.zip(detected) else { return Ok(None) };
-        let reader = Reader::new(body, exchange, method.limits.unwrap_or(*self.protocols.limits()).max_message_size());
+        let Some((method, detected)) = method.zip(Protocol::detect(&head.headers)) else { return Ok(None) };
+        let bytes_max = method.limits.unwrap_or(*self.protocols.limits()).max_message_size();
+        let reader = Reader::new(body, exchange, bytes_max);
         if matches!(method.kind, MethodKind::ClientStreaming | MethodKind::BidiStreaming) {
             let encoding = head.headers.get(detected.protocol.content_encoding_header());
             let encoding = encoding.and_then(|name| name.to_str().ok()).map(str::to_owned);
@@ -244,6 +247,7 @@ impl<C: Channel> CallerService<C> {
         let start = Instant::now();
         let whole = reader.whole(detected.is_streaming).await?;
         exchange.upload_time.get_or_init(|| start.elapsed());
-        Ok(Some(whole))
+        // Only the health service has limits of its own, and it reads its requests itself.
+        Ok(Some(if detected.is_streaming && method.limits.is_none() { exchange.withhold(whole) } else { whole }))
     }
 }

@@ -2,17 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use connectrpc::{ConnectError, Router};
+use connectrpc::{CodecFormat, ConnectError, EncodedStream, Router};
 use connectrpc_health::{Checker, HEALTH_SERVICE_NAME, HealthExt, HealthService, Status, StatusStream};
 use connectrpc_reflection::{Reflector, SERVER_REFLECTION_SERVICE_NAME, SERVER_REFLECTION_V1ALPHA_SERVICE_NAME};
-use futures::stream;
-use rpcnet::{
-    __internal::{
-        channel::StreamingCall,
-        gateway::{Drain, Phase},
-    },
-    Channel,
-};
+use futures::{StreamExt, stream};
+use rpcnet::{__internal::channel::StreamingCall, Channel};
+use rpcnet_gateway::{Drain, InFlight, Phase};
 use rpcnet_protobuf::{BoundMethod, Proto};
 use tokio::time::timeout;
 
@@ -54,6 +49,14 @@ fn reflector(proto: &Proto, mut services: Vec<&str>) -> Result<Reflector, StartE
     services.sort_unstable();
     services.dedup();
     Ok(reflector.with_services(services))
+}
+
+/// Returns the states of a service that the gateway lacks, until a shutdown. connectrpc has no such status.
+pub(crate) fn watch_unknown(codec: CodecFormat, mut in_flight: InFlight) -> EncodedStream {
+    const BINARY: &[u8] = &[0x08, 3];
+    let unknown = if codec == CodecFormat::Json { br#"{"status":"SERVICE_UNKNOWN"}"# } else { BINARY };
+    let closing = async move { in_flight.reached(Phase::Closing).await };
+    Box::pin(stream::iter([Ok(bytes::Bytes::from_static(unknown).into())]).chain(stream::pending().take_until(closing)))
 }
 
 /// The probe of each service.

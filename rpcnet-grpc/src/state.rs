@@ -3,13 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use connectrpc::CompressionRegistry;
-use rpcnet::{
-    __internal::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams},
-    Channel,
-};
+use rpcnet::{Channel, Metadata};
+use rpcnet_gateway::{BrowserPolicy, Budget, Drain, LocalServer, StalledStreams};
 use tokio::task::JoinSet;
 
-use crate::budget::Budget;
+use crate::gzip;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -48,9 +46,9 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Returns the maximum size of a request as MessagePack, which adds the names of fields and their zeros.
+    /// Returns the maximum size of a message as MessagePack, which adds the names of fields and their zeros.
     pub(crate) fn transcoded_bytes_max(&self) -> usize {
-        const GROWTH_MAX: usize = 4;
+        const GROWTH_MAX: usize = 16;
         self.request_bytes_max.saturating_mul(GROWTH_MAX)
     }
 }
@@ -60,6 +58,8 @@ pub(crate) struct State {
     pub(crate) drain: Drain,
     pub(crate) memory: Arc<Budget>,
     pub(crate) compression: CompressionRegistry,
+    /// The protocol limits the metadata of calls to a remote server.
+    pub(crate) metadata_bytes_max: usize,
     /// `None` for a server in the same process, where streams share no connection.
     pub(crate) stalled: Option<Arc<StalledStreams>>,
     /// Whether the channel leads to a server in the same process that requires a login.
@@ -76,10 +76,11 @@ impl State {
         let default_memory = MEMORY_BYTES.max(settings.request_bytes_max.saturating_mul(LARGEST_REQUESTS));
         Self {
             memory: Budget::new(settings.memory_bytes_max.unwrap_or(default_memory)),
-            compression: CompressionRegistry::default(),
+            compression: gzip::registry(),
+            metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),
             has_login: server.as_ref().is_some_and(LocalServer::requires_login),
-            _attached: server.map(|server| server.attach("the gRPC gateway", drain.clone())),
+            _attached: server.map(|server| drain.follow(server, "the gRPC gateway")),
             drain,
             settings: Settings { default_timeout, ..settings },
         }

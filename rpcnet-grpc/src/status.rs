@@ -1,9 +1,18 @@
 //! An error type that chooses its gRPC status.
 
-use std::{error::Error, fmt::Debug, io};
+use std::{
+    error::Error,
+    fmt::{self, Debug},
+    io,
+};
 
-use rpcnet::{__internal::channel::ErrorMessage, CallError, ClassifiedError, ErrorClass, HandlerError, RpcError};
-use serde::{Deserialize, Serialize};
+use bytes::Bytes;
+use rpcnet::{
+    __internal::channel::ErrorMessage, CallError, ClassifiedError, Context, ErrorClass, HandlerError, RpcError,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::details::TRAILER;
 
 /// An error of a handler with one of gRPC's status codes.
 ///
@@ -15,13 +24,79 @@ use serde::{Deserialize, Serialize};
 #[error("{:?}: {}", self.code(), self.message())]
 pub struct Status {
     grpc_code: u8,
-    message: ErrorMessage,
+    message: Message,
+}
+
+/// The text of a status, which is all that is serialized. Its details travel as metadata of the response.
+#[derive(Clone, PartialEq, Eq)]
+struct Message {
+    text: ErrorMessage,
+    details: Bytes,
+}
+
+impl Serialize for Message {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if !self.details.is_empty()
+            && let Some(call) = Context::current()
+            && let Err(error) = call.insert_response_metadata(format!("trailer-{TRAILER}"), self.details.clone())
+        {
+            tracing::warn!("the details of a status are left out: {error}");
+        }
+        self.text.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Message {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        ErrorMessage::deserialize(deserializer).map(|text| Self { text, details: Bytes::new() })
+    }
+}
+
+impl Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text.fmt(f)
+    }
+}
+
+/// Defines the constructors that have the names of tonic's.
+macro_rules! constructors {
+    ($($name:ident: $code:ident,)*) => {$(
+        #[doc = concat!("Creates an error with [`Code::", stringify!($code), "`].")]
+        pub fn $name(message: impl Into<String>) -> Self {
+            Self::new(Code::$code, message)
+        }
+    )*};
 }
 
 impl Status {
     /// Creates an error. gRPC clients get the first 1,024 bytes of the message.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
-        Self { grpc_code: code as u8, message: ErrorMessage::new(message.into()) }
+        Self::with_details(code, message, Bytes::new())
+    }
+
+    /// Creates an error with details, usually an encoded `google.rpc.Status`. If the handler returns it, gRPC clients
+    /// get them, and other clients get the response metadata `trailer-grpc-status-details-bin`.
+    pub fn with_details(code: Code, message: impl Into<String>, details: Bytes) -> Self {
+        Self { grpc_code: code as u8, message: Message { text: ErrorMessage::new(message.into()), details } }
+    }
+
+    constructors! {
+        cancelled: Cancelled,
+        unknown: Unknown,
+        invalid_argument: InvalidArgument,
+        deadline_exceeded: DeadlineExceeded,
+        not_found: NotFound,
+        already_exists: AlreadyExists,
+        permission_denied: PermissionDenied,
+        resource_exhausted: ResourceExhausted,
+        failed_precondition: FailedPrecondition,
+        aborted: Aborted,
+        out_of_range: OutOfRange,
+        unimplemented: Unimplemented,
+        internal: Internal,
+        unavailable: Unavailable,
+        data_loss: DataLoss,
+        unauthenticated: Unauthenticated,
     }
 
     /// Converts any error as [`HandlerError`] does, as in `.map_err(Status::from_error)?`.
@@ -36,13 +111,24 @@ impl Status {
 
     /// Returns the message.
     pub fn message(&self) -> &str {
-        self.message.as_str()
+        self.message.text.as_str()
+    }
+
+    /// Returns the bytes that [`with_details`](Self::with_details) has taken.
+    pub fn details(&self) -> &[u8] {
+        &self.message.details
+    }
+
+    #[cfg(feature = "tonic")]
+    pub(crate) fn with_code(self, code: Code) -> Self {
+        Self { grpc_code: code as u8, ..self }
     }
 }
 
 impl From<HandlerError> for Status {
     fn from(error: HandlerError) -> Self {
-        Self { grpc_code: Code::of_class(Some(error.class())) as u8, message: error.into_message() }
+        let grpc_code = Code::of_class(Some(error.class())) as u8;
+        Self { grpc_code, message: Message { text: error.into_message(), details: Bytes::new() } }
     }
 }
 
@@ -57,6 +143,11 @@ impl<E: Debug + Send + Sync + 'static> From<CallError<E>> for Status {
         Self::from_error(error)
     }
 }
+
+/// The error of converting a number to an [imported](crate#imported-files) enum that lacks it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown enumeration value {0}")]
+pub struct UnknownEnumValue(pub i32);
 
 impl From<io::Error> for Status {
     fn from(error: io::Error) -> Self {

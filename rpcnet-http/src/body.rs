@@ -8,10 +8,8 @@ use hyper::{
     body::{Body, Bytes},
 };
 use rpcnet::ErrorKind;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::{Instant, timeout_at},
-};
+use rpcnet_gateway::{Account, Charge};
+use tokio::time::{Instant, timeout_at};
 
 use crate::problem::Problem;
 
@@ -22,11 +20,11 @@ pub(crate) fn boxed(body: impl Body<Data = Bytes, Error: ToString> + Send + 'sta
     body.map_err(|error| error.to_string()).boxed_unsync()
 }
 
-/// The text of a body, and the permits for the memory that it uses.
+/// The text of a body, and the memory that counts for it.
 #[derive(Debug)]
 pub(crate) struct Text {
     pub(crate) text: String,
-    pub(crate) memory: Option<OwnedSemaphorePermit>,
+    pub(crate) memory: Charge,
 }
 
 impl AsRef<[u8]> for Text {
@@ -35,31 +33,18 @@ impl AsRef<[u8]> for Text {
     }
 }
 
-/// Adds the permits for `more` bytes of a body that has `length` bytes. Returns `false` if too little memory is left.
-pub(crate) fn reserve(
-    permits: &mut Option<OwnedSemaphorePermit>,
-    length: usize,
-    more: usize,
-    memory: &Arc<Semaphore>,
-) -> bool {
-    let counted = more.saturating_sub(UNCOUNTED_BYTES.saturating_sub(length));
-    let permit = u32::try_from(counted).ok().and_then(|bytes| Arc::clone(memory).try_acquire_many_owned(bytes).ok());
-    let Some(permit) = permit else { return false };
-    match permits {
-        Some(permits) => permits.merge(permit),
-        None => *permits = Some(permit),
-    }
-    true
+/// Counts the memory of a body that grows to `length` bytes. Returns `false` if too little memory is left.
+pub(crate) fn reserve(memory: &mut Charge, length: usize) -> bool {
+    memory.grow_to(length.saturating_sub(UNCOUNTED_BYTES)).is_ok()
 }
 
-/// Reads a body of up to `bytes_max` bytes. Each byte after the first [`UNCOUNTED_BYTES`] of the body takes a permit
-/// from `memory`.
+/// Reads a body of up to `bytes_max` bytes. The bytes after the first [`UNCOUNTED_BYTES`] count towards `memory`.
 ///
 /// Fails if the client sends less than 1 KiB/s for the duration of `idle_timeout`.
 pub(crate) async fn read<B>(
     body: B,
     bytes_max: usize,
-    memory: &Arc<Semaphore>,
+    memory: &Arc<Account>,
     idle_timeout: Duration,
 ) -> Result<Text, Problem>
 where
@@ -74,7 +59,7 @@ where
         return Err(too_large());
     }
     let mut body = pin!(body);
-    let (mut text, mut permits) = (Vec::new(), None::<OwnedSemaphorePermit>);
+    let (mut text, mut memory) = (Vec::new(), Charge::empty(memory));
     let progress_min = (SENT_BYTES_PER_SECOND * idle_timeout.as_secs_f64()) as usize;
     // In each interval, the client has to send `progress_min` bytes. `end` is the end of the current interval, and
     // `bytes_before` the size of the text at its start.
@@ -90,9 +75,8 @@ where
         if data.len() > bytes_max - text.len() {
             return Err(too_large());
         }
-        if !reserve(&mut permits, text.len(), data.len(), memory) {
-            let message = "the gateway has no memory left for large requests";
-            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message));
+        if !reserve(&mut memory, text.len() + data.len()) {
+            return Err(no_memory_for_request());
         }
         // Copy the data. Otherwise, even a single byte would keep its whole read buffer in memory.
         text.extend_from_slice(data);
@@ -102,7 +86,12 @@ where
     }
     let text = String::from_utf8(text)
         .map_err(|_| invalid(ErrorKind::Serialization, "the request is not UTF-8".to_owned()))?;
-    Ok(Text { text, memory: permits })
+    Ok(Text { text, memory })
+}
+
+pub(crate) fn no_memory_for_request() -> Problem {
+    let message = "the gateway has no memory left for large requests";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Overloaded, message)
 }
 
 /// The minimum speed of clients that send a request. It is the same as for clients of an rpcnet server.
@@ -110,12 +99,12 @@ const SENT_BYTES_PER_SECOND: f64 = 1024.0;
 
 /// Reserves memory for the text of a response until the client has received it. Returns `None` if too little memory is
 /// left.
-pub(crate) fn counted(text: String, memory: &Arc<Semaphore>) -> Option<Bytes> {
+pub(crate) fn counted(text: String, memory: &Arc<Account>) -> Option<Bytes> {
     if text.len() <= UNCOUNTED_BYTES {
         return Some(text.into());
     }
-    let memory = Arc::clone(memory).try_acquire_many_owned(u32::try_from(text.len()).ok()?).ok()?;
-    Some(Bytes::from_owner(Text { text, memory: Some(memory) }))
+    let memory = memory.charge(text.len()).ok()?;
+    Some(Bytes::from_owner(Text { text, memory }))
 }
 
 /// The maximum size in bytes of requests and responses that do not count towards the memory limits. Such calls succeed
@@ -152,7 +141,7 @@ mod tests {
             assert!(Arc::strong_count(&buffers) <= 3, "{} buffers are alive", Arc::strong_count(&buffers) - 1);
             Ok::<_, Infallible>(Frame::data(Bytes::from_owner(Buffer { _alive: Arc::clone(&buffers) })))
         });
-        let read = read(StreamBody::new(stream::iter(pieces)), 1000, &Arc::new(Semaphore::new(1000)), TIMEOUT)
+        let read = read(StreamBody::new(stream::iter(pieces)), 1000, &Account::for_everyone(1000), TIMEOUT)
             .await
             .expect("a small body");
         assert_eq!(read.text, "a".repeat(1000));
@@ -160,21 +149,21 @@ mod tests {
 
     #[test]
     fn large_responses_count_towards_the_memory_limit_until_they_are_dropped() {
-        let memory = Arc::new(Semaphore::new(UNCOUNTED_BYTES + 1));
+        let memory = Account::for_everyone(UNCOUNTED_BYTES + 1);
         let text = |bytes| "a".repeat(bytes);
         let first = counted(text(UNCOUNTED_BYTES + 1), &memory).expect("enough memory");
         assert!(counted(text(UNCOUNTED_BYTES + 1), &memory).is_none());
         assert!(counted(text(UNCOUNTED_BYTES), &memory).is_some());
         let part = first.slice(1..2);
         drop(first);
-        assert_eq!(memory.available_permits(), 0);
+        assert!(memory.charge(1).is_err());
         drop(part);
-        assert_eq!(memory.available_permits(), UNCOUNTED_BYTES + 1);
+        assert!(memory.charge(UNCOUNTED_BYTES + 1).is_ok());
     }
 
     #[tokio::test]
     async fn only_large_requests_share_a_memory_limit() {
-        let memory = Arc::new(Semaphore::new(15));
+        let memory = Account::for_everyone(15);
         let read = async |bytes: usize| {
             let body = http_body_util::Full::new(Bytes::from(vec![b'a'; bytes]));
             read(body, UNCOUNTED_BYTES + 10, &memory, TIMEOUT).await
@@ -193,7 +182,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(1)).await;
             (second < 120).then(|| (Ok::<_, Infallible>(Frame::data(vec![b'a'; bytes].into())), second + 1))
         });
-        read(StreamBody::new(pieces), 1 << 20, &Arc::new(Semaphore::new(1 << 20)), TIMEOUT).await
+        read(StreamBody::new(pieces), 1 << 20, &Account::for_everyone(1 << 20), TIMEOUT).await
     }
 
     #[tokio::test(start_paused = true)]

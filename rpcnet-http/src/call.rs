@@ -4,14 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use hyper::{Response, StatusCode, http::request::Parts};
-use rpcnet::__internal::{
-    channel::HttpRequest,
-    gateway::{LocalServer, Phase},
-};
+use rpcnet::__internal::channel::HttpRequest;
 use rpcnet::{
     Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},
 };
+use rpcnet_gateway::{Charge, LocalServer, Phase};
 
 use crate::{
     binary,
@@ -53,7 +51,7 @@ pub(crate) struct Target<'a> {
     pub(crate) service: &'a ServiceDescription,
     pub(crate) method: &'a MethodDescription,
     pub(crate) form: Form,
-    /// Whether the arguments need [`binary::check`].
+    /// Whether the arguments need [`binary::expand`].
     pub(crate) has_binary: bool,
 }
 
@@ -89,11 +87,14 @@ async fn forward<C: Channel>(
         &state.request_memory,
         settings.idle_timeout,
     );
-    let Text { text, memory } = read.await?;
+    let Text { text, mut memory } = read.await?;
     exchange.body = None;
     let mut arguments = if text.is_empty() { "{}".to_owned() } else { text };
     if has_binary {
-        binary::check(service, method, &arguments)?;
+        arguments = binary::expand(service, method, arguments)?;
+        if !body::reserve(&mut memory, arguments.len()) {
+            return Err(body::no_memory_for_request());
+        }
     }
     let default_timeout = default_timeout(state, name);
     let mut client =
@@ -123,7 +124,7 @@ async fn forward<C: Channel>(
     let position = Position::start(method, &exchange.head.headers, &mut arguments)?;
     let items = client.server_streaming(name, arguments).await?;
     // A resumable stream keeps its arguments.
-    let memory = memory.filter(|_| method.resume.is_some());
+    let memory = method.resume.is_some().then_some(memory);
     Ok(events::response(state, items, position, form, (busy, permit, memory)))
 }
 
@@ -136,7 +137,8 @@ fn default_timeout<C: Channel>(state: &State<C>, method: &str) -> Duration {
 
 /// Returns all items as one JSON array, which may be as large as the response of a unary call.
 async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<Response<Body>, Problem> {
-    let (mut array, bytes_max) = (Text { text: "[".to_owned(), memory: None }, state.channel.response_bytes_max());
+    let mut array = Text { text: "[".to_owned(), memory: Charge::empty(&state.response_memory) };
+    let bytes_max = state.channel.response_bytes_max();
     while let Some(item) = items.next().await {
         let item = item?;
         if array.text.len() + item.len() >= bytes_max {
@@ -144,7 +146,7 @@ async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<
             let problem = Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::MessageTooLarge, message);
             return Err(problem.with_executed(Executed::Yes));
         }
-        if !body::reserve(&mut array.memory, array.text.len(), item.len() + 1, &state.response_memory) {
+        if !body::reserve(&mut array.memory, array.text.len() + item.len() + 1) {
             return Err(Problem::response_discarded());
         }
         if array.text.len() > 1 {

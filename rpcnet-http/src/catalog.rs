@@ -8,11 +8,11 @@ use std::{
 
 use hyper::body::Bytes;
 use parking_lot::Mutex;
-use rpcnet::__internal::gateway::Source;
 use rpcnet::{
     Channel, ErrorKind, RpcError,
     reflection::{MethodDescription, ServiceDescription},
 };
+use rpcnet_gateway::Source;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{binary, openapi, state::Settings};
@@ -20,7 +20,7 @@ use crate::{binary, openapi, state::Settings};
 /// The services of the server at one time.
 pub(crate) struct Snapshot {
     services: Vec<ServiceDescription>,
-    /// The names of the methods whose arguments need [`binary::check`].
+    /// The names of the methods whose arguments need [`binary::expand`].
     pub(crate) with_binary: HashSet<String>,
     openapi: OnceLock<Bytes>,
 }
@@ -29,7 +29,7 @@ impl Snapshot {
     fn new(services: Vec<ServiceDescription>) -> Arc<Self> {
         let mut with_binary = HashSet::new();
         for service in &services {
-            with_binary.extend(binary::methods_to_check(service).map(|method| format!("{}.{method}", service.name)));
+            with_binary.extend(binary::methods_to_expand(service).map(|method| format!("{}.{method}", service.name)));
         }
         Arc::new(Self { services, with_binary, openapi: OnceLock::new() })
     }

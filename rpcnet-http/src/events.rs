@@ -9,8 +9,8 @@ use hyper::{
     body::{Bytes, Frame},
     header::{CONTENT_TYPE, HeaderName, HeaderValue},
 };
-use rpcnet::__internal::gateway::Phase;
 use rpcnet::{Channel, ErrorKind, Executed, JsonStream};
+use rpcnet_gateway::Phase;
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 
 use crate::{

@@ -11,8 +11,8 @@ use std::{
     },
 };
 
-use rpcnet::__internal::gateway::Source;
 use rpcnet::{Context, InProcess, Metadata, prelude::*, reflection::describe, stream};
+use rpcnet_gateway::{Accepted, Source};
 use serde_json::Value;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, duplex},
@@ -22,7 +22,7 @@ use tokio::{
 
 use crate::{
     catalog::Catalog,
-    connection::{Busy, serve},
+    connection::serve,
     state::{Settings, State},
 };
 
@@ -90,6 +90,7 @@ async fn exchange(data: &[u8]) -> (usize, Vec<u8>) {
     let channel = InProcess::new(FuzzServer::new(counter.clone()));
     let catalog = Catalog::new(Source::new(channel.clone(), Metadata::new(), Vec::new()), descriptions);
     let state = Arc::new(State::new(channel, catalog, Settings::default()));
+    let accepted = Accepted::new(rpcnet::RemoteCaller::default(), &state.drain);
     let (mut client, server) = duplex(BUFFER_BYTES);
     let send_and_receive = async {
         // The gateway may stop reading before the end.
@@ -103,8 +104,7 @@ async fn exchange(data: &[u8]) -> (usize, Vec<u8>) {
         let _ = client.read_to_end(&mut received).await;
         received
     };
-    let ((), received) =
-        tokio::join!(serve(server, rpcnet::RemoteCaller::default(), state, Busy::default()), send_and_receive);
+    let ((), received) = tokio::join!(serve(server, accepted, &state), send_and_receive);
     (counter.0.load(Ordering::Relaxed), received)
 }
 

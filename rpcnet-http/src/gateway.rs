@@ -7,14 +7,15 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::__internal::gateway::{Drain, Source};
-use rpcnet::{CallError, Channel, Metadata, RpcError, reflection::ReflectionError};
+use rpcnet::{CallError, Channel, Metadata, RpcError, ServerConfig, reflection::ReflectionError};
+use rpcnet_gateway::{ConnectionLimit, Drain, Encryption, Listener, LocalServer, Security, Source};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::{
     GatewayService,
     catalog::Catalog,
-    connection, meters,
+    connection::{ALPN, Http1},
+    meters,
     state::{Settings, State},
 };
 
@@ -38,6 +39,7 @@ pub struct GatewayBuilder<C> {
     description_metadata: Metadata,
     /// The names of the services that clients can call. If empty, they can call all services.
     services: Vec<String>,
+    security: Security,
     settings: Settings,
 }
 
@@ -57,6 +59,9 @@ pub enum StartError {
          `ServerBuilder::reflection`. If it requires authentication, use `GatewayBuilder::with_reflection_metadata`"
     )]
     Reflection(#[source] CallError<ReflectionError>),
+    /// A setting is invalid or unsafe.
+    #[error("the HTTP gateway cannot start: {0}")]
+    Configuration(String),
 }
 
 impl Gateway {
@@ -74,6 +79,7 @@ impl Gateway {
             bind_addr: DEFAULT_ADDR,
             description_metadata: Metadata::new(),
             services: Vec::new(),
+            security: Security::default(),
             settings: Settings::default(),
         }
     }
@@ -108,6 +114,27 @@ impl<C: Channel> GatewayBuilder<C> {
     /// Sets the address to listen on (default: `127.0.0.1:8080`). Port 0 lets the system choose a port.
     pub fn with_bind_addr(mut self, address: impl Into<SocketAddr>) -> Self {
         self.bind_addr = address.into();
+        self
+    }
+
+    /// Listens with TLS 1.3 (default: without TLS).
+    ///
+    /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
+    /// for client certificates, its handshake timeout and its maximum connection age.
+    pub fn with_tls(mut self, config: ServerConfig) -> Self {
+        self.security.encryption = Encryption::Tls(config);
+        self
+    }
+
+    /// Sets whether [`with_tls`](Self::with_tls) also accepts TLS 1.2, for clients that lack 1.3 (default: no).
+    pub fn with_tls12(mut self, is_allowed: bool) -> Self {
+        self.security.allows_tls12 = is_allowed;
+        self
+    }
+
+    /// Declares that a proxy ends TLS, so that an address other than loopback causes no warning.
+    pub fn without_tls(mut self) -> Self {
+        self.security.encryption = Encryption::Plaintext;
         self
     }
 
@@ -221,21 +248,37 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, if the name of a header is invalid, or if the
-    /// address cannot be bound.
+    /// Returns an error if the server does not describe its services, if the name of a header is invalid, if the
+    /// address cannot be bound, or if the chosen TLS does not protect the server.
     ///
     /// # Panics
     ///
     /// Panics outside of a tokio runtime.
     pub async fn start(self) -> Result<Gateway, StartError> {
-        let bind_addr = self.bind_addr;
-        let state = self.into_state(bind_addr.ip().is_loopback()).await?;
-        let failed = |error| StartError::Bind(bind_addr, error);
-        let listener = rpcnet::__internal::sockets::listen_tcp(bind_addr).map_err(failed)?;
-        let local_addr = listener.local_addr().map_err(failed)?;
-        let (drain, mut task) = (state.drain.clone(), JoinSet::new());
-        let accepting = task.spawn(connection::accept(listener, state, drain.begin()));
-        Ok(Gateway { local_addr, drain, accepting, _task: task })
+        let (bind_addr, server) = (self.bind_addr, LocalServer::of(&self.channel));
+        let tls = match self.security.tls(bind_addr, ALPN, server.as_ref()) {
+            // Released programs start with such a listener.
+            Err(reason) if matches!(self.security.encryption, Encryption::Unchosen) => {
+                tracing::warn!("the HTTP gateway has no TLS: {reason}");
+                None
+            }
+            tls => tls.map_err(StartError::Configuration)?,
+        };
+        let is_local = self.security.is_local(bind_addr);
+        let state = self.into_state(is_local).await?;
+        let drain = state.drain.clone();
+        let listener = Listener {
+            tls,
+            // HTTP/1.1 has no go-away, so only a program that asks for TLS gets a maximum age.
+            server: None,
+            limit: ConnectionLimit::ReplacingIdle(state.settings.max_connections()),
+            stall_timeout: state.settings.idle_timeout,
+            drain: drain.clone(),
+            protocol: Http1(state),
+        };
+        let (local_addr, serve) = listener.bind(bind_addr).map_err(|error| StartError::Bind(bind_addr, error))?;
+        let mut task = JoinSet::new();
+        Ok(Gateway { local_addr, drain, accepting: task.spawn(serve), _task: task })
     }
 
     /// Reads the descriptions of the services, and returns the gateway as a tower service for another HTTP server.
@@ -246,8 +289,10 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the server does not describe its services, or if the name of a header is invalid.
+    /// Returns an error if the server does not describe its services, if the name of a header is invalid, or after
+    /// [`with_tls`](Self::with_tls).
     pub async fn into_service(self) -> Result<GatewayService<C>, StartError> {
+        self.security.check_for_service().map_err(StartError::Configuration)?;
         self.into_state(false).await.map(GatewayService::new)
     }
 

@@ -1,10 +1,8 @@
 //! Converts the forwarded headers of a request to metadata.
 
 use hyper::{HeaderMap, StatusCode, header::HeaderValue};
-use rpcnet::{
-    __internal::gateway::headers::{combined, is_telemetry, to_metadata},
-    ErrorKind, Metadata,
-};
+use rpcnet::{ErrorKind, Metadata};
+use rpcnet_gateway::headers::{combined, is_telemetry, to_metadata};
 
 use crate::problem::Problem;
 
@@ -19,7 +17,7 @@ pub(crate) fn metadata(names: &[String], headers: &HeaderMap) -> Result<Metadata
         }
         present.push((name.clone(), value.unwrap_or_default()));
     }
-    to_metadata(present)
+    to_metadata(present, Metadata::MAX_BYTES)
         .map_err(|error| Problem::new(StatusCode::BAD_REQUEST, ErrorKind::Configuration, error.to_string()))
 }
 

@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, Sleep, sleep},
 };
 
-use crate::connection::Busy;
+use rpcnet_gateway::Busy;
 
 /// A connection on which writes fail if the client reads too slowly. The time limits for requests are in `connection`
 /// and `body`.
@@ -123,13 +123,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for IdleTimeout<S> {
     /// The next write gets the full timeout only if the client has read fast enough. Otherwise, a client could avoid
     /// the timeout by reading a little each time.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // TLS has a buffer of its own, whose data also waits for the client.
+        if Pin::new(&mut self.stream).poll_flush(cx)?.is_pending() {
+            return self.limited(Poll::Pending, cx).map_ok(drop);
+        }
         if let Some(timer) = self.timer.take() {
             let left = timer.deadline().saturating_duration_since(Instant::now());
             self.left = if is_fast(self.written, self.timeout) { self.timeout } else { left };
         }
         self.busy.flushed();
-        self.check_open(cx)?;
-        Pin::new(&mut self.stream).poll_flush(cx)
+        Poll::Ready(self.check_open(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -50,7 +50,7 @@
 //! The headers `Authorization`, `traceparent` and `tracestate` become [metadata](rpcnet::Metadata) of the call.
 //! [`GatewayBuilder::with_forwarded_header`] adds other headers. A request without a body calls a method without
 //! arguments. Methods that take a stream of requests cannot be called. If the client closes the connection, the call is
-//! cancelled. Binary data is a list of numbers.
+//! cancelled. Binary data is a list of numbers. Requests may have base64 instead, except in untagged enums.
 //!
 //! # Responses
 //!
@@ -88,9 +88,9 @@
 //!
 //! # Security
 //!
-//! The gateway has no encryption, and listens on 127.0.0.1 unless [`GatewayBuilder::with_bind_addr`] is used. For other
-//! machines, run it behind a proxy with TLS. Authenticate callers by their tokens, in an interceptor of the server.
-//! Their addresses and certificates are not available there, since the server sees only the gateway as its client. Do
+//! The gateway listens on 127.0.0.1 unless [`GatewayBuilder::with_bind_addr`] is used. For other machines, use
+//! [`GatewayBuilder::with_tls`], or a proxy that ends TLS. Authenticate callers by their tokens, in an interceptor of the
+//! server. Their addresses and certificates are available there only on [`Server::channel`](rpcnet::Server::channel). Do
 //! not add a [`SendBearerToken`](rpcnet::interceptors::SendBearerToken) to the gateway's client, because it would
 //! authenticate all HTTP clients. To read the descriptions of the services with a token, use
 //! [`GatewayBuilder::with_reflection_metadata`].

@@ -11,8 +11,8 @@ use rpcnet::{
     __internal::channel::ABANDONED, __internal::encoding::NOT_REPRESENTABLE, CallError, ErrorClass, ErrorKind,
     Executed, InvalidArgument, RpcError,
 };
+use rpcnet_gateway::Account;
 use serde_json::{json, value::RawValue};
-use tokio::sync::Semaphore;
 
 use crate::{
     body,
@@ -108,7 +108,7 @@ impl Problem {
     /// # Errors
     ///
     /// Returns another error if too little memory is left.
-    pub(crate) fn into_counted_response(self, memory: &Arc<Semaphore>) -> Result<Response<Body>, Self> {
+    pub(crate) fn into_counted_response(self, memory: &Arc<Account>) -> Result<Response<Body>, Self> {
         let body = body::counted(self.to_json(), memory).ok_or_else(Self::response_discarded)?;
         Ok(self.response(body))
     }
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn large_errors_of_handlers_count_towards_the_memory_limit_until_they_are_dropped() {
-        let memory = Arc::new(Semaphore::new(100_000));
+        let memory = Account::for_everyone(100_000);
         let status = |response: &Result<Response<Body>, Problem>| match response {
             Ok(response) => response.status(),
             Err(problem) => problem.status,

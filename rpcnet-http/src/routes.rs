@@ -10,15 +10,14 @@ use hyper::{
     http::request::Parts,
 };
 use percent_encoding::percent_decode_str;
-use rpcnet::__internal::gateway::{LocalServer, Phase};
 use rpcnet::{Channel, ErrorKind};
+use rpcnet_gateway::{Busy, LocalServer, Phase};
 use tokio::time::Instant;
 
 use crate::{
     body::RequestBody,
     browsers,
     call::{self, Form, Target},
-    connection::Busy,
     events, linger, meters,
     problem::Problem,
     response_metadata,

@@ -14,8 +14,9 @@ use hyper::{
     body::{Body, Bytes, Frame, SizeHint},
 };
 use rpcnet::Channel;
+use rpcnet_gateway::Busy;
 
-use crate::{connection::Busy, routes, state::State};
+use crate::{routes, state::State};
 
 /// A gateway inside another HTTP server, such as axum or hyper. [`GatewayBuilder::into_service`] creates it.
 ///

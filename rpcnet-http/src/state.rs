@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use rpcnet::__internal::gateway::{BrowserPolicy, Drain, LocalServer, StalledStreams};
 use rpcnet::Channel;
+use rpcnet_gateway::{Account, BrowserPolicy, Drain, LocalServer, StalledStreams};
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use crate::catalog::Catalog;
@@ -66,30 +66,29 @@ pub(crate) struct State<C> {
     /// A permit for each stream that can still be started.
     pub(crate) streams: Arc<Semaphore>,
     pub(crate) stalled: StalledStreams,
-    /// The memory budget for large requests: a permit for each free byte.
-    pub(crate) request_memory: Arc<Semaphore>,
+    /// The memory budget for large requests.
+    pub(crate) request_memory: Arc<Account>,
     /// The memory budget for large responses. It is separate, because clients without a valid token can use up the one
     /// for requests.
-    pub(crate) response_memory: Arc<Semaphore>,
+    pub(crate) response_memory: Arc<Account>,
     /// The memory budget for large events. It is separate, so that unread streams cannot make other calls fail.
-    pub(crate) event_memory: Arc<Semaphore>,
+    pub(crate) event_memory: Arc<Account>,
 }
 
 impl<C: Channel> State<C> {
     pub(crate) fn new(channel: C, catalog: Catalog<C>, settings: Settings) -> Self {
-        let permits = |count: usize| Arc::new(Semaphore::new(count.min(Semaphore::MAX_PERMITS)));
         let body_bytes_max = BODY_BYTES_MAX.max(settings.request_bytes_max);
         let drain = Drain::default();
         Self {
-            _attached: LocalServer::of(&channel).map(|server| server.attach("the HTTP gateway", drain.clone())),
+            _attached: LocalServer::of(&channel).map(|server| drain.follow(server, "the HTTP gateway")),
             channel,
             catalog,
             drain,
-            streams: permits(settings.streams_max),
+            streams: Arc::new(Semaphore::new(settings.streams_max.min(Semaphore::MAX_PERMITS))),
             stalled: StalledStreams::new(settings.stalled_streams_max),
-            request_memory: permits(body_bytes_max),
-            response_memory: permits(body_bytes_max),
-            event_memory: permits(body_bytes_max.saturating_mul(4)),
+            request_memory: Account::for_everyone(body_bytes_max),
+            response_memory: Account::for_everyone(body_bytes_max),
+            event_memory: Account::for_everyone(body_bytes_max.saturating_mul(4)),
             settings,
         }
     }

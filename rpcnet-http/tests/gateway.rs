@@ -12,6 +12,8 @@ mod openapi;
 mod semantics;
 #[path = "gateway/streams.rs"]
 mod streams;
+#[path = "gateway/tls.rs"]
+mod tls;
 
 use std::{
     collections::BTreeMap,

@@ -101,7 +101,7 @@ pub mod sockets {
     pub use crate::sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp};
 }
 
-/// The parts that the gateways for HTTP and gRPC share.
+/// What `rpcnet-gateway` needs to know of a server and its settings.
 #[cfg(feature = "reflection")]
 pub mod gateway {
     pub use crate::gateway::*;

@@ -102,7 +102,8 @@ async fn metadata_becomes_headers_and_trailers_with_any_status() -> TestResult {
     assert_eq!(setup.client.send("Echo", &sent, message("bytes")).await?.text().await?, r#"Some(b"\xff")"#);
     let parent = [("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")];
     assert_eq!(setup.client.send("Echo", &parent, message("trace")).await?.text().await?, "true");
-    for (header, code) in [(("a-bin", "!"), Code::InvalidArgument), (("a", &"a".repeat(9000)), Code::ResourceExhausted)]
+    for (header, code) in
+        [(("a-bin", "!"), Code::InvalidArgument), (("a-bin", &["YQ"; 65].join(",")), Code::ResourceExhausted)]
     {
         assert_eq!(setup.client.send("Echo", &[header], message("")).await?.code().await?, code);
     }

@@ -1,8 +1,11 @@
 //! Tests the gateway with tonic and with hand-written requests.
 
+#[cfg(feature = "tonic")]
+mod bridge;
 mod callers;
 mod calls;
 mod client;
+mod defaults;
 mod failover;
 mod lifecycle;
 mod limits;

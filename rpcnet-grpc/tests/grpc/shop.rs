@@ -121,6 +121,11 @@ impl MyShop {
                 context.insert_response_metadata("trailer-grpc-status-details-bin", DETAILS).expect("room");
                 return Err(Status::new(Code::Aborted, "two details"));
             }
+            "opaque" => return Err(Status::with_details(Code::Aborted, "opaque", "{}".into())),
+            held if held.starts_with("hold") => {
+                drop(self.is_released.subscribe().wait_for(|is_released| *is_released).await);
+                return Ok(note(held.len()));
+            }
             "language" => return Ok(note(context.metadata().text("content-language").unwrap_or("none"))),
             "panic" => panic!("secret"),
             "late" => context.insert_response_metadata("trailer-late", "yes").expect("room"),

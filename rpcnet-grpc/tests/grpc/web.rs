@@ -1,5 +1,6 @@
 //! Connect and gRPC-Web over HTTP/1.1, and the rules for web pages.
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::{Request, Response, body::Incoming, client::conn::http1};
@@ -86,5 +87,24 @@ async fn a_host_name_with_a_scheme_prevents_the_start() -> TestResult {
     let started = start_with(ServerConfig::development(), |gateway| gateway.with_allowed_host("https://api.example"));
     let error = started.await.err().ok_or("the gateway has started")?;
     assert!(error.to_string().contains("write `api.example`"), "{error}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_text_mode_has_base64_in_both_directions() -> TestResult {
+    let setup = start().await?;
+    let text = [("content-type", "application/grpc-web-text")];
+    for (method, request, expected) in [
+        ("POST Echo", STANDARD.encode(message("abc")), "abc"),
+        ("POST Split", STANDARD.encode(message("a opaque")), "\ngrpc-status-details-bin: e30\r"),
+        ("POST Echo", "no base64".to_owned(), "grpc-status: 3"),
+    ] {
+        let response = send(&setup, method, &text, request).await?;
+        assert_eq!(response.headers()["content-type"], "application/grpc-web-text+proto");
+        let body = response.collect().await?.to_bytes();
+        let decoded = body.chunks(4).map(|group| STANDARD.decode(group)).collect::<Result<Vec<_>, _>>()?.concat();
+        let decoded = String::from_utf8_lossy(&decoded);
+        assert!(decoded.contains(expected) && decoded.matches("details-bin").count() <= 1, "{decoded:?}");
+    }
     Ok(())
 }

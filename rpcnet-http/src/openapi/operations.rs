@@ -7,6 +7,7 @@ use super::{
     objects::Object,
     schemas::{Direction, Schemas, documented},
 };
+use crate::binary::is_binary;
 use crate::call::Form;
 
 /// The operations of one service.
@@ -28,6 +29,11 @@ impl<'a> Operations<'a> {
     pub(super) fn operation(&mut self, id: &str, method: &'a MethodDescription, form: Form) -> Value {
         let arguments = self.schemas.objects(id, &method.arguments, Direction::Request, 0);
         let mut arguments = self.schemas.any_object(id, arguments);
+        for argument in method.arguments.iter().filter(|argument| is_binary(argument.ty.without_options())) {
+            if let Some(schema) = arguments["properties"].get_mut(&argument.name) {
+                *schema = json!({"anyOf": [{"type": "string", "contentEncoding": "base64"}, schema.take()]});
+            }
+        }
         // Unlike unknown fields of a value, unknown arguments are errors.
         arguments["additionalProperties"] = json!(false);
         let problem = self.problem(&method.error);

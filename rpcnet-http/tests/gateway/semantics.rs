@@ -142,7 +142,7 @@ impl Files for MyFiles {
 }
 
 #[tokio::test]
-async fn base64_is_refused_in_the_place_of_bytes() -> TestResult {
+async fn base64_stands_for_bytes() -> TestResult {
     let (_server, gateway) = serve(FilesServer::new(MyFiles)).await?;
     for arguments in [
         r#"{"data":?}"#,
@@ -151,8 +151,14 @@ async fn base64_is_refused_in_the_place_of_bytes() -> TestResult {
         r#"{"upload":{"type":"Merged","data":?}}"#,
         r#"{"upload":{"type":"Merged","data":[],"other":?}}"#,
     ] {
-        assert_eq!(post(gateway.local_addr(), "store", &arguments.replace('?', "[1]"), "").await?.0, 200);
-        let (status, text) = post(gateway.local_addr(), "store", &arguments.replace('?', r#""aGk=""#), "").await?;
+        let store = async |data: &str| post(gateway.local_addr(), "store", &arguments.replace('?', data), "").await;
+        let of_numbers = store("[251, 255]").await?;
+        assert_eq!(of_numbers.0, 200);
+        for text in [r#""+/8=""#, r#""-_8""#, r#""+\/\r\n8=""#] {
+            let (status, response) = store(text).await?;
+            assert_eq!((status, response.lines().last()), (200, of_numbers.1.lines().last()), "{arguments}: {text}");
+        }
+        let (status, text) = store(r#""no base64""#).await?;
         assert!(status == 400 && text.contains("list of numbers"), "{arguments}: {text}");
     }
     assert_eq!(post(gateway.local_addr(), "store", r#"{"upload":{"type":"Text","data":"a"}}"#, "").await?.0, 200);

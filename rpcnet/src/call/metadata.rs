@@ -77,6 +77,11 @@ impl Metadata {
     /// The maximum encoded size: names, values, and three bytes for each entry.
     pub const MAX_BYTES: usize = 8 * 1024;
 
+    /// The maximum size of the metadata that a gateway passes to a server in the same process. It holds the 16 KiB of
+    /// headers that gRPC servers accept, and entries of interceptors.
+    #[doc(hidden)]
+    pub const LOCAL_BYTES_MAX: usize = 20 * 1024;
+
     /// The maximum number of entries.
     pub const MAX_ENTRIES: usize = 64;
 
@@ -122,13 +127,30 @@ impl Metadata {
         self.insert_entry(name.into(), value.into(), true)
     }
 
-    fn insert_entry(&mut self, mut name: String, value: Bytes, is_propagated: bool) -> Result<(), RpcError> {
+    fn insert_entry(&mut self, name: String, value: Bytes, is_propagated: bool) -> Result<(), RpcError> {
+        let is_from_gateway = self.bytes() > Self::MAX_BYTES;
+        self.insert_within(
+            name,
+            value,
+            is_propagated,
+            if is_from_gateway { Self::LOCAL_BYTES_MAX } else { Self::MAX_BYTES },
+        )
+    }
+
+    /// Inserts an entry if the metadata then has at most `most` bytes. Beyond [`Self::MAX_BYTES`], it cannot be sent.
+    #[doc(hidden)]
+    pub fn insert_within(
+        &mut self,
+        mut name: String,
+        value: Bytes,
+        is_propagated: bool,
+        most: usize,
+    ) -> Result<(), RpcError> {
         name.make_ascii_lowercase();
         check_name(&name)?;
         let before = self.get(&name).map_or(0, |value| entry_bytes(&name, value));
         let bytes = self.bytes() - before + entry_bytes(&name, &value);
-        if bytes > Self::MAX_BYTES {
-            let most = Self::MAX_BYTES;
+        if bytes > most {
             return Err(refused(format!(
                 "metadata would have {bytes} bytes with `{name}`, but the maximum is {most}: pass large values as arguments"
             )));
@@ -226,6 +248,15 @@ impl Metadata {
     #[inline]
     pub(crate) fn encode(&self) -> Bytes {
         if self.is_empty() { Bytes::new() } else { self.encode_entries() }
+    }
+
+    /// Encodes the metadata of a request. Fails for metadata of a gateway that exceeds the limit of the protocol.
+    #[inline]
+    pub(crate) fn encode_request(&self) -> Result<Bytes, RpcError> {
+        match self.encode() {
+            field if field.len() <= Self::MAX_BYTES => Ok(field),
+            _ => Err(refused(format!("the metadata exceeds {} bytes: send only some entries", Self::MAX_BYTES))),
+        }
     }
 
     fn encode_entries(&self) -> Bytes {

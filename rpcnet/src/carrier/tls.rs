@@ -30,11 +30,20 @@ pub(crate) fn server_tls(
     config: &ServerConfig,
     protocols: &[&[u8]],
 ) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
+    server_tls_with(config, protocols, Versions::Tls13)
+}
+
+/// Like [`server_tls`], with a choice of versions.
+pub(crate) fn server_tls_with(
+    config: &ServerConfig,
+    protocols: &[&[u8]],
+    versions: Versions,
+) -> Result<(Arc<rustls::ServerConfig>, Rejection), ConfigError> {
     let settings = config.settings();
-    let provider = provider(&settings.connection.cipher_suites);
+    let (provider, versions) = provider_for(versions, &settings.connection.cipher_suites);
     let rejection = Rejection::default();
     let builder = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
-        .with_protocol_versions(&[&rustls::version::TLS13])
+        .with_protocol_versions(versions)
         .map_err(refused)?;
     let builder = if settings.verifies_clients() {
         builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(config, provider, rejection.clone())))
@@ -62,11 +71,11 @@ pub(crate) fn client_tls(
     client_tls_with(config, protocol, Versions::Tls13)
 }
 
-/// The versions of TLS that a client offers.
+/// The versions of TLS that a client offers, or a server accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Versions {
     Tls13,
-    #[cfg(feature = "websocket")]
+    #[cfg(any(feature = "gateway", feature = "websocket"))]
     Tls12And13,
 }
 
@@ -82,12 +91,7 @@ pub(crate) fn client_tls_with(
             "this target needs TLS, but the client is `without_tls`: use `ClientConfig::builder()` and `with_ca_cert`",
         ));
     }
-    let suites = &settings.connection.cipher_suites;
-    let (provider, versions) = match versions {
-        Versions::Tls13 => (provider(suites), &[&rustls::version::TLS13][..]),
-        #[cfg(feature = "websocket")]
-        Versions::Tls12And13 => (provider_with_tls12(suites), rustls::ALL_VERSIONS),
-    };
+    let (provider, versions) = provider_for(versions, &settings.connection.cipher_suites);
     let verifier = verifier::ServerVerifier::new(settings);
     let log = verifier.log.clone();
     let mut tls = rustls::ClientConfig::builder_with_provider(provider)
@@ -116,6 +120,18 @@ pub(super) fn server_name(name: &str) -> Result<ServerName<'_>, ConfigError> {
     ServerName::try_from(name).map_err(invalid)
 }
 
+fn provider_for(
+    versions: Versions,
+    suites: &[CipherSuite],
+) -> (Arc<CryptoProvider>, &'static [&'static rustls::SupportedProtocolVersion]) {
+    static ONLY_TLS13: [&rustls::SupportedProtocolVersion; 1] = [&rustls::version::TLS13];
+    match versions {
+        Versions::Tls13 => (provider(suites), &ONLY_TLS13),
+        #[cfg(any(feature = "gateway", feature = "websocket"))]
+        Versions::Tls12And13 => (provider_with_tls12(suites), rustls::ALL_VERSIONS),
+    }
+}
+
 fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
     let suite = |suite: &CipherSuite| match suite {
         CipherSuite::Aes128Gcm => aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256,
@@ -125,7 +141,7 @@ fn provider(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites: suites.iter().map(suite).collect(), ..aws_lc_rs::default_provider() })
 }
 
-#[cfg(feature = "websocket")]
+#[cfg(any(feature = "gateway", feature = "websocket"))]
 fn provider_with_tls12(suites: &[CipherSuite]) -> Arc<CryptoProvider> {
     use aws_lc_rs::cipher_suite as all;
     let with_same_cipher = |suite: &CipherSuite| match suite {

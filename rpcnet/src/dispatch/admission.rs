@@ -90,6 +90,9 @@ impl Gate {
             return Err(self.refuse_kind(route));
         }
         if let Some(share) = self.share() {
+            if arrival.bytes() > self.request_bytes_max {
+                return Err(self.refuse(Some(route), Status::RequestTooLarge));
+            }
             check_limits(share, route, arrival).map_err(|status| self.refuse(Some(route), status))?;
             if !fields.metadata.is_empty() {
                 metadata = decode_metadata(share, fields).map_err(|status| self.refuse(Some(route), status))?;
@@ -172,9 +175,6 @@ impl Gate {
 /// Returns the status with which the limits of its caller refuse a call.
 #[inline]
 fn check_limits(share: &Share, route: &Route, arrival: Arrival) -> Result<(), Status> {
-    if arrival.bytes() > share.limits().message_bytes_max {
-        return Err(Status::RequestTooLarge);
-    }
     if share.has_too_many_panics(route.id) {
         let reason = "call refused: the client's address causes more than 100 panics per second in ";
         share.log(reason, format_args!("`{}`", route.name));

@@ -60,6 +60,8 @@ pub(crate) struct Gate {
     /// Identifies the caller in the pools of slots.
     pub(crate) holder: Holder,
     pub(crate) response_sizes: ResponseSizes,
+    /// The maximum size of a request to a server.
+    request_bytes_max: usize,
     /// `None` if the handlers belong to no server.
     limits: Option<CallerLimits>,
     /// `None` if the server requires no login.
@@ -94,6 +96,7 @@ impl Gate {
         Self {
             application: host.application.clone(),
             inline_handlers: host.inline_handlers,
+            request_bytes_max: share.limits().message_bytes_max,
             limits: Some(limits),
             login: login::CallerLogin::new(host, share),
             ..Self::unlimited(&host.router, origin)
@@ -110,6 +113,7 @@ impl Gate {
             origin: Arc::new(origin),
             holder: NEXT_HOLDER.fetch_add(1, Ordering::Relaxed),
             response_sizes: ResponseSizes::default(),
+            request_bytes_max: usize::MAX,
             limits: None,
             login: None,
         }

@@ -5,9 +5,6 @@ use std::{
     time::Duration,
 };
 
-use tokio::task::JoinSet;
-
-use super::Drain;
 use crate::{
     Channel, RpcError,
     call::{Raw, UnaryCall},
@@ -59,35 +56,42 @@ impl LocalServer {
         self.0.config().settings().limits.timeout_max
     }
 
-    pub(super) fn descriptions(&self) -> impl Iterator<Item = &ServiceDescription> {
+    /// Returns the age at which the client of a new connection should replace it.
+    pub fn replacement_age(&self) -> Option<Duration> {
+        self.0.config().settings().connection.replacement_age(rand::random())
+    }
+
+    /// Returns the descriptions of the server's services.
+    pub fn descriptions(&self) -> impl Iterator<Item = &ServiceDescription> {
         self.0.registry().descriptions()
     }
 
-    /// Makes a gateway shut down with the server, which waits for it. Dropping the returned task undoes this.
-    pub fn attach(self, name: &'static str, drain: Drain) -> JoinSet<()> {
+    /// Registers a gateway, for which a shutdown of the server waits.
+    pub fn attach(self, name: &'static str) -> Attached {
         self.0.add_entrance(name);
-        let attached = Attached::new(self.0);
-        let mut task = JoinSet::new();
-        task.spawn(async move {
-            let life = attached.0.lifecycle();
-            life.draining().await;
-            drain.start();
-            let is_shutting_down = |phase: &_| *phase != lifecycle::Phase::Draining { until: None };
-            let _ = life.watch().wait_for(is_shutting_down).await;
-            drain.shutdown_until(life.stopped()).await;
-            drop(attached);
-        });
-        task
+        self.0.gateways().fetch_add(1, Ordering::SeqCst);
+        Attached(self.0)
     }
 }
 
 /// A guard that counts a gateway of a server.
-struct Attached(Arc<dyn ServerState>);
+pub struct Attached(Arc<dyn ServerState>);
 
 impl Attached {
-    fn new(server: Arc<dyn ServerState>) -> Self {
-        server.gateways().fetch_add(1, Ordering::SeqCst);
-        Self(server)
+    /// Waits until the server drains.
+    pub async fn draining(&self) {
+        self.0.lifecycle().draining().await;
+    }
+
+    /// Waits until a server that drains begins its shutdown.
+    pub async fn shutting_down(&self) {
+        let is_shutting_down = |phase: &_| *phase != lifecycle::Phase::Draining { until: None };
+        let _ = self.0.lifecycle().watch().wait_for(is_shutting_down).await;
+    }
+
+    /// Waits until the server has stopped.
+    pub async fn stopped(&self) {
+        self.0.lifecycle().stopped().await;
     }
 }
 

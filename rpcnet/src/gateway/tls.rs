@@ -1,6 +1,6 @@
 //! TLS for a gateway's own listener, with the certificates of a [`ServerConfig`].
 
-use std::{future::pending, net::SocketAddr};
+use std::{future::pending, net::SocketAddr, time::Duration};
 
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -10,13 +10,18 @@ use tokio::{
 
 use crate::{
     RemoteCaller, ServerConfig,
-    carrier::{tcp, tls::ClientCertificate},
+    carrier::{
+        tcp,
+        tls::{ClientCertificate, Versions},
+    },
     limits::Accounts,
 };
 
 /// Accepts the TLS connections of HTTP clients.
 pub struct TlsServer {
     config: ServerConfig,
+    protocols: &'static [&'static [u8]],
+    versions: Versions,
     /// Limits the rate of log lines.
     accounts: Accounts,
 }
@@ -31,15 +36,16 @@ impl TlsClient {
     /// Returns the client's address and verified identity.
     pub fn caller(&self) -> RemoteCaller {
         let identity = self.certificate.as_ref().map(|certificate| certificate.identity.clone());
-        RemoteCaller { addr: Some(self.addr), identity }
+        RemoteCaller { identity, ..RemoteCaller::new(self.addr) }
     }
 }
 
 impl TlsServer {
-    /// Returns `None` if the configuration has no certificate.
-    pub fn new(config: ServerConfig) -> Option<Self> {
+    /// Offers `protocols` by ALPN. Returns `None` if the configuration has no certificate.
+    pub fn new(config: ServerConfig, protocols: &'static [&'static [u8]], allows_tls12: bool) -> Option<Self> {
+        let versions = if allows_tls12 { Versions::Tls12And13 } else { Versions::Tls13 };
         let accounts = Accounts::new(config.settings().limits.clone(), 1);
-        config.settings().listeners.has_quic().then_some(Self { config, accounts })
+        config.settings().listeners.has_quic().then_some(Self { config, protocols, versions, accounts })
     }
 
     /// Returns whether clients are asked for certificates.
@@ -63,17 +69,15 @@ impl TlsServer {
         stream: TcpStream,
         addr: SocketAddr,
     ) -> Option<(impl AsyncRead + AsyncWrite + Send + Unpin + use<>, TlsClient)> {
-        let handshake = tcp::tls::accept_http(tcp::buffered(stream), &self.config, &self.accounts, addr);
+        let Self { config, protocols, versions, accounts } = self;
+        let handshake = tcp::tls::accept_http(tcp::buffered(stream), protocols, *versions, config, accounts, addr);
         let (socket, chain) = timeout(self.config.settings().handshake_timeout, handshake).await.ok()??;
         Some((socket, TlsClient { addr, certificate: ClientCertificate::new(&self.config, chain) }))
     }
 
-    /// Waits until a new connection is so old that its client should replace it.
-    pub async fn until_old(&self) {
-        let Some(age) = self.config.settings().connection.replacement_age(rand::random()) else {
-            return pending().await;
-        };
-        sleep(age).await;
+    /// Returns the age at which the client of a new connection should replace it.
+    pub fn replacement_age(&self) -> Option<Duration> {
+        self.config.settings().connection.replacement_age(rand::random())
     }
 
     /// Waits until the certificate of a new client is no longer trusted.

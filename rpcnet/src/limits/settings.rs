@@ -22,6 +22,19 @@ pub(crate) struct ServerLimits {
 }
 
 impl ServerLimits {
+    /// Returns the maximum size of a message that a gateway has limited to `transcoded_bytes_max`. A limit that a program
+    /// has chosen still applies.
+    pub(crate) fn message_bytes_max_behind_gateway(&self, transcoded_bytes_max: usize) -> usize {
+        match self.message_bytes_max {
+            MESSAGE_BYTES_DEFAULT => transcoded_bytes_max.max(MESSAGE_BYTES_DEFAULT),
+            chosen => chosen,
+        }
+    }
+
+    pub(crate) fn has_default_memory(&self) -> bool {
+        self.buffer_bytes_max.is_none() && self.buffer_bytes_per_connection_max.is_none()
+    }
+
     pub(crate) fn buffer_bytes_per_connection_max(&self) -> usize {
         // By default, a connection has no limit of its own, only its fair share of the total.
         self.buffer_bytes_per_connection_max.unwrap_or_else(|| self.buffer_bytes_max())

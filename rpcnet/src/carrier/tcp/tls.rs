@@ -58,7 +58,7 @@ pub(crate) async fn accept(
         #[cfg(feature = "websocket")]
         super::websocket::HTTP.as_bytes(),
     ];
-    let mut stream = handshake(socket, &protocols, config, accounts, peer).await?;
+    let mut stream = handshake(socket, &protocols, Versions::Tls13, config, accounts, peer).await?;
     let session = stream.get_mut().1;
     let is_qmux = session.alpn_protocol() == Some(PROTOCOL.as_bytes());
     established(session, peer);
@@ -67,15 +67,17 @@ pub(crate) async fn accept(
 
 /// Makes the handshake with the client of a gateway, and also returns its certificate chain. The send buffer keeps its
 /// limit, because HTTP relies on the socket for backpressure.
-#[cfg(feature = "reflection")]
+#[cfg(feature = "gateway")]
 pub(crate) async fn accept_http(
     socket: Socket,
+    protocols: &[&[u8]],
+    versions: Versions,
     config: &ServerConfig,
     accounts: &Accounts,
     addr: std::net::SocketAddr,
 ) -> Option<(Socket, Vec<Vec<u8>>)> {
     let peer = Peer::new(crate::Carrier::Tcp, addr);
-    let stream = handshake(socket, &[b"h2", b"http/1.1"], config, accounts, &peer).await?;
+    let stream = handshake(socket, protocols, versions, config, accounts, &peer).await?;
     let chain = peer_chain(stream.get_ref().1);
     Some((Box::pin(stream), chain))
 }
@@ -83,11 +85,12 @@ pub(crate) async fn accept_http(
 async fn handshake(
     socket: Socket,
     protocols: &[&[u8]],
+    versions: Versions,
     config: &ServerConfig,
     accounts: &Accounts,
     peer: &Peer,
 ) -> Option<TlsStream<Socket>> {
-    let (settings, rejection) = tls::server_tls(config, protocols).ok()?;
+    let (settings, rejection) = tls::server_tls_with(config, protocols, versions).ok()?;
     match TlsAcceptor::from(settings).accept(socket).into_fallible().await {
         Ok(stream) => Some(stream),
         Err((error, mut stream)) => {

@@ -26,7 +26,7 @@ impl OpenStream {
 
 impl StreamMeter for OpenStream {
     fn admit_request(&self, bytes: usize, queued: usize) -> Result<MemoryReservation, RpcError> {
-        let bytes_max = self.share.limits().message_bytes_max;
+        let bytes_max = self.session.gate.request_bytes_max;
         if bytes > bytes_max {
             return Err(RpcError::request_too_large(bytes, bytes_max));
         }

@@ -14,12 +14,14 @@ use tokio::{
 use super::{Arrival, Begun, Evidence, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
-    call::{Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent},
+    call::{
+        ClientMemory, Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
+    },
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
     config::InlineHandlers,
     interceptors::{Attempt, Call, ended_by_interceptor},
-    limits::{CallPermit, STREAM_BYTES, Share},
+    limits::{CallPermit, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
     sys::any_executor::timeout_at,
@@ -41,6 +43,8 @@ struct Served {
     link: Arc<LocalLink>,
     share: Arc<Share>,
     message_bytes: Arc<MessageBytes>,
+    /// Whether the memory of unary requests counts in a gateway instead.
+    is_counted_by_gateway: bool,
 }
 
 impl LocalSession {
@@ -56,8 +60,13 @@ impl LocalSession {
         let identity = caller.and_then(|caller| caller.identity.clone());
         let link = Arc::new(LocalLink::new(peer.unwrap_or(NO_ADDR), host.application.clone()));
         let share = Share::new(&host.accounts, Arc::clone(&link) as _, identity);
-        let response_bytes_max = share.limits().message_bytes_max.into();
-        let mut gate = Gate::new(host, &share, Origin { peer, response_bytes_max, ..Origin::default() });
+        let limits = share.limits();
+        let transcoded_bytes_max = caller.and_then(|caller| caller.transcoded_bytes_max);
+        let bytes_max = limits.message_bytes_max_behind_gateway(transcoded_bytes_max.unwrap_or_default());
+        let is_counted_by_gateway = transcoded_bytes_max.is_some() && limits.has_default_memory();
+        let mut gate =
+            Gate::new(host, &share, Origin { peer, response_bytes_max: bytes_max.into(), ..Origin::default() });
+        gate.request_bytes_max = bytes_max;
         if caller.is_none() && host.application.runtime_flavor() == RuntimeFlavor::MultiThread {
             // The handler may call `block_in_place`. The application's task may be in a `LocalSet`, which forbids that,
             // or have another future that the handler waits for.
@@ -68,7 +77,8 @@ impl LocalSession {
             login.is_director = caller.is_none();
         }
         let message_bytes = host.message_bytes.get_or(MessageBytes::default);
-        Arc::new(Self { gate, server: Some(Served { host: Arc::clone(host), link, share, message_bytes }) })
+        let server = Served { host: Arc::clone(host), link, share, message_bytes, is_counted_by_gateway };
+        Arc::new(Self { gate, server: Some(server) })
     }
 
     pub(crate) fn is_evicted(&self) -> bool {
@@ -124,6 +134,7 @@ impl LocalSession {
             return Err(expired_unsent());
         }
         let request_bytes = message.len() + metadata.memory_bytes();
+        let _credit = self.server.as_ref().and_then(|server| server.credit(message.len()));
         let request = Request {
             method_id: call.method_id,
             arrival: Arrival::Whole(message.len()),
@@ -240,6 +251,14 @@ impl LocalSession {
 }
 
 impl Served {
+    /// Returns a guard that exempts a request from the server's memory while a gateway counts it.
+    fn credit(&self, request_bytes: usize) -> Option<Box<dyn Send + Sync>> {
+        /// The server counts the message and its decoded value.
+        const COPIES: usize = 2;
+        let is_exempt = self.is_counted_by_gateway && request_bytes > SMALL_MESSAGE_BYTES;
+        is_exempt.then(|| Arc::clone(&self.share).credit(COPIES * request_bytes))
+    }
+
     /// Counts a streaming call and its memory, or returns the reply that refuses it.
     fn stream_permit(&self, request_bytes: usize) -> Result<CallPermit, Reply> {
         let mut permit = CallPermit::new(&self.share, true);

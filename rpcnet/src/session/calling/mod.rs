@@ -274,15 +274,15 @@ impl Connection {
         metadata: &Metadata,
         encoding: Encoding,
         user: Option<Arc<str>>,
-    ) -> Fields {
+    ) -> Result<Fields, RpcError> {
         let encoding = if encoding == Encoding::Rows && !self.accepts_rows { Encoding::MessagePack } else { encoding };
-        Fields {
-            metadata: metadata.encode(),
+        Ok(Fields {
+            metadata: metadata.encode_request()?,
             encoding,
             user,
             schema: self.schemas.announce(called),
             ..Fields::default()
-        }
+        })
     }
 
     /// Opens the stream of a call.

@@ -107,7 +107,7 @@ impl Connection {
             }
         };
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata);
-        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone());
+        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
         call.timeline.sent();
         let time_left_ms = call.time_left_ms().ok_or_else(expired_unsent)?;
         let encoding = fields.encoding;

@@ -186,7 +186,7 @@ impl Connection {
         waker: &Waker,
     ) -> Result<ResponseFuture<'a>, RpcError> {
         let time_left_ms = call.time_left_ms(now).ok_or_else(expired_unsent)?;
-        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone());
+        let fields = self.request_fields(call.schema, metadata, call.encoding, call.forwarded_user.clone())?;
         if let Some(message) = request.large() {
             return self.submit_large(permit, call, fields, message);
         }

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use tokio::{
     sync::watch,
+    task::JoinSet,
     time::{sleep, timeout},
 };
+
+use crate::LocalServer;
 
 /// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +54,7 @@ impl Drain {
     }
 
     /// Returns whether all work has ended before `cut_off` has completed.
-    pub(super) async fn shutdown_until(&self, cut_off: impl Future<Output = ()>) -> bool {
+    async fn shutdown_until(&self, cut_off: impl Future<Output = ()>) -> bool {
         self.advance(Phase::Closing);
         tokio::select! {
             biased;
@@ -61,6 +64,19 @@ impl Drain {
         self.advance(Phase::Cancelling);
         let _ = timeout(LAST_WRITES, self.0.closed()).await;
         false
+    }
+
+    /// Makes the gateway `name` shut down with a server, which waits for it. Dropping the returned task undoes this.
+    pub fn follow(&self, server: LocalServer, name: &'static str) -> JoinSet<()> {
+        let (drain, server) = (self.clone(), server.attach(name));
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            server.draining().await;
+            drain.start();
+            server.shutting_down().await;
+            drain.shutdown_until(server.stopped()).await;
+        });
+        task
     }
 
     /// Enters a phase, unless a later one has begun.

@@ -1,4 +1,4 @@
-//! Divides the gateway's memory or connections among the addresses of its clients.
+//! Limits a gateway's memory or connections, and can divide them among the addresses of its clients.
 
 use std::{
     collections::HashMap,
@@ -13,33 +13,46 @@ use parking_lot::Mutex;
 use rpcnet::RemoteCaller;
 
 /// A limited resource. An address may use as much as it leaves free, so at most half.
-pub(crate) struct Budget {
+#[derive(Debug)]
+pub struct Budget {
     max: usize,
     used: AtomicUsize,
     accounts: Mutex<HashMap<Option<IpAddr>, Weak<Account>>>,
 }
 
-/// The part of a budget that one address uses.
-pub(crate) struct Account {
+/// The part of a budget that one address uses, or a budget that all clients use together.
+#[derive(Debug)]
+pub struct Account {
     budget: Arc<Budget>,
     used: AtomicUsize,
+    owner: Owner,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Owner {
+    Address,
+    Everyone,
 }
 
 /// A guard that counts an amount for an account.
-pub(crate) struct Charge {
+#[derive(Debug)]
+pub struct Charge {
     account: Arc<Account>,
     amount: usize,
 }
 
-/// The error returned if an address has used up its share.
-pub(crate) struct Exhausted;
+/// The error returned if an account has used up its share.
+#[derive(Debug)]
+pub struct Exhausted;
 
 impl Budget {
-    pub(crate) fn new(max: usize) -> Arc<Self> {
+    /// Creates a budget of which nothing is used.
+    pub fn new(max: usize) -> Arc<Self> {
         Arc::new(Self { max, used: AtomicUsize::new(0), accounts: Mutex::default() })
     }
 
-    pub(crate) fn account(self: &Arc<Self>, caller: &RemoteCaller) -> Arc<Account> {
+    /// Returns the account of a client's address.
+    pub fn account(self: &Arc<Self>, caller: &RemoteCaller) -> Arc<Account> {
         let mut accounts = self.accounts.lock();
         if let Some(account) = accounts.get(&caller.network()).and_then(Weak::upgrade) {
             return account;
@@ -47,14 +60,20 @@ impl Budget {
         if accounts.len() == accounts.capacity() {
             accounts.retain(|_, account| account.strong_count() > 0);
         }
-        let account = Arc::new(Account { budget: Arc::clone(self), used: AtomicUsize::new(0) });
+        let account = Arc::new(Account { budget: Arc::clone(self), used: AtomicUsize::new(0), owner: Owner::Address });
         accounts.insert(caller.network(), Arc::downgrade(&account));
         account
     }
 }
 
 impl Account {
-    pub(crate) fn charge(self: &Arc<Self>, amount: usize) -> Result<Charge, Exhausted> {
+    /// Creates the only account of a new budget, which may use all of it.
+    pub fn for_everyone(max: usize) -> Arc<Self> {
+        Arc::new(Self { budget: Budget::new(max), used: AtomicUsize::new(0), owner: Owner::Everyone })
+    }
+
+    /// Counts an amount until the guard is dropped.
+    pub fn charge(self: &Arc<Self>, amount: usize) -> Result<Charge, Exhausted> {
         let mut charge = Charge::empty(self);
         charge.grow_to(amount)?;
         Ok(charge)
@@ -63,14 +82,24 @@ impl Account {
     fn counters(&self) -> [&AtomicUsize; 2] {
         [&self.used, &self.budget.used]
     }
+
+    /// Returns how much the account may use while all accounts use `total`.
+    fn share(&self, total: usize) -> usize {
+        match self.owner {
+            Owner::Address => self.budget.max.saturating_sub(total),
+            Owner::Everyone => self.budget.max,
+        }
+    }
 }
 
 impl Charge {
-    pub(crate) fn empty(account: &Arc<Account>) -> Self {
+    /// Creates a guard that counts nothing yet.
+    pub fn empty(account: &Arc<Account>) -> Self {
         Self { account: Arc::clone(account), amount: 0 }
     }
 
-    pub(crate) fn grow_to(&mut self, amount: usize) -> Result<(), Exhausted> {
+    /// Counts at least `amount`. Changes nothing if it fails.
+    pub fn grow_to(&mut self, amount: usize) -> Result<(), Exhausted> {
         let before = self.amount;
         if amount <= before {
             return Ok(());
@@ -78,14 +107,15 @@ impl Charge {
         let more = amount - before;
         let [own, total] = self.account.counters().map(|used| used.fetch_add(more, Ordering::Relaxed) + more);
         self.amount = amount;
-        if own > self.account.budget.max.saturating_sub(total) {
+        if own > self.account.share(total) {
             self.shrink_to(before);
             return Err(Exhausted);
         }
         Ok(())
     }
 
-    pub(crate) fn shrink_to(&mut self, amount: usize) {
+    /// Counts at most `amount`.
+    pub fn shrink_to(&mut self, amount: usize) {
         if amount < self.amount {
             for used in self.account.counters() {
                 used.fetch_sub(self.amount - amount, Ordering::Relaxed);

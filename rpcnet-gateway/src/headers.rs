@@ -1,39 +1,36 @@
 //! Converts the headers of a request to metadata.
 
-use crate::{Metadata, RpcError};
+use rpcnet::{Metadata, RpcError};
 
-/// Returns headers as metadata. Telemetry that is empty or too large is left out. `traceparent` must precede
-/// `tracestate`.
-pub fn to_metadata(headers: Vec<(String, Vec<u8>)>) -> Result<Metadata, RpcError> {
+/// Returns headers as metadata of up to `bytes_max`. Telemetry that is empty or too large is left out. `traceparent`
+/// must precede `tracestate`.
+pub fn to_metadata(headers: Vec<(String, Vec<u8>)>, bytes_max: usize) -> Result<Metadata, RpcError> {
     let mut metadata = Metadata::new();
-    let mut telemetry = Vec::new();
-    for (name, value) in headers {
-        match name.as_str() {
-            "authorization" => metadata.insert(name, with_usual_scheme(value))?,
-            other if is_telemetry(other) => telemetry.push((name, value)),
-            _ => metadata.insert(name, value)?,
-        }
+    let (telemetry, others): (Vec<_>, Vec<_>) = headers.into_iter().partition(|(name, _)| is_telemetry(name));
+    for (name, value) in others {
+        let value = if name == "authorization" { with_usual_scheme(value) } else { value };
+        metadata.insert_within(name, value.into(), false, bytes_max)?;
     }
+    let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
+    // The calls of the handler pass telemetry on, so it must also fit into their metadata.
+    let mut free = bytes_max.saturating_sub(used).min(Metadata::MAX_BYTES).saturating_sub(RESERVED_BYTES);
     let has_parent = telemetry.iter().any(|(name, _)| name == "traceparent");
     for (name, value) in telemetry {
         // The state belongs to the parent, so W3C Trace Context discards both.
         if name == "tracestate" && has_parent && metadata.get("traceparent").is_none() {
             continue;
         }
-        let used: usize = metadata.iter().map(|(name, value)| name.len() + value.len()).sum();
-        let room = (Metadata::MAX_BYTES - RESERVED_BYTES).saturating_sub(used + name.len());
+        let room = free.saturating_sub(name.len());
         let is_long_list = value.len() > room && LISTS.contains(&name.as_str());
         let value = if is_long_list { members_within(&value, room) } else { value };
         if (1..=room).contains(&value.len()) {
+            free = room - value.len();
+            let is_propagated = name.starts_with("trace");
             // This fails only if the metadata has too many entries.
-            let _ = insert(&mut metadata, &name, value);
+            let _ = metadata.insert_within(name, value.into(), is_propagated, bytes_max);
         }
     }
     Ok(metadata)
-}
-
-fn insert(metadata: &mut Metadata, name: &str, value: Vec<u8>) -> Result<(), RpcError> {
-    if name.starts_with("trace") { metadata.insert_propagated(name, value) } else { metadata.insert(name, value) }
 }
 
 /// Returns whether a call should rather lose this header than fail.

@@ -1,10 +1,11 @@
 //! Reads the descriptions of the services behind a channel.
 
-use super::LocalServer;
-use crate::{
+use rpcnet::{
     CallError, Channel, Metadata,
     reflection::{ReflectionClient, ReflectionError, ServiceDescription},
 };
+
+use crate::LocalServer;
 
 /// Reads descriptions from a server: directly if it runs in this process, and otherwise from its reflection service.
 pub struct Source<C> {

@@ -1,0 +1,22 @@
+//! The layer below `rpcnet-http` and `rpcnet-grpc`: listening, TLS, memory, origins and drain.
+//!
+//! Applications use those crates, which always have the same version as this one. It is not part of the public API.
+
+pub mod browsers;
+mod budget;
+mod connections;
+mod descriptions;
+mod drain;
+pub mod headers;
+mod listener;
+mod security;
+mod stalled;
+
+pub use budget::{Account, Budget, Charge, Exhausted};
+pub use connections::{Busy, BusyGuard, ConnectionLimit};
+pub use descriptions::Source;
+pub use drain::{Drain, InFlight, LAST_WRITES, Phase};
+pub use listener::{Accepted, Listener, Protocol};
+pub use rpcnet::__internal::gateway::{BrowserPolicy, LocalServer};
+pub use security::{Encryption, Security};
+pub use stalled::{StalledStreams, UNREAD_MIN};

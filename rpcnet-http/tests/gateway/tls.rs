@@ -1,0 +1,45 @@
+//! The gateway's own TLS.
+
+use std::sync::Arc;
+
+use rpcnet::{Server, ServerConfig};
+use rpcnet_http::Gateway;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
+use tokio_rustls::{TlsConnector, rustls};
+
+use crate::TestResult;
+
+#[tokio::test]
+async fn tls_12_is_served_only_if_it_is_allowed() -> TestResult {
+    let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let config = ServerConfig::builder().with_cert_and_key(own.cert.pem(), own.signing_key.serialize_pem());
+    let config = config.with_bind_addr("127.0.0.1:0").build()?;
+    let server = Server::builder(config.clone()).reflection().start().await?;
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(own.cert.der().clone())?;
+    for (version, allows_tls12, is_served) in [
+        (&rustls::version::TLS13, false, true),
+        (&rustls::version::TLS12, false, false),
+        (&rustls::version::TLS12, true, true),
+    ] {
+        let gateway = Gateway::builder(server.channel()).with_tls(config.clone()).with_tls12(allows_tls12);
+        let gateway = gateway.with_bind_addr(([127, 0, 0, 1], 0)).start().await?;
+        let client =
+            rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+        let client =
+            client.with_protocol_versions(&[version])?.with_root_certificates(roots.clone()).with_no_client_auth();
+        let socket = TcpStream::connect(gateway.local_addr()).await?;
+        let stream = TlsConnector::from(Arc::new(client)).connect("localhost".try_into()?, socket).await;
+        assert_eq!(stream.is_ok(), is_served);
+        if let Ok(mut stream) = stream {
+            stream.write_all(b"GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await?;
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await?;
+            assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        }
+    }
+    Ok(())
+}
