@@ -11,6 +11,7 @@ use crate::{
     cluster::Cluster,
     describe::{Describe, List},
     generate::Gen,
+    import::Import,
     new::New,
     output::Format,
     probe::Probe,
@@ -42,6 +43,7 @@ pub(crate) enum Command {
     Cert(Cert),
     Cluster(Cluster),
     Gen(Gen),
+    Import(Import),
     Sync(Synchronize),
     /// Print a script that completes commands and options in a shell
     Completions {

@@ -11,6 +11,7 @@ mod converted;
 mod describe;
 mod duration;
 mod generate;
+mod import;
 mod json_text;
 mod metadata;
 mod new;
@@ -76,6 +77,7 @@ fn run(args: Args) -> Result<ExitCode, Box<dyn Error>> {
             io::stdout().write_all(&script)?;
         }
         Command::Gen(generate) => return runtime.block_on(generate.run()),
+        Command::Import(import) => return import.run(),
         Command::Cluster(cluster) => runtime.block_on(cluster.run(format))?,
         Command::Bench(bench) => output::print(format, &bench.runtime()?.block_on(bench.run())?)?,
         Command::Describe(describe) => output::print(format, &runtime.block_on(describe.run())?)?,

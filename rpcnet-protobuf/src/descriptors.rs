@@ -1,6 +1,7 @@
 //! Answers questions about the declarations of a compiled file.
 
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
+use prost::encoding::WireType;
+use prost_reflect::{ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
 
 use crate::names;
 
@@ -14,6 +15,81 @@ pub(crate) fn is_well_known(message: &MessageDescriptor) -> bool {
 /// Returns the oneof of a field, unless it only stands for `optional`.
 pub(crate) fn oneof_of(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|oneof| !oneof.is_synthetic())
+}
+
+/// Returns whether the elements of a list share one record. prost-reflect misses the option in files from protox.
+pub(crate) fn is_packed(field: &FieldDescriptor) -> bool {
+    let option = field.field_descriptor_proto().options.as_ref().and_then(|options| options.packed);
+    field.is_list()
+        && field.kind().wire_type() != WireType::LengthDelimited
+        && option.unwrap_or_else(|| field.is_packed())
+}
+
+/// What a field and an extension have in common.
+pub(crate) struct Declared {
+    pub(crate) number: u32,
+    pub(crate) kind: Kind,
+    /// The wire type of one value.
+    pub(crate) wire_type: WireType,
+    pub(crate) is_repeated: bool,
+    pub(crate) is_packed: bool,
+    pub(crate) has_presence: bool,
+    pub(crate) oneof: Option<OneofDescriptor>,
+    source: Source,
+}
+
+enum Source {
+    Field(FieldDescriptor),
+    Extension(ExtensionDescriptor),
+}
+
+impl Declared {
+    pub(crate) fn by_number(message: &MessageDescriptor, number: u32) -> Option<Self> {
+        let field = message.get_field(number).as_ref().map(Self::from);
+        field.or_else(|| message.get_extension(number).map(Self::from))
+    }
+
+    pub(crate) fn by_json_key(message: &MessageDescriptor, key: &str) -> Option<Self> {
+        let field = message.get_field_by_json_name(key).or_else(|| message.get_field_by_name(key));
+        field.as_ref().map(Self::from).or_else(|| message.get_extension_by_json_name(key).map(Self::from))
+    }
+
+    pub(crate) fn json_name(&self) -> &str {
+        match &self.source {
+            Source::Field(field) => field.json_name(),
+            Source::Extension(extension) => extension.json_name(),
+        }
+    }
+}
+
+impl From<&FieldDescriptor> for Declared {
+    fn from(field: &FieldDescriptor) -> Self {
+        Self {
+            number: field.number(),
+            kind: field.kind(),
+            wire_type: if field.is_group() { WireType::StartGroup } else { field.kind().wire_type() },
+            is_repeated: field.is_list() || field.is_map(),
+            is_packed: is_packed(field),
+            has_presence: field.supports_presence(),
+            oneof: oneof_of(field),
+            source: Source::Field(field.clone()),
+        }
+    }
+}
+
+impl From<ExtensionDescriptor> for Declared {
+    fn from(extension: ExtensionDescriptor) -> Self {
+        Self {
+            number: extension.number(),
+            kind: extension.kind(),
+            wire_type: if extension.is_group() { WireType::StartGroup } else { extension.kind().wire_type() },
+            is_repeated: extension.is_list(),
+            is_packed: extension.is_packed(),
+            has_presence: !extension.is_list(),
+            oneof: None,
+            source: Source::Extension(extension),
+        }
+    }
 }
 
 /// Returns the name of a scalar type, or the full name of a message or an enum.

@@ -85,7 +85,10 @@ pub(crate) fn too_large(reason: impl Into<Cow<'static, str>>) -> TranscodeError 
 
 #[cold]
 pub(crate) fn too_deep(depth_max: usize) -> TranscodeError {
-    TranscodeError::new(Cause::TooDeep, format!("the message is nested more than {depth_max} levels deep").into())
+    TranscodeError::new(
+        Cause::TooDeep,
+        format!("the message is nested more than {depth_max} levels deep, which is the recursion limit").into(),
+    )
 }
 
 impl fmt::Display for TranscodeError {

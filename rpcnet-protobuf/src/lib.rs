@@ -2,7 +2,7 @@
 //!
 //! [`generate()`] writes a `.proto` file for described services. [`bind()`] matches a generated or hand-written
 //! [`Proto`] with such services by name. Each resulting [`BoundMethod`] converts its messages between Protobuf and
-//! rpcnet's MessagePack. `docs/PROTOBUF.md` specifies the mapping.
+//! rpcnet's MessagePack. [`import()`] writes the traits and types for a file. `docs/PROTOBUF.md` specifies the mapping.
 
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
@@ -14,6 +14,7 @@ mod descriptors;
 mod encode;
 mod error;
 mod generate;
+mod import;
 mod json_form;
 mod json_text;
 mod limits;
@@ -24,6 +25,7 @@ mod plan;
 mod proto;
 mod resume;
 mod shape;
+mod sources;
 mod time;
 mod typed_error;
 mod wire;
@@ -31,6 +33,7 @@ mod wire;
 pub use bind::bind;
 pub use error::{ProtoError, TranscodeError};
 pub use generate::generate;
+pub use import::{Imported, import};
 pub use method::{BoundMethod, Format};
 pub use proto::Proto;
 pub use typed_error::TypedError;

@@ -139,7 +139,7 @@ impl BoundMethod {
         match format {
             Format::Binary => decode(&self.plan, root, message, bytes_max),
             Format::Json => {
-                let binary = self.method.json.to_binary(&self.plan, message, bytes_max)?;
+                let binary = self.method.json.to_binary(&self.plan, message)?;
                 decode(&self.plan, root, &binary, bytes_max)
             }
         }

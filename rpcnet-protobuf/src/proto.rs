@@ -3,20 +3,24 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use prost_reflect::DescriptorPool;
 use protox::{
     Compiler,
-    file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, IncludeFileResolver},
+    file::{ChainFileResolver, FileResolver, GoogleFileResolver},
 };
 
-use crate::ProtoError;
+use crate::{
+    ProtoError,
+    sources::{self, Folder, OptionsFile, Texts},
+};
 
 /// Compiled `.proto` files, with the parts of them that are not served.
 ///
-/// The files `google/protobuf/*.proto` are built in.
+/// The files `google/protobuf/*.proto` are built in. A file has up to 16 MiB, and is in proto3 or proto2: editions are
+/// not supported.
 ///
 /// ```
 /// let proto = rpcnet_protobuf::Proto::parse(
@@ -59,9 +63,7 @@ impl Proto {
         if texts.len() < files.len() {
             return Err(ProtoError("two .proto files have the same name: pass each file once".to_owned()));
         }
-        let mut resolver = ChainFileResolver::new();
-        resolver.add(Texts(texts));
-        Self::compile(resolver, files.iter().map(|(name, _)| name))
+        Self::compile(Texts(texts), files.iter().map(|(name, _)| name))
     }
 
     /// Reads and compiles files. They and their imports must be in `include_folders`, as for `protoc -I`.
@@ -84,12 +86,9 @@ impl Proto {
     ///
     /// Fails if the set is invalid, or lacks an import that is not built in.
     pub fn from_descriptor_set(set: &[u8]) -> Result<Self, ProtoError> {
-        let failed = |error: &dyn fmt::Display| ProtoError(format!("cannot read the descriptor set: {error}"));
-        let files: prost_reflect::prost_types::FileDescriptorSet =
-            prost::Message::decode(set).map_err(|error| failed(&error))?;
-        let mut resolver = ChainFileResolver::new();
-        resolver.add(protox::file::DescriptorSetFileResolver::decode(set).map_err(|error| failed(&error))?);
-        Self::compile(resolver, files.file.iter().map(|file| file.name()))
+        let failed = |reason| ProtoError(format!("cannot read the descriptor set: {reason}"));
+        let (resolver, names) = sources::descriptor_set(set).map_err(failed)?;
+        Self::compile(resolver, names)
     }
 
     /// Declares that a part has no partner, by its full name, such as `shop.v1.Order.coupon`.
@@ -112,9 +111,12 @@ impl Proto {
     }
 
     fn compile(
-        mut resolver: ChainFileResolver,
+        given: impl FileResolver + 'static,
         files: impl IntoIterator<Item = impl AsRef<Path>>,
     ) -> Result<Self, ProtoError> {
+        let mut resolver = ChainFileResolver::new();
+        resolver.add(OptionsFile);
+        resolver.add(given);
         resolver.add(GoogleFileResolver::new());
         let mut compiler = Compiler::with_file_resolver(resolver);
         if let Err(error) = compiler.open_files(files) {
@@ -134,34 +136,5 @@ impl fmt::Debug for Proto {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let files: Vec<_> = self.pool.files().map(|file| file.name().to_owned()).collect();
         f.debug_struct("Proto").field("files", &files).field("exclusions", &self.exclusions).finish()
-    }
-}
-
-/// Parses a file, which an editor on Windows may have saved.
-fn parse_file(name: &str, text: &str) -> Result<File, protox::Error> {
-    File::from_source(name, &text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
-}
-
-struct Texts(BTreeMap<String, String>);
-
-impl FileResolver for Texts {
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        parse_file(name, self.0.get(name).ok_or_else(|| protox::Error::file_not_found(name))?)
-    }
-}
-
-struct Folder(PathBuf);
-
-impl FileResolver for Folder {
-    fn resolve_path(&self, path: &Path) -> Option<String> {
-        IncludeFileResolver::new(self.0.clone()).resolve_path(path)
-    }
-
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        let path = self.0.join(name);
-        match std::fs::read_to_string(&path) {
-            Ok(text) if text.starts_with('\u{feff}') => parse_file(name, &text),
-            _ => File::open(name, &path),
-        }
     }
 }

@@ -20,7 +20,8 @@ pub(crate) enum Time {
 
 const START_OF_YEAR_1: i64 = -62_135_596_800;
 const END_OF_YEAR_9999: i64 = 253_402_300_799;
-const TEN_THOUSAND_YEARS: i64 = 315_576_000_000;
+pub(crate) const YEARS_1_TO_9999: RangeInclusive<i64> = START_OF_YEAR_1..=END_OF_YEAR_9999;
+pub(crate) const TEN_THOUSAND_YEARS: i64 = 315_576_000_000;
 const NANOS: RangeInclusive<i32> = 0..=999_999_999;
 
 impl Time {
@@ -38,7 +39,7 @@ impl Time {
         let (seconds, expected) = match self {
             Self::Duration => (0..=TEN_THOUSAND_YEARS, "expected a duration from 0 to 10,000 years"),
             Self::SinceEpoch => (0..=END_OF_YEAR_9999, "expected a time in the years 1970 to 9999"),
-            Self::Rfc3339 => (START_OF_YEAR_1..=END_OF_YEAR_9999, "expected a time in the years 1 to 9999"),
+            Self::Rfc3339 => (YEARS_1_TO_9999, "expected a time in the years 1 to 9999"),
         };
         time.filter(|time| seconds.contains(&time.seconds) && NANOS.contains(&time.nanos))
             .ok_or_else(|| invalid(expected))

@@ -10,6 +10,7 @@ use crate::{
 /// The bit of a varint's byte that announces another byte.
 const CONTINUES: u8 = 0x80;
 const VARINT_BYTES_MAX: usize = 10;
+const KEY_BYTES_MAX: usize = 5;
 const WIRE_TYPE_BITS: u32 = 3;
 
 /// The value of a record: a number, or bytes with their length as the number. The default is the zero of all types.
@@ -51,7 +52,11 @@ impl<'a> Records<'a> {
 
     #[inline(always)]
     fn key(&mut self) -> Transcoded<(u32, WireType)> {
+        let bytes_before = self.0.len();
         let key = u32::try_from(self.varint()?).map_err(|_| malformed())?;
+        if bytes_before - self.0.len() > KEY_BYTES_MAX {
+            return Err(malformed());
+        }
         let wire_type = WireType::try_from(u64::from(key % (1 << WIRE_TYPE_BITS))).map_err(|_| malformed())?;
         match key >> WIRE_TYPE_BITS {
             0 => Err(malformed()),

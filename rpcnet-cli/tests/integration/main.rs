@@ -7,6 +7,7 @@ mod cluster;
 mod common;
 mod describe;
 mod generate;
+mod import;
 mod new;
 mod probe;
 mod schema;

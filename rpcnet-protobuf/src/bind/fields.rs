@@ -3,7 +3,7 @@
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use rpcnet_schema::{Primitive, Type};
 
-use super::{Binder, messages::Scope};
+use super::{Binder, Direction, messages::Scope};
 use crate::{
     descriptors::{TIMESTAMP, declared_type},
     msgpack::Container,
@@ -87,6 +87,9 @@ impl Binder<'_> {
             (_, Shape::Primitive(primitive)) => {
                 if let Kind::Enum(values) = kind {
                     self.check_integer_enum(values, ty);
+                    if self.direction == Direction::Request {
+                        self.integer_enums.insert(values.full_name().to_owned());
+                    }
                 }
                 Codec::Integer(integer(IntegerType::of(kind)?, primitive)?)
             }

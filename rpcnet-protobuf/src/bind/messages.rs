@@ -6,7 +6,7 @@ use rpcnet_schema::Type;
 
 use super::{Binder, or_exclude};
 use crate::{
-    descriptors::{declared_type, oneof_of},
+    descriptors::{declared_type, is_packed, oneof_of},
     names,
     plan::{Codec, Field, Label, Message, MessageId, Node, Slot},
     shape::{CHAIN_MAX, Shape},
@@ -179,7 +179,7 @@ impl Binder<'_> {
 fn slot(field: &FieldDescriptor) -> Slot {
     let message = field.parent_message();
     let label = match field {
-        _ if field.is_list() && field.is_packed() => Label::Packed,
+        _ if is_packed(field) => Label::Packed,
         _ if field.is_list() || field.is_map() => Label::Repeated,
         _ if field.is_required() => Label::Required,
         _ if field.supports_presence() || message.is_map_entry() => Label::Explicit,

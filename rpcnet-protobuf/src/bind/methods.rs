@@ -48,7 +48,7 @@ impl Binder<'_> {
             path: format!("{}/{}", descriptor.parent_service().full_name(), descriptor.name()),
             name,
             descriptor: descriptor.clone(),
-            json: JsonRequests::new(input),
+            json: JsonRequests { descriptor: input, integer_enums: self.integer_enums.clone() },
             arguments,
             item,
             response: self.root(&descriptor.output(), &method.response),
@@ -64,7 +64,8 @@ impl Binder<'_> {
         let scope = self.scope(message);
         let [only] = &scope.unbound[..] else { return self.message(message, ty) };
         let is_wrapper = only.kind().as_message().is_some() && !self.types.has_part(ty, only.name());
-        self.either(if is_wrapper { Reading::Wrapped } else { Reading::Whole }, |binder, reading| match reading {
+        let likely = if is_wrapper { Reading::Wrapped } else { Reading::Whole };
+        self.either(self.readings(message, ty), likely, |binder, reading| match reading {
             Reading::Wrapped => binder.add(message, &ty.to_string(), |binder, scope| binder.wrapper(scope, ty)),
             Reading::Whole => binder.message(message, ty),
         })
@@ -86,7 +87,8 @@ impl Binder<'_> {
             return by_name(self);
         }
         let is_wrapper = self.scope(message).find(&only.name).is_some_and(|it| it.kind().as_message().is_some());
-        self.either(if is_wrapper { Reading::Wrapped } else { Reading::Whole }, |binder, reading| match reading {
+        let likely = if is_wrapper { Reading::Wrapped } else { Reading::Whole };
+        self.either(self.readings(message, &only.ty), likely, |binder, reading| match reading {
             Reading::Wrapped => by_name(binder),
             Reading::Whole => binder.add(message, &only.ty.to_string(), |binder, scope| {
                 one_argument(message, &only.name, binder.body(scope, &only.ty))

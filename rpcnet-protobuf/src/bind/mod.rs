@@ -9,10 +9,13 @@ mod methods;
 mod structs;
 mod well_known;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
-use prost_reflect::{DescriptorPool, ServiceDescriptor};
-use rpcnet_schema::ServiceDescription;
+use prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
+use rpcnet_schema::{ServiceDescription, Type};
 
 use crate::{
     BoundMethod, Proto, ProtoError, names,
@@ -104,6 +107,7 @@ fn bind_service(
         findings,
         plan: Vec::new(),
         known: HashMap::new(),
+        integer_enums: BTreeSet::new(),
         direction: Direction::Request,
         depth: 0,
     };
@@ -152,6 +156,8 @@ struct Binder<'a> {
     plan: Vec<Message>,
     /// The messages of the plan, by their full name and their Rust type.
     known: HashMap<(String, String, Direction), MessageId>,
+    /// The full names of the enums that requests pass to integers.
+    integer_enums: BTreeSet<String>,
     direction: Direction,
     /// The number of messages that are being bound.
     depth: usize,
@@ -182,11 +188,25 @@ impl Binder<'_> {
         exclusion.is_some()
     }
 
-    /// Uses the first reading that matches. If neither does, reports the mismatches of the `likely` one.
-    fn either<T>(&mut self, likely: Reading, bind: impl Fn(&mut Self, Reading) -> T) -> T {
+    /// Returns the readings of a message for a type, the preferred one first.
+    ///
+    /// A message that contains itself also matches as a wrapper, which would add a level. So a message that has the name
+    /// of the type, or has itself as its only field, is that type.
+    fn readings(&self, message: &MessageDescriptor, ty: &Type) -> [Reading; 2] {
+        let is_namesake = names::key(message.name()) == names::key(&self.types.0.resolve(ty).to_string());
+        let is_chain = message.fields().all(|field| field.kind().as_message() == Some(message));
+        if is_namesake || (is_chain && message.fields().len() == 1) {
+            [Reading::Whole, Reading::Wrapped]
+        } else {
+            [Reading::Wrapped, Reading::Whole]
+        }
+    }
+
+    /// Uses the first of the readings that matches. If neither does, reports the mismatches of the `likely` one.
+    fn either<T>(&mut self, readings: [Reading; 2], likely: Reading, bind: impl Fn(&mut Self, Reading) -> T) -> T {
         let messages = self.plan.len();
         let (problems, exclusions) = (self.findings.problems.len(), self.findings.rust_exclusions.len());
-        for reading in [Reading::Wrapped, Reading::Whole] {
+        for reading in readings {
             let bound = bind(self, reading);
             if self.findings.problems.len() == problems {
                 return bound;

@@ -72,10 +72,11 @@ impl Binder<'_> {
         if !field.distinguishes_null || field.flattened || !partner.supports_presence() {
             return None;
         }
-        let (reading, id) = self.either(Reading::Whole, |binder, reading| match reading {
-            Reading::Wrapped => (reading, binder.message(message, &field.ty)),
-            Reading::Whole => (reading, binder.message(message, inner)),
-        });
+        let (reading, id) =
+            self.either(self.readings(message, inner), Reading::Whole, |binder, reading| match reading {
+                Reading::Wrapped => (reading, binder.message(message, &field.ty)),
+                Reading::Whole => (reading, binder.message(message, inner)),
+            });
         let node = Node::Single(scope.take(partner, Codec::Message(id)));
         Some(match reading {
             Reading::Wrapped => node,
@@ -86,7 +87,8 @@ impl Binder<'_> {
     /// Reports a field that clients would read as zero when Rust skips another value.
     fn check_omitted(&mut self, message: &str, field: &Field, node: &Node) {
         let Node::Single(partner) = node else { return };
-        let is_skipped_by_value = field.omitted && !field.never_written;
+        let has_same_zero = field.omits_zero && !matches!(partner.codec, Codec::I128 | Codec::U128);
+        let is_skipped_by_value = field.omitted && !field.never_written && !has_same_zero;
         if self.direction == Direction::Response && is_skipped_by_value && partner.label == Label::Implicit {
             self.report(format!(
                 "`{message}.{}` would be zero whenever Rust skips it: declare it `optional`, or remove \

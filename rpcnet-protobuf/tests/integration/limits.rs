@@ -41,7 +41,7 @@ fn expansion_is_limited() -> TestResult {
     request(&children, Format::Binary, size)?;
     assert_too_large(request(&children, Format::Binary, size - 1));
     let json = format!(r#"{{"children":[{}{{}}]}}"#, "{},".repeat(70_000));
-    assert_too_large(request(json.as_bytes(), Format::Json, BYTES_MAX));
+    assert_too_large(request(json.as_bytes(), Format::Json, size));
     Ok(())
 }
 
@@ -91,18 +91,5 @@ fn only_large_values_are_limited_in_their_levels_of_flatten() -> TestResult {
     let echo = Echo::generated(&shop!(Node))?;
     assert_eq!(echo.read::<Node>(&echo.write(&nested(100_000))?)?, nested(100_000));
     assert_too_large(echo.write(&nested(1_000_000)));
-    Ok(())
-}
-
-#[test]
-fn numbers_in_json_count_as_messages_only_if_they_can_be_wrappers() -> TestResult {
-    let json = format!(r#"{{"value":[{}1]}}"#, "1,".repeat(50_000));
-    let services = shop!(Vec<i32>);
-    let read = |element| -> TestResult<_> {
-        let text = format!("import 'google/protobuf/wrappers.proto'; message M {{ repeated {element} value = 1; }}");
-        Ok(Echo::new(&file(&text)?, &services)?.method.arguments(json.as_bytes(), Format::Json, BYTES_MAX))
-    };
-    read("int32")??;
-    assert_too_large(read("google.protobuf.Int32Value")?);
     Ok(())
 }

@@ -3,7 +3,9 @@
 mod binding;
 mod calls;
 mod common;
+mod files;
 mod generating;
+mod json;
 mod limits;
 mod random;
 mod values;

@@ -1,0 +1,52 @@
+//! Writes the trait of a service, in the module that tonic would put it in.
+
+use heck::ToSnakeCase;
+use prost_reflect::{Kind, MethodDescriptor, ServiceDescriptor, prost_types::method_options::IdempotencyLevel};
+
+use super::{
+    Importer,
+    modules::{Module, block},
+    names,
+};
+
+/// The methods that each generated client has.
+const RESERVED: [&str; 5] = ["new", "connect", "with_timeout", "with_metadata", "with_response_metadata"];
+const STATUS: &str = "::rpcnet_grpc::Status";
+
+impl Importer {
+    pub(super) fn service(&self, service: &ServiceDescriptor, root: &mut Module) {
+        let mut module = names::module_of(service.full_name());
+        module.push(format!("{}_server", service.name().to_snake_case()));
+        let methods: Vec<_> = service.methods().map(|method| self.method(&method, &module)).collect();
+        // The macro needs a method, and the gateway serves only those of the file.
+        let methods = if methods.is_empty() { "async fn unused(&self) {}".to_owned() } else { methods.join("\n") };
+        let item = [
+            self.comments.documentation(&service.parent_file(), service.path()),
+            format!("#[::rpcnet::service(name = {:?})]\n", service.full_name()),
+            block(&format!("pub trait {}", names::pascal(service.name())), &methods),
+        ];
+        root.add(&module, item.concat());
+    }
+
+    fn method(&self, method: &MethodDescriptor, module: &[String]) -> String {
+        let mut lines = self.comments.documentation(&method.parent_file(), method.path());
+        let options = method.method_descriptor_proto().options.as_ref();
+        if options.is_some_and(|options| options.idempotency_level() != IdempotencyLevel::IdempotencyUnknown) {
+            lines += "#[rpc(idempotent)]\n";
+        }
+        let mut name = names::snake(method.name());
+        if RESERVED.contains(&name.as_str()) {
+            lines += &format!("#[rpc(rename = {name:?})]\n");
+            name.push('_');
+        }
+        let [mut request, mut response] =
+            [method.input(), method.output()].map(|message| self.value_type(&Kind::Message(message), module));
+        if method.is_client_streaming() {
+            request = format!("::rpcnet::Streaming<{request}>");
+        }
+        if method.is_server_streaming() {
+            response = format!("impl ::rpcnet::stream::Stream<Item = Result<{response}, {STATUS}>>");
+        }
+        format!("{lines}async fn {name}(&self, request: {request}) -> Result<{response}, {STATUS}>;\n")
+    }
+}
