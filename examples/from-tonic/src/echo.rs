@@ -1,28 +1,37 @@
-//! The trait and the handler that replace the tonic server. Their names bind them to `echo.proto`.
+//! The handler of `before.rs` for rpcnet. Only the wrappers differ.
 
-use bytes::Bytes;
-use rpcnet_grpc::{Code, Status};
-use serde::{Deserialize, Serialize};
+use std::time::SystemTime;
 
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Message {
-    pub(crate) data: Bytes,
+use rpcnet::stream::{self, Stream};
+use rpcnet_grpc::{Status, propagate};
+use tonic::transport::Channel;
+
+use crate::{
+    api::example::{Message, echo_server::Echo},
+    tonic_api::{self, echo_client::EchoClient},
+};
+
+pub(crate) struct Handler {
+    pub(crate) upstream: Channel,
 }
-
-#[rpcnet::service]
-pub(crate) trait Echo {
-    /// Returns the message, which must not be empty.
-    async fn echo(&self, message: Message) -> Result<Message, Status>;
-}
-
-pub(crate) struct Handler;
 
 impl Echo for Handler {
-    async fn echo(&self, message: Message) -> Result<Message, Status> {
-        if message.data.is_empty() {
-            // Any error type works. `Status` keeps the exact code and text that existing clients expect.
-            return Err(Status::new(Code::InvalidArgument, "the message is empty"));
+    async fn echo(&self, request: Message) -> Result<Message, Status> {
+        if request.text.is_empty() {
+            return Err(Status::invalid_argument("the message is empty"));
         }
-        Ok(message)
+        Ok(Message { echoed_at: Some(SystemTime::now().into()), ..request })
+    }
+
+    async fn split(&self, request: Message) -> Result<impl Stream<Item = Result<Message, Status>>, Status> {
+        let word = |text: &str| Ok(Message { text: text.to_owned(), ..Default::default() });
+        let words: Vec<_> = request.text.split(' ').map(word).collect();
+        Ok(stream::iter(words))
+    }
+
+    async fn forward(&self, request: Message) -> Result<Message, Status> {
+        let mut client = EchoClient::with_interceptor(self.upstream.clone(), propagate);
+        let answer = client.echo(tonic_api::Message { text: request.text, ..Default::default() }).await?;
+        Ok(Message { text: answer.into_inner().text, ..Default::default() })
     }
 }

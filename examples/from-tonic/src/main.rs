@@ -1,10 +1,13 @@
-//! An rpcnet server replaces a tonic server. The tonic client and its `.proto` file stay as they are:
+//! An rpcnet server replaces a tonic server. The tonic client and the `.proto` files stay as they are:
 //! `cargo run -p from-tonic`.
 //!
-//! With `--serve`, it prints the addresses of rpcnet and of gRPC, and keeps serving.
+//! `rpcnet import proto/echo.proto --output src/api.rs` has written the trait and the types. With `--serve`, the
+//! program prints the addresses of rpcnet and of gRPC, and keeps serving.
 
+mod api;
+mod before;
 mod echo;
-mod tonic_client;
+mod tonic_api;
 
 use std::{
     env,
@@ -14,36 +17,71 @@ use std::{
 };
 
 use rpcnet::prelude::*;
-use rpcnet_grpc::{GrpcGateway, Proto};
+use rpcnet_grpc::GrpcGateway;
+use tonic::transport::{Channel, Endpoint, server::TcpIncoming};
 
-use echo::{EchoClient, EchoServer, Handler, Message};
+use api::example::echo_server::{EchoClient, EchoServer};
+
+type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
-    let config = ServerConfig::development().build()?;
-    let server = Server::builder(config).service(EchoServer::new(Handler)).reflection().start().await?;
-    let proto = Proto::parse(include_str!("../echo.proto"))?;
-    let gateway = GrpcGateway::builder(server.channel(), proto).start("127.0.0.1:0").await?;
-
-    let (rpcnet_addr, grpc_addr) = (server.local_addr(), gateway.local_addr());
+async fn main() -> Outcome {
+    let old = start_tonic()?;
+    let (server, gateway) = start_rpcnet(old.clone()).await?;
     match env::args().nth(1).as_deref() {
-        None => call_both(rpcnet_addr, grpc_addr).await,
+        None => {
+            writeln!(stdout(), "tonic:  {}", call(old).await?)?;
+            writeln!(stdout(), "rpcnet: {}", call(channel_to(gateway.local_addr())?).await?)?;
+            let client = EchoClient::connect(server.local_addr(), ClientConfig::development().build()?).await?;
+            let answer = client.echo(api::example::Message { text: "hello".into(), echoed_at: None }).await?;
+            Ok(writeln!(stdout(), "without gRPC: {}", answer.text)?)
+        }
         Some("--serve") => {
-            writeln!(stdout(), "{rpcnet_addr} {grpc_addr}")?;
+            writeln!(stdout(), "{} {}", server.local_addr(), gateway.local_addr())?;
             std::future::pending().await
         }
         Some(_) => Err("usage: from-tonic [--serve]".into()),
     }
 }
 
-async fn call_both(rpcnet_addr: SocketAddr, grpc_addr: SocketAddr) -> Result<(), Box<dyn Error>> {
-    let mut old = tonic_client::EchoClient::connect(format!("http://{grpc_addr}")).await?;
-    let answer = old.echo(tonic_client::Message { data: "hello".into() }).await?.into_inner().data;
-    let refusal = old.echo(tonic_client::Message::default()).await.err().ok_or("an empty message was accepted")?;
-    writeln!(stdout(), "gRPC:   {answer:?}; {:?}: {}", refusal.code(), refusal.message())?;
+fn start_tonic() -> Outcome<Channel> {
+    let incoming = TcpIncoming::bind(SocketAddr::from(([127, 0, 0, 1], 0)))?;
+    let channel = channel_to(incoming.local_addr()?)?;
+    let service = tonic_api::echo_server::EchoServer::new(before::Handler { upstream: channel.clone() });
+    tokio::spawn(tonic::transport::Server::builder().serve_with_incoming(service, incoming));
+    Ok(channel)
+}
 
-    let new = EchoClient::connect(rpcnet_addr, ClientConfig::development().build()?).await?;
-    let answer = new.echo(Message { data: "hello".into() }).await?.data;
-    let refusal = new.echo(Message::default()).await.err().ok_or("an empty message was accepted")?;
-    Ok(writeln!(stdout(), "rpcnet: {answer:?}; {refusal}")?)
+async fn start_rpcnet(upstream: Channel) -> Outcome<(Server, GrpcGateway)> {
+    let service = EchoServer::new(echo::Handler { upstream });
+    let server = Server::builder(ServerConfig::development().build()?).service(service).reflection().start().await?;
+    let gateway = GrpcGateway::builder(server.channel(), api::proto()?).start("127.0.0.1:0").await?;
+    Ok((server, gateway))
+}
+
+fn channel_to(addr: SocketAddr) -> Outcome<Channel> {
+    Ok(Endpoint::from_shared(format!("http://{addr}"))?.connect_lazy())
+}
+
+/// Calls each method with the existing client, and describes the answers.
+async fn call(channel: Channel) -> Outcome<String> {
+    let mut client = tonic_api::echo_client::EchoClient::new(channel);
+    let message = |text: &str| tonic_api::Message { text: text.into(), echoed_at: None };
+    let has_time = client.echo(message("hello")).await?.into_inner().echoed_at.is_some();
+    let mut items = client.split(message("two words")).await?.into_inner();
+    let mut words = Vec::new();
+    while let Some(word) = items.message().await? {
+        words.push(word.text);
+    }
+    let forwarded = client.forward(message("far")).await?.into_inner().text;
+    let refusal = client.forward(message("")).await.err().ok_or("an empty message was accepted")?;
+    Ok(format!("time: {has_time}; {words:?}; {forwarded}; {:?}: {}", refusal.code(), refusal.message()))
+}
+
+#[tokio::test]
+async fn the_client_gets_the_same_answers_from_both_servers() -> Outcome {
+    let old = start_tonic()?;
+    let (_server, gateway) = start_rpcnet(old.clone()).await?;
+    assert_eq!(call(channel_to(gateway.local_addr())?).await?, call(old).await?);
+    Ok(())
 }
