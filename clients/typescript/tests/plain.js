@@ -15,5 +15,5 @@ export async function plainValuesArrive(settings) {
 export async function unexpectedErrorHasAClassAndNoInternalText(settings) {
   const lamp = await connect(settings);
   const failure = await lamp.dim({ level: "secret" }).catch((error) => error);
-  equal(failure.error, { class: "INTERNAL", message: "the handler failed: see the log of the server" });
+  equal(failure.value, { class: "INTERNAL", message: "the handler failed: see the log of the server" });
 }

@@ -117,7 +117,7 @@ impl ::rpcnet::__private::Signature<2> for __ChatTypes {
     >;
 }
 type __ChatDeclared3 = ::rpcnet::__private::declared!(
-    ChatResult < Line >, < < ::rpcnet::__private::declared!(ChatResult < () >) as
+    ChatResult < Line > => < < ::rpcnet::__private::declared!(ChatResult < () >) as
     ::rpcnet::__private::Declared > ::Result as ::rpcnet::__private::MethodResult >
     ::Error
 );
