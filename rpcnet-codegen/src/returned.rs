@@ -4,7 +4,7 @@ use syn::{Path, Type};
 
 use crate::stream;
 
-/// What the tokens of a return type, or of the items of a returned stream, say about it.
+/// The kind of a return type, or of the items of a returned stream, as far as its tokens show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Returned {
     Result,

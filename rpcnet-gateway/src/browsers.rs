@@ -19,7 +19,7 @@ pub fn check_host(policy: &BrowserPolicy, is_local: bool, request: &Parts, build
     Ok(())
 }
 
-/// Returns the origin of a request from an allowed page, and refuses those of other pages. The error names a method of
+/// Returns the origin of a request from an allowed page, and refuses other pages. The error names a method of
 /// `builder`.
 pub fn check_origin(policy: &BrowserPolicy, request: &HeaderMap, builder: &str) -> Result<Option<HeaderValue>, String> {
     match request.get(header::ORIGIN) {
@@ -30,8 +30,7 @@ pub fn check_origin(policy: &BrowserPolicy, request: &HeaderMap, builder: &str) 
     }
 }
 
-/// Answers a preflight request. Besides the `known` headers, it permits all requested ones, such as those of a tracing
-/// library.
+/// Answers a preflight request. Besides the `known` headers, it permits all requested ones, such as `baggage`.
 pub fn permit(request: &HeaderMap, known: &[&str], verbs: &'static str, response: &mut HeaderMap) {
     let requested = request.get_all(ACCESS_CONTROL_REQUEST_HEADERS).iter().filter_map(|names| names.to_str().ok());
     let names: Vec<_> = known.iter().copied().chain(requested).collect();

@@ -26,7 +26,7 @@ struct Any {
 }
 
 pub(crate) enum Details {
-    /// Those of a `google.rpc.Status`, for which each protocol has a form of its own.
+    /// The details of a `google.rpc.Status`, for which each protocol has a form of its own.
     Typed(Vec<ErrorDetail>),
     /// The trailer with any other bytes, which clients get as they are.
     Opaque(HeaderMap),

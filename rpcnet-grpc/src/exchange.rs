@@ -33,7 +33,7 @@ pub(crate) struct Exchange {
     pub(crate) requests: Mutex<Option<RequestStream>>,
     /// The trailers of a stream that has ended without an error. connectrpc accepts them only before its start.
     pub(crate) trailers: OnceLock<HeaderMap>,
-    /// The trailer with details of an error that replace those of connectrpc.
+    /// The trailer with the details of an error. It replaces the trailer that connectrpc writes.
     pub(crate) opaque_details: OnceLock<HeaderMap>,
     _guards: (InFlight, Active, Charge),
 }

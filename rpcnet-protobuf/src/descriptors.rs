@@ -25,7 +25,7 @@ pub(crate) fn is_packed(field: &FieldDescriptor) -> bool {
         && option.unwrap_or_else(|| field.is_packed())
 }
 
-/// What a field and an extension have in common.
+/// The common properties of a field and an extension.
 pub(crate) struct Declared {
     pub(crate) number: u32,
     pub(crate) kind: Kind,

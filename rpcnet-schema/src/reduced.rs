@@ -50,8 +50,8 @@ impl ServiceDescription {
         description
     }
 
-    /// Returns the description as earlier versions write it, which do not note [unchecked](TypeDetails::unchecked) parts
-    /// and omitted zeros.
+    /// Returns the description as earlier versions write it, which do not note [unchecked](TypeDetails::unchecked)
+    /// parts and omitted zeros.
     #[doc(hidden)]
     #[must_use]
     pub fn without_recent_notes(&self) -> Self {

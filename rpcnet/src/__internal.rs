@@ -101,7 +101,7 @@ pub mod sockets {
     pub use crate::sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp};
 }
 
-/// What `rpcnet-gateway` needs to know of a server and its settings.
+/// The state and the settings of a server, for `rpcnet-gateway`.
 #[cfg(feature = "reflection")]
 pub mod gateway {
     pub use crate::gateway::*;

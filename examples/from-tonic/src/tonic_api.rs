@@ -1,4 +1,4 @@
-//! What tonic and prost generate, which knows nothing of rpcnet.
+//! The code that tonic and prost generate. It does not use rpcnet.
 
 #![allow(unreachable_pub, unused_qualifications, clippy::pedantic, reason = "tonic generates it")]
 

@@ -30,7 +30,8 @@ impl ExistingFile {
         if !self.text.is_empty() && self.header().is_none() {
             let name = self.path.display();
             return Err(format!(
-                "`{name}` was not written by `rpcnet gen`: choose another output. If it was, restore its comment \"{MARKER}\""
+                "`{name}` was not written by `rpcnet gen`: choose another output. If it was, \
+                 restore its comment \"{MARKER}\""
             ));
         }
         Ok(&self.text)

@@ -190,8 +190,8 @@ impl Binder<'_> {
 
     /// Returns the readings of a message for a type, the preferred one first.
     ///
-    /// A message that contains itself also matches as a wrapper, which would add a level. So a message that has the name
-    /// of the type, or has itself as its only field, is that type.
+    /// A message that contains itself also matches as a wrapper, which would add a level. So a message that has the
+    /// name of the type, or has itself as its only field, is that type.
     fn readings(&self, message: &MessageDescriptor, ty: &Type) -> [Reading; 2] {
         let is_namesake = names::key(message.name()) == names::key(&self.types.0.resolve(ty).to_string());
         let is_chain = message.fields().all(|field| field.kind().as_message() == Some(message));

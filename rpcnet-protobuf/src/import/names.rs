@@ -15,7 +15,7 @@ pub(super) fn pascal(name: &str) -> String {
     identifier(name.to_upper_camel_case())
 }
 
-/// Returns the module of a declaration: those of its package, and one for each message around it.
+/// Returns the module of a declaration: one level for each part of its package and each message around it.
 pub(super) fn module_of(full_name: &str) -> ModulePath {
     let parent = full_name.rsplit_once('.').map(|(parent, _)| parent);
     parent.into_iter().flat_map(|parent| parent.split('.')).map(snake).collect()

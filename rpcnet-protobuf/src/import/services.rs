@@ -18,7 +18,7 @@ impl Importer {
         let mut module = names::module_of(service.full_name());
         module.push(format!("{}_server", service.name().to_snake_case()));
         let methods: Vec<_> = service.methods().map(|method| self.method(&method, &module)).collect();
-        // The macro needs a method, and the gateway serves only those of the file.
+        // The macro needs a method. The gateway does not serve this one.
         let methods = if methods.is_empty() { "async fn unused(&self) {}".to_owned() } else { methods.join("\n") };
         let item = [
             self.comments.documentation(&service.parent_file(), service.path()),

@@ -93,7 +93,7 @@ fn is_boxed(field: &FieldDescriptor) -> bool {
     reachable(std::slice::from_ref(field), is_inline).iter().any(is_parent)
 }
 
-/// Returns the fields that `is_followed` accepts, and those of their messages at any depth.
+/// Returns the fields that `is_followed` accepts, also inside their messages at any depth.
 fn reachable(fields: &[FieldDescriptor], is_followed: impl Fn(&FieldDescriptor) -> bool) -> Vec<FieldDescriptor> {
     let mut all: Vec<_> = fields.iter().filter(|field| is_followed(field)).cloned().collect();
     let (mut entered, mut next) = (BTreeSet::new(), 0);

@@ -1,7 +1,7 @@
 //! Converts between Protobuf's JSON form and its binary form, without building a tree of values.
 //!
-//! prost-reflect can do the same, but it saturates integers, drops negative zeros and needs hundreds of times the size
-//! of its input.
+//! prost-reflect can do the same, but it saturates integers, drops negative zeros and needs hundreds of times as much
+//! memory as the text.
 
 mod cursor;
 mod numbers;

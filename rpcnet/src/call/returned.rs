@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::MethodResult;
 
-/// What a method declares as its response, or as the items of its stream: a `Result` or a [`Plain`] value.
+/// The type of a method's response, or of the items of its stream: a `Result` or a [`Plain`] value.
 pub trait Declared {
     /// The type that the handler returns.
     type Returned;
-    /// The same type as a `Result`.
+    /// The returned type in the form of a `Result`.
     type Result: MethodResult;
 
     /// Converts what the handler has returned.

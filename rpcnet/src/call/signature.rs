@@ -44,7 +44,7 @@ pub trait Types {
     type Arguments: Arguments;
     /// The handler's result, or the items of the stream that it returns.
     type Declared: Declared<Result = Self::Output>;
-    /// The same type as a `Result`.
+    /// The declared type in the form of a `Result`.
     type Output: WireOutcome;
 }
 
@@ -73,10 +73,10 @@ impl<A: Arguments, R: Payload + 'static, D: Declared<Result: WireOutcome>> Reque
 /// The arguments of the method with the index `METHOD`.
 pub(crate) type ArgumentsOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Types>::Arguments;
 
-/// What the method with the index `METHOD` declares as its response.
+/// The declared response of the method with the index `METHOD`.
 pub(crate) type DeclaredOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Types>::Declared;
 
-/// What the handler of the method with the index `METHOD` returns, or the items of its stream.
+/// The value that the handler of the method with the index `METHOD` returns, or the items of its stream.
 pub(crate) type ReturnedOf<S, const METHOD: usize> = <DeclaredOf<S, METHOD> as Declared>::Returned;
 
 /// The result of the method with the index `METHOD`, or the items of the stream that it returns.

@@ -135,7 +135,7 @@ erased_channel! {
     fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception>;
 }
 
-/// A wrapper that keeps the methods of [`Erased`] apart from those of [`Channel`].
+/// A wrapper that keeps the methods of [`Erased`] apart from the methods of [`Channel`].
 struct Hidden<C>(C);
 
 type Request<'a> = &'a mut (dyn Encode + Send);

@@ -29,7 +29,7 @@ impl RemoteCaller {
     }
 
     /// Says that the gateway limits the size and the memory of the client's messages in the client's own encoding. As
-    /// MessagePack, they have up to `bytes_max`. The default limits of a server then give way to those of the gateway.
+    /// MessagePack, they have up to `bytes_max`. The gateway's limits then replace the defaults of a server.
     #[doc(hidden)]
     #[must_use]
     pub fn with_transcoded_messages(self, bytes_max: usize) -> Self {

@@ -1,4 +1,4 @@
-//! What `rpcnet-gateway` needs to know of a server and its settings.
+//! The state and the settings of a server, for `rpcnet-gateway`.
 
 mod browsers;
 mod local_server;

@@ -1,4 +1,4 @@
-//! What a generated client returns for a method that may have no error type. `D` is its [`Declared`] type.
+//! The results of a generated client for a method that may have no error type. `D` is its [`Declared`] type.
 
 use futures::FutureExt;
 
