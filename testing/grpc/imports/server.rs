@@ -12,6 +12,8 @@ use tokio::sync::Barrier;
 
 /// The number of inferences that must run at once before any of them ends.
 const BURST: usize = 128;
+/// The size of the reply of the model `large`, which is just below the limit.
+const LARGE_BYTES: usize = 4_000_000;
 
 struct Collector;
 
@@ -33,6 +35,9 @@ struct Model(Barrier);
 
 impl Inference for Model {
     async fn model_infer(&self, request: ModelInferRequest) -> Result<ModelInferResponse, Status> {
+        if request.model_name == "large" {
+            return Ok(ModelInferResponse { raw_output_contents: vec![vec![1; LARGE_BYTES]], ..Default::default() });
+        }
         self.0.wait().await;
         let bytes: usize = request.raw_input_contents.iter().map(Vec::len).sum();
         Ok(ModelInferResponse { id: bytes.to_string(), ..Default::default() })

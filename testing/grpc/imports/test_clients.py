@@ -4,7 +4,7 @@ import os
 import queue
 import socket
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import grpc
@@ -15,6 +15,7 @@ from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
 from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SpanExportResult
+from tritonclient.grpc.service_pb2 import ModelInferRequest
 
 TIMEOUT = 120
 MIB = 1 << 20
@@ -48,23 +49,42 @@ def test_a_burst_of_slow_inferences_runs_at_once(server):
     assert [results.get(timeout=TIMEOUT) for _ in range(128)] == ["600000"] * 128
 
 
-def test_stalled_uploads_stay_within_the_budget_and_others_are_served(server):
+def post(server, length, body):
+    """Starts an inference from an address that the other clients do not share."""
     host, port = server.address.split(":")
     head = (
         "POST /inference.GRPCInferenceService/ModelInfer HTTP/1.1\r\n"
-        f"host: localhost\r\ncontent-type: application/proto\r\ncontent-length: {4 * MIB}\r\n\r\n"
+        f"host: localhost\r\ncontent-type: application/proto\r\ncontent-length: {length}\r\n\r\n"
     )
+    connection = socket.create_connection((host, int(port)), TIMEOUT, source_address=("127.0.0.2", 0))
+    with suppress(ConnectionError):  # The gateway has refused it.
+        connection.sendall(head.encode() + body)
+    return connection
+
+
+def assert_serves_others_within_the_budget(server):
+    with grpc.insecure_channel(server.address) as channel:
+        export = channel.unary_unary("/opentelemetry.proto.collector.trace.v1.TraceService/Export")
+        assert export(b"", timeout=TIMEOUT) == b""
+    status = Path(f"/proc/{server.pid}/status").read_text()
+    peak = int(status.split("VmHWM:")[1].split()[0]) * 1024
+    print(f"peak: {peak // MIB} MiB")
+    assert peak < 512 * MIB
+
+
+def test_stalled_uploads_stay_within_the_budget_and_others_are_served(server):
     with ExitStack() as uploads:
         for _ in range(200):
-            upload = socket.create_connection((host, int(port)), TIMEOUT, source_address=("127.0.0.2", 0))
-            try:
-                uploads.enter_context(upload).sendall(head.encode() + bytes(4 * MIB - 1))
-            except ConnectionError:
-                pass  # The gateway has refused it.
-        with grpc.insecure_channel(server.address) as channel:
-            export = channel.unary_unary("/opentelemetry.proto.collector.trace.v1.TraceService/Export")
-            assert export(b"", timeout=TIMEOUT) == b""
-        status = Path(f"/proc/{server.pid}/status").read_text()
-        peak = int(status.split("VmHWM:")[1].split()[0]) * 1024
-        print(f"peak: {peak // MIB} MiB")
-        assert peak < 512 * MIB
+            uploads.enter_context(post(server, 4 * MIB, bytes(4 * MIB - 1)))
+        assert_serves_others_within_the_budget(server)
+
+
+def test_slow_readers_stay_within_the_budget_and_others_are_served(server):
+    request = ModelInferRequest(model_name="large").SerializeToString()
+    with ExitStack() as readers:
+        statuses = []
+        for _ in range(200):
+            reader = readers.enter_context(post(server, len(request), request))
+            statuses.append(reader.recv(len(b"HTTP/1.1 200"), socket.MSG_WAITALL))
+        assert statuses[0] == b"HTTP/1.1 200"
+        assert_serves_others_within_the_budget(server)
