@@ -3,6 +3,7 @@
 use std::{
     fmt, io,
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    panic::AssertUnwindSafe,
     sync::Arc,
     time::Duration,
 };
@@ -39,7 +40,8 @@ pub struct GatewayBuilder<C> {
     description_metadata: Metadata,
     /// The names of the services that clients can call. If empty, they can call all services.
     services: Vec<String>,
-    security: Security,
+    /// The wrapper keeps the builder `UnwindSafe`, which programs may rely on. The builder only replaces these values.
+    security: AssertUnwindSafe<Security>,
     settings: Settings,
 }
 
@@ -79,7 +81,7 @@ impl Gateway {
             bind_addr: DEFAULT_ADDR,
             description_metadata: Metadata::new(),
             services: Vec::new(),
-            security: Security::default(),
+            security: AssertUnwindSafe::default(),
             settings: Settings::default(),
         }
     }
