@@ -66,7 +66,8 @@ class Patterns(unittest.TestCase):
 class Behaviour(unittest.TestCase):
     def test_bytes_are_numbers(self):
         self.assertEqual(call(behaviour_echo, data=[0, 255]), (200, [0, 255]))
-        self.assertEqual(call(behaviour_echo, data="AP8=")[0], 400)
+        self.assertEqual(call(behaviour_echo, data="AP8="), (200, [0, 255]))
+        self.assertEqual(call(behaviour_echo, data="no base64")[0], 400)
 
     def test_errors_have_typed_details(self):
         status, error = call(behaviour_missing, id=7)
