@@ -25,6 +25,7 @@ mod plan;
 mod proto;
 mod resume;
 mod shape;
+mod short_bytes;
 mod sources;
 mod time;
 mod typed_error;

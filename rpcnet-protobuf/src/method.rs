@@ -8,7 +8,7 @@ use rpcnet_schema::MethodDescription;
 use crate::{
     TranscodeError, TypedError,
     decode::decode,
-    encode::encode,
+    encode::{self, encode},
     error::{Transcoded, invalid},
     json_form::{self, JsonRequests},
     msgpack::Container,
@@ -115,6 +115,20 @@ impl BoundMethod {
             Format::Binary => Ok(binary),
             Format::Json => json_form::from_binary(&self.method.descriptor.output(), &binary),
         }
+    }
+
+    /// Appends the [response](Self::response) for a value to `out`, so that many items can share a buffer.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::response`], and leaves `out` unchanged.
+    pub fn append_response(&self, value: &[u8], format: Format, out: &mut Vec<u8>) -> Result<(), TranscodeError> {
+        let start = out.len();
+        let appended = match format {
+            Format::Binary => encode::append(&self.plan, self.method.response, value, out),
+            Format::Json => self.response(value, format).map(|json| out.extend(json)),
+        };
+        appended.inspect_err(|_| out.truncate(start))
     }
 
     /// Converts the error of a handler. If its detail cannot be converted, the message says so.

@@ -1,6 +1,9 @@
 //! Reads and writes MessagePack, with the extensions of `docs/WIRE.md`.
 
-use crate::error::{TranscodeError, Transcoded, invalid};
+use crate::{
+    error::{TranscodeError, Transcoded, invalid},
+    short_bytes::Literal,
+};
 
 const FIX_MAP: u8 = 0x80;
 const FIX_ARRAY: u8 = 0x90;
@@ -152,6 +155,73 @@ impl<'a> Reader<'a> {
         })
     }
 
+    /// Reads the next value if it is an integer in a form without a sign.
+    #[inline(always)]
+    pub(crate) fn next_if_unsigned(&mut self) -> Option<u64> {
+        let (number, rest) = match *self.0 {
+            [number @ ..FIX_MAP, ref rest @ ..] => (number.into(), rest),
+            [UINT_8, number, ref rest @ ..] => (number.into(), rest),
+            [UINT_16, high, low, ref rest @ ..] => (u16::from_be_bytes([high, low]).into(), rest),
+            [UINT_32, ..] => return self.next_if_marked(UINT_32).map(|bytes| u32::from_be_bytes(bytes).into()),
+            _ => return self.next_if_marked(UINT_64).map(u64::from_be_bytes),
+        };
+        self.0 = rest;
+        Some(number)
+    }
+
+    #[inline(always)]
+    pub(crate) fn next_if_f32(&mut self) -> Option<f32> {
+        self.next_if_marked(FLOAT_32).map(f32::from_be_bytes)
+    }
+
+    #[inline(always)]
+    pub(crate) fn next_if_f64(&mut self) -> Option<f64> {
+        self.next_if_marked(FLOAT_64).map(f64::from_be_bytes)
+    }
+
+    #[inline(always)]
+    pub(crate) fn next_if_bool(&mut self) -> Option<bool> {
+        let [marker @ (FALSE | TRUE), ref rest @ ..] = *self.0 else { return None };
+        self.0 = rest;
+        Some(marker == TRUE)
+    }
+
+    /// Reads the next value if it is a text of up to 255 bytes.
+    #[inline(always)]
+    pub(crate) fn next_if_short_str(&mut self) -> Option<&'a [u8]> {
+        let (length, rest) = match *self.0 {
+            [marker @ FIX_STR..NIL, ref rest @ ..] => (marker - FIX_STR, rest),
+            [STR_8, length, ref rest @ ..] => (length, rest),
+            _ => return None,
+        };
+        let (text, rest) = rest.split_at_checked(length.into())?;
+        self.0 = rest;
+        Some(text)
+    }
+
+    /// Reads the start of a map of up to 15 entries, and returns their number.
+    #[inline(always)]
+    pub(crate) fn next_if_small_map(&mut self) -> Option<usize> {
+        let [marker @ FIX_MAP..FIX_ARRAY, ref rest @ ..] = *self.0 else { return None };
+        self.0 = rest;
+        Some((marker - FIX_MAP).into())
+    }
+
+    #[inline(always)]
+    fn next_if_marked<const N: usize>(&mut self, marker: u8) -> Option<[u8; N]> {
+        let (bytes, rest) = self.0.strip_prefix(&[marker])?.split_first_chunk()?;
+        self.0 = rest;
+        Some(*bytes)
+    }
+
+    /// Skips a literal if it is next, and returns whether it was.
+    #[inline(always)]
+    pub(crate) fn skip_literal(&mut self, literal: &Literal) -> bool {
+        let Some(rest) = literal.strip_from(self.0) else { return false };
+        self.0 = rest;
+        true
+    }
+
     /// Skips these bytes if they are next, and returns whether they were.
     #[inline]
     pub(crate) fn skip_prefix(&mut self, prefix: &[u8]) -> bool {
@@ -222,14 +292,14 @@ fn malformed() -> TranscodeError {
     invalid("the value is truncated, or is not MessagePack")
 }
 
-#[inline]
+#[inline(always)]
 fn write_marked<const N: usize>(out: &mut Vec<u8>, marker: u8, bytes: [u8; N]) {
     out.push(marker);
     out.extend_from_slice(&bytes);
 }
 
 /// Writes a number with the first of the markers for 8, 16 and 32 bits that fits.
-#[inline]
+#[inline(always)]
 fn write_shortest(out: &mut Vec<u8>, [small, medium, large]: [u8; 3], number: u32) {
     if let Ok(number) = u8::try_from(number) {
         write_marked(out, small, [number]);
@@ -240,14 +310,20 @@ fn write_shortest(out: &mut Vec<u8>, [small, medium, large]: [u8; 3], number: u3
     }
 }
 
-#[inline]
-pub(crate) fn write_unsigned(out: &mut Vec<u8>, number: u128) {
+#[inline(always)]
+pub(crate) fn write_u64(out: &mut Vec<u8>, number: u64) {
     if number < FIX_MAP.into() {
         out.push(number as u8);
     } else if let Ok(number) = u32::try_from(number) {
         write_shortest(out, [UINT_8, UINT_16, UINT_32], number);
-    } else if let Ok(number) = u64::try_from(number) {
+    } else {
         write_marked(out, UINT_64, number.to_be_bytes());
+    }
+}
+
+pub(crate) fn write_unsigned(out: &mut Vec<u8>, number: u128) {
+    if let Ok(number) = u64::try_from(number) {
+        write_u64(out, number);
     } else {
         out.push(FIX_EXT_16);
         write_marked(out, EXT_POSITIVE, number.to_be_bytes());
@@ -274,17 +350,17 @@ pub(crate) fn write_integer(out: &mut Vec<u8>, number: i128) {
     }
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_bool(out: &mut Vec<u8>, value: bool) {
     out.push(if value { TRUE } else { FALSE });
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_f32(out: &mut Vec<u8>, number: f32) {
     write_marked(out, FLOAT_32, number.to_be_bytes());
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_f64(out: &mut Vec<u8>, number: f64) {
     write_marked(out, FLOAT_64, number.to_be_bytes());
 }

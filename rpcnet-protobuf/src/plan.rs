@@ -8,8 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use prost::encoding::WireType;
 
 use crate::{
+    decode::FlatMember,
     error::{TranscodeError, invalid},
     msgpack::{self, Container},
+    short_bytes::Literal,
     time::Time,
     wire::IntegerType,
 };
@@ -26,6 +28,8 @@ pub(crate) struct Message {
     pub(crate) oneofs: usize,
     pub(crate) denies_unknown: bool,
     pub(crate) body: Node,
+    /// The members of `body`, if requests can be converted in one pass.
+    pub(crate) flat: Option<Vec<FlatMember>>,
 }
 
 impl Message {
@@ -72,6 +76,7 @@ pub(crate) struct Field {
     /// The index in [`Message::slots`].
     pub(crate) slot: usize,
     pub(crate) codec: Codec,
+    pub(crate) usual: Usual,
     /// A record with the default of proto2, or nothing for zero.
     pub(crate) default: Vec<u8>,
 }
@@ -116,6 +121,36 @@ pub(crate) enum Codec {
     Message(MessageId),
 }
 
+/// The values of a field that both formats spell alike, apart from their framing. One branch converts them.
+#[derive(Clone, Copy)]
+#[repr(u8)]
+pub(crate) enum Usual {
+    /// The varints from zero to `max`.
+    Unsigned {
+        max: u64,
+    },
+    Bool,
+    Float,
+    Double,
+    Text,
+    None,
+}
+
+impl Usual {
+    pub(crate) fn of(codec: &Codec, wire_type: WireType) -> Self {
+        match codec {
+            Codec::Integer(Integer { ty, min: ..=0, max }) if wire_type == WireType::Varint && !ty.is_zigzag() => {
+                Self::Unsigned { max: *max }
+            }
+            Codec::Bool => Self::Bool,
+            Codec::Float => Self::Float,
+            Codec::Double => Self::Double,
+            Codec::String => Self::Text,
+            _ => Self::None,
+        }
+    }
+}
+
 /// The largest integer that no other integer is rounded to in a `double`.
 pub(crate) const EXACT_INTEGER_MAX: f64 = ((1_u64 << f64::MANTISSA_DIGITS) - 1) as f64;
 
@@ -141,9 +176,9 @@ impl Integer {
 /// The name of a field, a variant or a tag in MessagePack.
 pub(crate) struct Name {
     /// The name that Rust reads, as a MessagePack text.
-    pub(crate) encoded: Vec<u8>,
+    pub(crate) encoded: Literal,
     /// The name that Rust writes, as a MessagePack text.
-    pub(crate) written: Vec<u8>,
+    pub(crate) written: Literal,
     /// All names that a worker may write. The first is the one that Rust writes.
     pub(crate) accepted: Vec<String>,
 }
@@ -157,7 +192,7 @@ impl Name {
         let encode = |name| {
             let mut encoded = Vec::new();
             msgpack::write_str(&mut encoded, name);
-            encoded
+            Literal::new(encoded)
         };
         let accepted = written_as.into_iter().chain([name]).map(str::to_owned).chain(aliases.to_vec()).collect();
         Self { encoded: encode(name), written: encode(written_as.unwrap_or(name)), accepted }

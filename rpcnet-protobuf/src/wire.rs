@@ -9,6 +9,7 @@ use crate::{
 
 /// The bit of a varint's byte that announces another byte.
 const CONTINUES: u8 = 0x80;
+const VARINT_BITS: u32 = 7;
 const VARINT_BYTES_MAX: usize = 10;
 const KEY_BYTES_MAX: usize = 5;
 const WIRE_TYPE_BITS: u32 = 3;
@@ -48,6 +49,24 @@ impl<'a> Records<'a> {
             _ => self.payload(wire_type)?,
         };
         Ok(Some(Record { field, wire_type, payload }))
+    }
+
+    /// Skips the key of the next record if it has this number and wire type, and returns whether it has. Only finds
+    /// the numbers below 2,048, whose keys have up to two bytes.
+    #[inline(always)]
+    pub(crate) fn skip_key(&mut self, field: u32, wire_type: WireType) -> bool {
+        let (key, rest) = match *self.0 {
+            [low @ ..CONTINUES, ref rest @ ..] => (low.into(), rest),
+            [low, high @ ..CONTINUES, ref rest @ ..] => {
+                (u32::from(low - CONTINUES) | u32::from(high) << VARINT_BITS, rest)
+            }
+            _ => return false,
+        };
+        let is_next = key == key_of(field, wire_type);
+        if is_next {
+            self.0 = rest;
+        }
+        is_next
     }
 
     #[inline(always)]
@@ -95,18 +114,34 @@ impl<'a> Records<'a> {
 
     #[inline(always)]
     fn varint(&mut self) -> Transcoded<u64> {
-        if let [byte @ ..CONTINUES, rest @ ..] = self.0 {
-            self.0 = rest;
-            return Ok((*byte).into());
-        }
-        prost::encoding::decode_varint(&mut self.0).map_err(|_| malformed())
+        self.next_varint().ok_or_else(malformed)
     }
 
-    #[inline]
+    #[inline(always)]
     fn array<const N: usize>(&mut self) -> Transcoded<[u8; N]> {
-        let (bytes, rest) = self.0.split_first_chunk().ok_or_else(malformed)?;
+        self.next_array().ok_or_else(malformed)
+    }
+
+    #[inline(always)]
+    pub(crate) fn next_varint(&mut self) -> Option<u64> {
+        let mut number = 0;
+        for index in 0..VARINT_BYTES_MAX {
+            let byte = *self.0.get(index)?;
+            number |= u64::from(byte & !CONTINUES) << (index as u32 * VARINT_BITS);
+            if byte < CONTINUES {
+                self.0 = &self.0[index + 1..];
+                // The last of ten bytes has room for one bit.
+                return (index + 1 < VARINT_BYTES_MAX || byte <= 1).then_some(number);
+            }
+        }
+        None
+    }
+
+    #[inline(always)]
+    pub(crate) fn next_array<const N: usize>(&mut self) -> Option<[u8; N]> {
+        let (bytes, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
-        Ok(*bytes)
+        Some(*bytes)
     }
 }
 
@@ -115,21 +150,26 @@ fn malformed() -> TranscodeError {
     invalid("the message is truncated, or is not Protobuf")
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= CONTINUES.into() {
         out.push(number as u8 | CONTINUES);
-        number >>= CONTINUES.trailing_zeros();
+        number >>= VARINT_BITS;
     }
     out.push(number as u8);
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_key(out: &mut Vec<u8>, field: u32, wire_type: WireType) {
-    write_varint(out, u64::from((field << WIRE_TYPE_BITS) | wire_type as u32));
+    write_varint(out, key_of(field, wire_type).into());
 }
 
-#[inline]
+#[inline(always)]
+fn key_of(field: u32, wire_type: WireType) -> u32 {
+    (field << WIRE_TYPE_BITS) | wire_type as u32
+}
+
+#[inline(always)]
 pub(crate) fn write_number(out: &mut Vec<u8>, wire_type: WireType, number: u64) {
     match wire_type {
         WireType::ThirtyTwoBit => out.extend_from_slice(&(number as u32).to_le_bytes()),
@@ -214,6 +254,10 @@ impl IntegerType {
             Self::Sint32 | Self::Sint64 => ((value << 1) ^ (value >> (i128::BITS - 1))) as u64,
             _ => value as u64,
         }
+    }
+
+    pub(crate) fn is_zigzag(self) -> bool {
+        matches!(self, Self::Sint32 | Self::Sint64)
     }
 
     /// Returns the smallest and the largest value.

@@ -6,9 +6,10 @@ use rpcnet_schema::Type;
 
 use super::{Binder, or_exclude};
 use crate::{
+    decode::flat_members,
     descriptors::{declared_type, is_packed, oneof_of},
     names,
-    plan::{Codec, Field, Label, Message, MessageId, Node, Slot},
+    plan::{Codec, Field, Label, Message, MessageId, Node, Slot, Usual},
     shape::{CHAIN_MAX, Shape},
 };
 
@@ -38,7 +39,8 @@ impl Scope {
     pub(super) fn take(&mut self, field: &FieldDescriptor, codec: Codec) -> Field {
         let slot = self.remove(field);
         let Slot { ref name, number, wire_type, label, .. } = self.slots[slot];
-        Field { name: name.clone(), number, wire_type, label, slot, codec, default: default_record(field) }
+        let usual = Usual::of(&codec, wire_type);
+        Field { name: name.clone(), number, wire_type, label, slot, codec, usual, default: default_record(field) }
     }
 
     /// Returns the placeholder for a field whose mismatch has been reported.
@@ -91,7 +93,9 @@ impl Binder<'_> {
         self.report_unbound(&scope, owner);
         let oneofs = scope.slots.iter().filter_map(|slot| slot.oneof).max().map_or(0, |last| last + 1);
         let full_name = message.full_name().to_owned();
-        self.plan[id] = Message { full_name, slots: scope.slots, oneofs, denies_unknown: scope.denies_unknown, body };
+        let Scope { slots, denies_unknown, .. } = scope;
+        let message = Message { full_name, slots, oneofs, denies_unknown, body, flat: None };
+        self.plan[id] = Message { flat: flat_members(&message), ..message };
         id
     }
 

@@ -3,10 +3,12 @@
 //! A first pass over each message notes where its fields are. The second writes them in the order of the Rust type,
 //! with zeros for the missing ones. So the order of the records does not matter, and no tree of values is built.
 
+mod flat;
 mod index;
 mod structs;
 mod values;
 
+pub(crate) use self::flat::{FlatMember, flat_members};
 use self::index::{Found, Frame};
 use crate::{
     error::{Transcoded, invalid, too_large},
@@ -25,16 +27,7 @@ const NAME_BYTES_MAX: usize = 64 * 1024;
 const USUAL_SLOTS: usize = 24;
 
 pub(crate) fn decode(plan: &[Message], root: MessageId, message: &[u8], bytes_max: usize) -> Transcoded<Vec<u8>> {
-    // The lengths of MessagePack have 32 bits.
-    let bytes_max = bytes_max.min(u32::MAX as usize);
-    let expected = message.len() + message.len().saturating_mul(2).clamp(NAME_BYTES_MIN, NAME_BYTES_MAX);
-    let mut decoder = Decoder {
-        plan,
-        out: Vec::with_capacity(expected.min(bytes_max)),
-        found: Vec::with_capacity(USUAL_SLOTS),
-        effort: Effort::new(message, EFFORT_PER_BYTE),
-        bytes_max,
-    };
+    let mut decoder = Decoder::new(plan, message, bytes_max);
     decoder.message(root, message, Depth::default())?;
     Ok(decoder.out)
 }
@@ -48,13 +41,29 @@ struct Decoder<'a> {
     bytes_max: usize,
 }
 
-impl Decoder<'_> {
+impl<'a> Decoder<'a> {
+    fn new(plan: &'a [Message], message: &[u8], bytes_max: usize) -> Self {
+        // The lengths of MessagePack have 32 bits.
+        let bytes_max = bytes_max.min(u32::MAX as usize);
+        let expected = message.len() + message.len().saturating_mul(2).clamp(NAME_BYTES_MIN, NAME_BYTES_MAX);
+        Self {
+            plan,
+            out: Vec::with_capacity(expected.min(bytes_max)),
+            found: Vec::with_capacity(USUAL_SLOTS),
+            effort: Effort::new(message, EFFORT_PER_BYTE),
+            bytes_max,
+        }
+    }
+
     fn message(&mut self, id: MessageId, bytes: &[u8], depth: Depth) -> Transcoded {
         let message = &self.plan[id];
-        let frame = Frame { bytes, base: self.found.len(), depth: depth.deeper()? };
-        self.index(message, &frame)?;
-        self.node(&message.body, &frame)?;
-        self.found.truncate(frame.base);
+        let depth = depth.deeper()?;
+        if !self.flat(message, bytes, depth) {
+            let frame = Frame { bytes, base: self.found.len(), depth };
+            self.index(message, &frame)?;
+            self.node(&message.body, &frame)?;
+            self.found.truncate(frame.base);
+        }
         self.check_room(0)
     }
 
@@ -71,7 +80,7 @@ impl Decoder<'_> {
             Node::Single(field) => self.single(field, frame)?,
             Node::Optional(inner) if self.is_set(inner, frame) => self.some(inner, frame)?,
             Node::Unit | Node::Optional(_) => self.out.push(NIL),
-            Node::Constant(text) => self.out.extend_from_slice(&text.encoded),
+            Node::Constant(text) => text.encoded.append_to(&mut self.out),
             Node::Repeated(field, container, length) => {
                 self.repeated(field, *container, *length, frame).map_err(|error| error.within(&field.name))?;
             }
@@ -116,7 +125,7 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn single(&mut self, field: &Field, frame: &Frame<'_>) -> Transcoded {
         let found = self.found(field, frame);
         let written = match (found.count, &field.codec) {

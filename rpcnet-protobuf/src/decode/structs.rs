@@ -4,7 +4,7 @@ use super::{Decoder, Frame};
 use crate::{
     error::{Transcoded, invalid},
     msgpack::{Container, NIL, Reader, Token},
-    plan::{Absence, Field, Flattened, Name, Node, Oneof, Struct, Tagging, Variant},
+    plan::{Absence, Field, Flattened, Member, Name, Node, Oneof, Struct, Tagging, Variant},
 };
 
 impl Decoder<'_> {
@@ -12,16 +12,7 @@ impl Decoder<'_> {
         let header = Container::Map.start(&mut self.out);
         let mut count = 0;
         for member in &plan.members {
-            if member.absence == Absence::IfUnset && !self.is_set(&member.node, frame) {
-                continue;
-            }
-            count += 1;
-            self.out.extend_from_slice(&member.name.encoded);
-            match &member.node {
-                // Saves a call for the most common node.
-                Node::Single(field) => self.single(field, frame)?,
-                node => self.node(node, frame)?,
-            }
+            count += self.member(member, frame)?;
         }
         for Flattened { node, foreign_keys } in &plan.flattened {
             let start = self.out.len();
@@ -30,6 +21,21 @@ impl Decoder<'_> {
         }
         header.finish(&mut self.out, count);
         Ok(())
+    }
+
+    /// Writes the entry of a member unless it is left out, and returns the number of written entries.
+    #[inline(always)]
+    pub(super) fn member(&mut self, member: &Member, frame: &Frame<'_>) -> Transcoded<usize> {
+        if member.absence == Absence::IfUnset && !self.is_set(&member.node, frame) {
+            return Ok(0);
+        }
+        member.name.encoded.append_to(&mut self.out);
+        match &member.node {
+            // Saves a call for the most common node.
+            Node::Single(field) => self.single(field, frame)?,
+            node => self.node(node, frame)?,
+        }
+        Ok(1)
     }
 
     /// Turns the value that was written at `start` into entries of the map around it, and returns their number.
@@ -110,6 +116,6 @@ impl Decoder<'_> {
     }
 
     fn names<const N: usize>(&mut self, names: [&Name; N]) {
-        names.iter().for_each(|name| self.out.extend_from_slice(&name.encoded));
+        names.iter().for_each(|name| name.encoded.append_to(&mut self.out));
     }
 }

@@ -39,7 +39,7 @@ impl Decoder<'_> {
             Codec::I128 => msgpack::write_integer(out, wide(bytes)?),
             Codec::U128 => msgpack::write_unsigned(out, wide(bytes)?),
             Codec::ByteArray(length) => byte_array(out, bytes, *length)?,
-            Codec::Enum(plan) => out.extend_from_slice(&variant(plan, number as i32)?.encoded),
+            Codec::Enum(plan) => variant(plan, number as i32)?.encoded.append_to(out),
             Codec::JsonText => json_text::decode(bytes, out, depth)?,
             Codec::JsonNull => out.push(NIL),
             Codec::JsonNumber => json_number(out, f64::from_bits(number))?,

@@ -21,7 +21,7 @@ impl Encoder<'_> {
                 self.variant(plan, name, reader.token()?, reader)
             }
             (Tagging::Internal(tag) | Tagging::Adjacent(tag, _), Token::Map(count @ 1..)) => {
-                if reader.skip_prefix(&tag.written) {
+                if reader.skip_literal(&tag.written) {
                     return self.beside_tag(plan, reader.token()?, count - 1, reader);
                 }
                 self.with_late_tag(plan, tag, count, reader)

@@ -6,7 +6,10 @@
 mod enums;
 mod flattened;
 mod structs;
+mod usual;
 mod values;
+
+use std::mem;
 
 use prost::encoding::WireType;
 
@@ -14,7 +17,7 @@ use crate::{
     error::{TranscodeError, Transcoded, invalid},
     limits::{Depth, Effort},
     msgpack::{Container, Reader, Token},
-    plan::{Field, Label, Message, MessageId, Node},
+    plan::{Codec, Field, Label, Message, MessageId, Node},
     wire::{self, PendingLength},
 };
 
@@ -25,11 +28,19 @@ const COPIES_PER_BYTE: usize = 16;
 const COPY_ALLOWANCE: usize = 32 * 1024 * 1024;
 
 pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transcoded<Vec<u8>> {
+    let mut out = Vec::new();
+    append(plan, root, value, &mut out)?;
+    Ok(out)
+}
+
+/// Appends the message for `value`. After an error, `out` may end with a part of it.
+pub(crate) fn append(plan: &[Message], root: MessageId, value: &[u8], out: &mut Vec<u8>) -> Transcoded {
     /// Room for the key and the length of a value that is not a struct.
     const WRAPPER_BYTES: usize = 16;
+    out.reserve(value.len() + WRAPPER_BYTES);
     let mut encoder = Encoder {
         plan,
-        out: Vec::with_capacity(value.len() + WRAPPER_BYTES),
+        out: mem::take(out),
         seen: Vec::new(),
         depth: Depth::default(),
         effort: Effort::new(value, EFFORT_PER_BYTE),
@@ -37,11 +48,13 @@ pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transco
         unknown: UnknownKeys::Log,
     };
     let mut reader = Reader(value);
-    encoder.message(root, reader.token()?, &mut reader)?;
+    let written = encoder.next_message(root, &mut reader);
+    *out = encoder.out;
+    written?;
     if !reader.0.is_empty() {
         return Err(invalid("the value is followed by more bytes"));
     }
-    Ok(encoder.out)
+    Ok(())
 }
 
 struct Encoder<'p> {
@@ -71,6 +84,27 @@ impl<'p> Encoder<'p> {
         let written = self.node(&self.plan[id].body, token, reader);
         self.depth = outer;
         written
+    }
+
+    /// Reads the next value, and writes it as a message.
+    #[inline]
+    fn next_message(&mut self, id: MessageId, reader: &mut Reader<'_>) -> Transcoded {
+        let outer = self.depth;
+        self.depth = outer.deeper()?;
+        let written = self.next_node(&self.plan[id].body, reader);
+        self.depth = outer;
+        written
+    }
+
+    /// Reads the next value, and writes it as a node.
+    #[inline]
+    fn next_node(&mut self, node: &'p Node, reader: &mut Reader<'_>) -> Transcoded {
+        if let Node::Struct(plan) = node
+            && let Some(count) = reader.next_if_small_map()
+        {
+            return self.structure(plan, count, reader);
+        }
+        self.node(node, reader.token()?, reader)
     }
 
     fn node(&mut self, node: &'p Node, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
@@ -134,25 +168,38 @@ impl<'p> Encoder<'p> {
         };
         let count = count.filter(|count| length.is_none_or(|length| length == *count));
         let count = count.ok_or_else(|| wrong_type().within(&field.name))?;
-        let mut packed = None;
-        if field.label == Label::Packed && count > 0 {
-            wire::write_key(&mut self.out, field.number, WireType::LengthDelimited);
-            packed = Some(PendingLength::start(&mut self.out));
-        }
-        for index in 0..count {
-            let element = match token {
-                Token::Bin(bytes) => Token::Unsigned(bytes[index].into()),
-                _ => reader.token()?,
-            };
-            if packed.is_none() {
+        if field.label != Label::Packed {
+            return (0..count).try_for_each(|index| {
                 wire::write_key(&mut self.out, field.number, field.wire_type);
-            }
-            self.value(field, element, reader).map_err(|error| error.within(&field.name))?;
+                self.element(field, token, index, reader)
+            });
         }
-        if let Some(length) = packed {
-            length.finish(&mut self.out);
+        if count == 0 {
+            return Ok(());
         }
+        wire::write_key(&mut self.out, field.number, WireType::LengthDelimited);
+        let length = PendingLength::start(&mut self.out);
+        let written = match token {
+            Token::Bin(_) => 0,
+            _ => usual::write_packed(&mut self.out, field, count, reader),
+        };
+        (written..count).try_for_each(|index| self.element(field, token, index, reader))?;
+        length.finish(&mut self.out);
         Ok(())
+    }
+
+    /// Writes an element of the `list`, without its key.
+    #[inline]
+    fn element(&mut self, field: &Field, list: Token<'_>, index: usize, reader: &mut Reader<'_>) -> Transcoded {
+        let written = match (list, &field.codec) {
+            (Token::Bin(bytes), _) => self.value(field, Token::Unsigned(bytes[index].into()), reader),
+            (_, Codec::Message(id)) => {
+                let length = PendingLength::start(&mut self.out);
+                self.next_message(*id, reader).map(|()| length.finish(&mut self.out))
+            }
+            _ => self.value(field, reader.token()?, reader),
+        };
+        written.map_err(|error| error.within(&field.name))
     }
 
     fn copy(&mut self, bytes: &[u8], to: &mut Vec<u8>) -> Transcoded {

@@ -1,28 +1,31 @@
 //! Writes the fields of a struct.
 
-use super::{Encoder, UnknownKeys, flattened::Entries, wrong_type};
+use super::{Encoder, UnknownKeys, flattened::Entries, usual, wrong_type};
 use crate::{
     error::{Transcoded, invalid},
     msgpack::{Entry, NIL, Reader},
-    plan::{Absence, Name, Node, Struct},
+    plan::{Absence, Name, Struct},
 };
 
 impl<'p> Encoder<'p> {
+    #[inline(never)]
     pub(super) fn structure(&mut self, plan: &'p Struct, count: usize, reader: &mut Reader<'_>) -> Transcoded {
         // Rust and Python write the fields in the order of their declarations.
         let mut in_order = 0;
+        // A copy stays in registers.
+        let mut rest = *reader;
         for member in plan.members.iter().take(count) {
-            if !reader.skip_prefix(&member.name.written) {
+            if !rest.skip_literal(&member.name.written) {
                 break;
             }
-            let token = reader.token()?;
-            match &member.node {
-                // Saves a call for the most common node.
-                Node::Single(field) => self.single(field, token, reader)?,
-                node => self.node(node, token, reader)?,
+            if !usual::write_member(&mut self.out, member, &mut rest) {
+                *reader = rest;
+                self.next_node(&member.node, reader)?;
+                rest = *reader;
             }
             in_order += 1;
         }
+        *reader = rest;
         if in_order == count && in_order == plan.members.len() && plan.flattened.is_empty() {
             return Ok(());
         }
@@ -34,6 +37,7 @@ impl<'p> Encoder<'p> {
     }
 
     /// Writes the remaining entries. `base` is the position of the first member in [`Encoder::seen`].
+    #[inline(never)]
     fn unordered(&mut self, plan: &'p Struct, base: usize, count: usize, reader: &mut Reader<'_>) -> Transcoded {
         let mut others = Entries::default();
         for _ in 0..count {
@@ -43,7 +47,7 @@ impl<'p> Encoder<'p> {
             if let Some(index) = index.filter(|index| !self.seen[base + index]) {
                 self.seen[base + index] = true;
                 *reader = after_key;
-                self.node(&plan.members[index].node, reader.token()?, reader)?;
+                self.next_node(&plan.members[index].node, reader)?;
                 continue;
             }
             match reader.entry()? {

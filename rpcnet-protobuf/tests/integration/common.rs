@@ -1,5 +1,6 @@
 //! Describes types, and binds them to files.
 
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 use prost::Message;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
 use rpcnet_protobuf::{BoundMethod, Format, Proto, TranscodeError, bind, generate};
@@ -42,6 +43,10 @@ pub(crate) use shop;
 pub(crate) fn file(declarations: &str) -> TestResult<Proto> {
     let head = "syntax = 'proto3'; package shop; service Shop { rpc Echo(M) returns (M); }";
     Ok(Proto::parse(&format!("{head} {declarations}"))?)
+}
+
+pub(crate) fn runner() -> TestRunner {
+    TestRunner::new(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })
 }
 
 pub(crate) fn pack(value: &impl Serialize) -> Vec<u8> {

@@ -4,6 +4,7 @@ mod binding;
 mod calls;
 mod common;
 mod files;
+mod flat;
 mod generating;
 mod json;
 mod limits;

@@ -6,18 +6,13 @@ use proptest::{
     collection::{btree_map, vec},
     option,
     prelude::*,
-    test_runner::{Config, RngSeed, TestRunner},
 };
 use prost::Message;
 use prost_reflect::DynamicMessage;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::common::{Echo, TestResult, file, shop, types};
-
-fn runner() -> TestRunner {
-    TestRunner::new(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })
-}
+use crate::common::{Echo, TestResult, file, runner, shop, types};
 
 const DECLARATIONS: &str = "
     enum Color { RED = 0; GREEN = 1; }
