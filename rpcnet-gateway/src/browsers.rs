@@ -36,8 +36,11 @@ pub fn permit(request: &HeaderMap, known: &[&str], verbs: &'static str, response
     let names: Vec<_> = known.iter().copied().chain(requested).collect();
     insert_list(response, header::ACCESS_CONTROL_ALLOW_HEADERS, &names);
     response.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(verbs));
-    response.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600"));
+    response.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(PREFLIGHT_LIFETIME_SECONDS));
 }
+
+/// How long a browser may remember the answer to a preflight request.
+const PREFLIGHT_LIFETIME_SECONDS: u32 = 600;
 
 /// Lets the page of an allowed origin read a response, and its `exposed` headers.
 pub fn share(origin: HeaderValue, exposed: &[&str], response: &mut HeaderMap) {
