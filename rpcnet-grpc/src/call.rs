@@ -25,14 +25,15 @@ use rpcnet::{
     CallError, CapturedMetadata, Channel, Executed, Requests, RpcError, fallible_requests,
 };
 use rpcnet_gateway::{Charge, Phase};
-use rpcnet_protobuf::{BoundMethod, Format};
+use rpcnet_protobuf::{BoundMethod, Format, TranscodeError};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::{
+    batch::{self, Batch, Items},
     details::{self, Details},
     errors::{self, refused, with_executed},
     exchange::Exchange,
-    items::{self, Items},
+    items::{self, Responses},
     metadata::{self, ResponseFields},
 };
 
@@ -96,7 +97,7 @@ impl<C: Channel> Call<C> {
             Box::new(move |arguments, item| method.next_arguments(arguments, item))
         });
         let started = self.client().server_streaming(arguments, advance).await;
-        self.streamed_response(boxed(started))
+        self.streamed_response(batched(started))
     }
 
     pub(crate) async fn client_streaming(
@@ -118,14 +119,14 @@ impl<C: Channel> Call<C> {
             return self.streamed_response(started);
         }
         // The client may wait for the headers before it sends the arguments, so all metadata becomes trailers.
-        let in_flight = self.exchange.state.drain.begin();
+        let exchange = Arc::clone(&self.exchange);
         let deferred = async move {
             let started = self.start_bidirectional(Box::pin(messages), since).await?;
             let items = started.unwrap_or_else(|error| stream::iter([Err(error)]).boxed());
             let trailers = self.response_fields().into_trailers();
             Ok(self.responses(items, trailers))
         };
-        Ok(Response::new(items::until(Phase::Cancelling, in_flight, Box::pin(deferred.try_flatten_stream()))))
+        Ok(Response::new(body(deferred.try_flatten_stream().boxed(), exchange)))
     }
 
     /// The outer error refuses the arguments, and the inner one comes from the channel.
@@ -136,7 +137,7 @@ impl<C: Channel> Call<C> {
     ) -> Result<Result<Items, RpcError>, ConnectError> {
         let arguments = self.first_arguments(&mut messages, since).await?;
         let requests = self.requests(messages);
-        Ok(boxed(self.client().bidirectional(arguments, requests).await))
+        Ok(batched(self.client().bidirectional(arguments, requests).await))
     }
 
     fn client(&self) -> DynamicClient<'_, C> {
@@ -207,34 +208,53 @@ impl<C: Channel> Call<C> {
             Ok(items) => items,
             Err(error) => return Err(self.with_trailers(self.status(&error), trailers).with_headers(headers)),
         };
-        let in_flight = self.exchange.state.drain.begin();
-        let body = items::until(Phase::Cancelling, in_flight, self.responses(items, trailers));
-        Ok(Response { headers, ..Response::new(body) })
+        let exchange = Arc::clone(&self.exchange);
+        Ok(Response { headers, ..Response::new(body(self.responses(items, trailers), exchange)) })
     }
 
-    /// Returns the transcoded items. They end with `trailers`, and with the metadata that the handler has added later.
-    fn responses(self, items: Items, mut trailers: HeaderMap) -> EncodedStream {
+    /// Returns the items in envelopes. They end with `trailers`, and with the metadata that the handler has added later.
+    fn responses(self, items: Items, mut trailers: HeaderMap) -> Responses<Bytes> {
         let mut items = match &self.exchange.state.stalled {
             Some(stalled) => items::evictable(items, Arc::clone(stalled)),
             None => items,
         };
+        // The end of the items, while the messages before it are returned.
+        let mut end = None;
         Box::pin(stream::poll_fn(move |cx| {
-            let item = ready!(items.poll_next_unpin(cx));
-            let error = match item.map(|item| self.message(&item.map_err(|error| self.status(&error))?)) {
-                Some(Ok(message)) => return Poll::Ready(Some(Ok(message))),
-                Some(Err(error)) => Some(error),
-                None => None,
-            };
-            let mut trailers = mem::take(&mut trailers);
-            trailers.extend(ResponseFields::of(&self.response_metadata.at_end()).into_trailers());
-            if let Some(error) = error {
-                return Poll::Ready(Some(Err(self.with_trailers(error, trailers))));
+            let mut envelopes = Vec::new();
+            while end.is_none() && envelopes.len() < WRITE_BYTES {
+                let Poll::Ready(batch) = items.poll_next_unpin(cx) else { break };
+                end = match batch {
+                    Some(batch) => self.append_envelopes(batch, &mut envelopes).err().map(Err),
+                    None => Some(Ok(())),
+                };
             }
-            if !trailers.is_empty() {
-                self.exchange.trailers.get_or_init(|| trailers);
+            if !envelopes.is_empty() {
+                match self.counted(envelopes) {
+                    Ok(envelopes) => return Poll::Ready(Some(Ok(envelopes))),
+                    Err(error) => end = Some(Err(error)),
+                }
             }
-            Poll::Ready(None)
+            let Some(end) = end.take() else { return Poll::Pending };
+            Poll::Ready(self.finish(end, mem::take(&mut trailers)).err().map(Err))
         }))
+    }
+
+    fn append_envelopes(&self, batch: Result<Batch, RpcError>, out: &mut Vec<u8>) -> Result<(), ConnectError> {
+        let batch = batch.map_err(|error| self.status(&error))?;
+        batch.append_envelopes(&self.method, self.format, out).map_err(|error| self.invalid_response(&error))
+    }
+
+    /// Gives the end of a stream its trailers.
+    fn finish(&self, end: Result<(), ConnectError>, mut trailers: HeaderMap) -> Result<(), ConnectError> {
+        trailers.extend(ResponseFields::of(&self.response_metadata.at_end()).into_trailers());
+        if let Err(error) = end {
+            return Err(self.with_trailers(error, trailers));
+        }
+        if !trailers.is_empty() {
+            self.exchange.trailers.get_or_init(|| trailers);
+        }
+        Ok(())
     }
 
     fn response_fields(&self) -> ResponseFields {
@@ -242,10 +262,16 @@ impl<C: Channel> Call<C> {
     }
 
     fn message(&self, value: &[u8]) -> Result<EncodedBody, ConnectError> {
-        let message =
-            self.method.response(value, self.format).map_err(|error| errors::of_response(&self.method, &error));
-        let counted = message.and_then(|message| self.exchange.counted(message).map_err(errors::no_memory));
-        counted.map(EncodedBody::from).map_err(|error| with_executed(error, Executed::Yes))
+        let message = self.method.response(value, self.format).map_err(|error| self.invalid_response(&error))?;
+        self.counted(message).map(EncodedBody::from)
+    }
+
+    fn invalid_response(&self, error: &TranscodeError) -> ConnectError {
+        with_executed(errors::of_response(&self.method, error), Executed::Yes)
+    }
+
+    fn counted(&self, messages: Vec<u8>) -> Result<Bytes, ConnectError> {
+        self.exchange.counted(messages).map_err(|exhausted| with_executed(errors::no_memory(exhausted), Executed::Yes))
     }
 
     fn with_trailers(&self, mut error: ConnectError, mut trailers: HeaderMap) -> ConnectError {
@@ -269,12 +295,18 @@ impl<C: Channel> Call<C> {
     }
 }
 
-fn boxed(started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
-    fn untyped(CallError::Rpc(error): CallError<Infallible>) -> RpcError {
-        error
-    }
-    Ok(started.map_err(untyped)?.map_err(untyped).boxed())
+fn batched(started: Result<__internal::dynamic::EncodedStream, CallError<Infallible>>) -> Result<Items, RpcError> {
+    started.map(batch::collect).map_err(|CallError::Rpc(error)| error)
 }
+
+/// Returns the body of a stream of responses, which a shutdown cancels.
+fn body(envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
+    let in_flight = exchange.state.drain.begin();
+    items::bypass(items::until(Phase::Cancelling, in_flight, envelopes), exchange)
+}
+
+/// The size from which the ready messages of a stream are written.
+const WRITE_BYTES: usize = 12 * 1024;
 
 /// How long the headers of a bidirectional call wait for the arguments, without which its handler cannot start.
 const ARGUMENTS_WAIT: Duration = Duration::from_millis(100);

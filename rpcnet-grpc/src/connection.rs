@@ -14,7 +14,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{GrpcService, activity::Activity, batching::Unanswered};
+use crate::{GrpcService, activity::Activity, shared_writes::Unanswered};
 
 /// HTTP/2 and HTTP/1.1.
 pub(crate) struct Http<C> {

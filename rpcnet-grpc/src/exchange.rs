@@ -31,6 +31,8 @@ pub(crate) struct Exchange {
     pub(crate) upload_time: OnceLock<Duration>,
     /// The messages of a stream of requests, until the call takes them.
     pub(crate) requests: Mutex<Option<RequestStream>>,
+    /// The next messages of a stream of responses, until the body takes them.
+    pub(crate) envelopes: Mutex<Option<Bytes>>,
     /// The trailers of a stream that has ended without an error. connectrpc accepts them only before its start.
     pub(crate) trailers: OnceLock<HeaderMap>,
     /// The trailer with the details of an error. It replaces the trailer that connectrpc writes.
@@ -53,6 +55,7 @@ impl Exchange {
             request: Mutex::default(),
             upload_time: OnceLock::new(),
             requests: Mutex::default(),
+            envelopes: Mutex::default(),
             trailers: OnceLock::new(),
             opaque_details: OnceLock::new(),
         }))

@@ -1,8 +1,12 @@
-//! Ends streams of responses whose client stalls, or whose gateway shuts down.
+//! Passes a stream of responses on, until its client stalls or the gateway shuts down.
 
-use std::{sync::Arc, task::Poll};
+use std::{
+    sync::Arc,
+    task::{Poll, ready},
+};
 
-use connectrpc::EncodedStream;
+use bytes::Bytes;
+use connectrpc::{ConnectError, EncodedStream};
 use futures::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
@@ -11,13 +15,12 @@ use rpcnet::{ErrorKind, Executed, RpcError};
 use rpcnet_gateway::{InFlight, Phase, StalledStreams};
 use tokio::{sync::mpsc, task::JoinSet};
 
-use crate::errors;
+use crate::{batch::Items, errors, exchange::Exchange};
 
-type Item = Result<Vec<u8>, RpcError>;
-pub(crate) type Items = BoxStream<'static, Item>;
+pub(crate) type Responses<T> = BoxStream<'static, Result<T, ConnectError>>;
 
 /// Ends a stream with an error when the shutdown reaches `phase`.
-pub(crate) fn until(phase: Phase, mut in_flight: InFlight, mut items: EncodedStream) -> EncodedStream {
+pub(crate) fn until<T: 'static>(phase: Phase, mut in_flight: InFlight, mut items: Responses<T>) -> Responses<T> {
     let mut reached = Box::pin(async move { in_flight.reached(phase).await }.fuse());
     Box::pin(stream::poll_fn(move |cx| match reached.poll_unpin(cx) {
         Poll::Ready(()) => Poll::Ready(Some(Err(errors::stopped(Executed::Maybe)))),
@@ -25,35 +28,38 @@ pub(crate) fn until(phase: Phase, mut in_flight: InFlight, mut items: EncodedStr
     }))
 }
 
+/// Leaves the `envelopes` in the exchange for the response's body, and gives connectrpc only their end. It takes one
+/// message at a time, which costs a quarter of the time of a small item.
+pub(crate) fn bypass(mut envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
+    Box::pin(stream::poll_fn(move |cx| {
+        let Some(data) = ready!(envelopes.poll_next_unpin(cx)) else { return Poll::Ready(None) };
+        *exchange.envelopes.lock() = Some(data?);
+        // The body returns them instead, so it is polled again.
+        Poll::Pending
+    }))
+}
+
 /// Reads the items in a task, which can cancel the call while the HTTP server does not poll the response.
-pub(crate) fn evictable(items: Items, stalled: Arc<StalledStreams>) -> Items {
+pub(crate) fn evictable(mut items: Items, stalled: Arc<StalledStreams>) -> Items {
     let (sender, mut batches) = mpsc::channel(1);
     let mut task = JoinSet::new();
-    task.spawn(async move { pump(items, sender, &stalled).await });
-    let end = async move {
-        let is_complete = matches!(task.join_next().await, Some(Ok(Some(()))));
-        let evicted = || RpcError::of_channel(ErrorKind::Overloaded, Executed::Yes, "the client does not read");
-        if is_complete { Vec::new() } else { vec![Err(evicted())] }
-    };
-    stream::poll_fn(move |cx| batches.poll_recv(cx)).chain(stream::once(end)).flat_map(stream::iter).boxed()
-}
-
-/// Returns `None` if the stream was evicted.
-async fn pump(items: Items, sender: mpsc::Sender<Vec<Item>>, stalled: &StalledStreams) -> Option<()> {
-    let mut items = items.fuse();
-    while !items.is_done() {
-        let room = stalled.wait(sender.reserve()).await?.ok()?;
-        let mut batch = Vec::new();
-        let mut bytes = 0;
-        let mut next = items.next().await;
-        while let Some(item) = next {
-            bytes += size_of::<Item>() + item.as_ref().map_or(0, Vec::len);
-            batch.push(item);
-            next = if bytes < BATCH_BYTES { items.next().now_or_never().flatten() } else { None };
+    task.spawn(async move {
+        loop {
+            let Some(Ok(room)) = stalled.wait(sender.reserve()).await else { return Pump::Evicted };
+            let Some(batch) = items.next().await else { return Pump::Complete };
+            room.send(batch);
         }
-        room.send(batch);
-    }
-    Some(())
+    });
+    let eviction = async move {
+        let is_complete = matches!(task.join_next().await, Some(Ok(Pump::Complete)));
+        let evicted = || RpcError::of_channel(ErrorKind::Overloaded, Executed::Yes, "the client does not read");
+        stream::iter((!is_complete).then(|| Err(evicted())))
+    };
+    stream::poll_fn(move |cx| batches.poll_recv(cx)).chain(eviction.flatten_stream()).boxed()
 }
 
-const BATCH_BYTES: usize = 16 * 1024;
+/// How the task that reads the items has ended.
+enum Pump {
+    Complete,
+    Evicted,
+}

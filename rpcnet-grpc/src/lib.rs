@@ -39,7 +39,7 @@
 //! `rpcnet import` writes the traits and types for existing `.proto` files, with the names that tonic gives them.
 
 mod activity;
-mod batching;
+mod batch;
 #[cfg(feature = "tonic")]
 mod bridge;
 mod browsers;
@@ -57,6 +57,7 @@ mod metadata;
 mod requests;
 mod response;
 mod service;
+mod shared_writes;
 mod standard;
 mod state;
 mod status;

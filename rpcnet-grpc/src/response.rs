@@ -5,7 +5,7 @@ use std::{
     fmt,
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
 };
 
 use bytes::Bytes;
@@ -118,10 +118,17 @@ impl Body for ResponseBody {
     fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let Self { body, protocol, mode, exchange, ahead } = self.get_mut();
         let next = match ahead.take() {
-            Some(frame) => Some(Ok(frame)),
-            None => ready!(Pin::new(&mut *body).poll_frame(cx)),
+            Some(frame) => Poll::Ready(Some(Ok(frame))),
+            None => Pin::new(&mut *body).poll_frame(cx),
         };
-        let Some(Ok(mut frame)) = next else { return Poll::Ready(None) };
+        let mut frame = match next {
+            Poll::Ready(Some(Ok(frame))) => frame,
+            Poll::Ready(None) => return Poll::Ready(None),
+            Poll::Pending => match exchange.as_ref().and_then(|exchange| exchange.envelopes.lock().take()) {
+                Some(envelopes) => Frame::data(envelopes),
+                None => return Poll::Pending,
+            },
+        };
         // The trailers are set when the items have ended, so all remaining frames are ready.
         if let Some(trailers) = exchange.as_ref().and_then(|exchange| own_trailers(exchange, *protocol)) {
             match Pin::new(body).poll_frame(cx) {

@@ -10,6 +10,7 @@ mod failover;
 mod lifecycle;
 mod limits;
 mod shop;
+mod streams;
 mod web;
 
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;

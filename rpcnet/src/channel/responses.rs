@@ -409,6 +409,16 @@ impl<T, E> ResponseStream<T, E> {
     }
 }
 
+impl<E> ResponseStream<Vec<u8>, E> {
+    /// Lends the next encoded item to `read`, if it has arrived in one piece. If this returns `None`, poll the stream.
+    #[doc(hidden)]
+    #[inline]
+    pub fn next_in_place<T>(&mut self, read: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        // A resumable stream takes its position from the items that it returns.
+        if self.resume.is_some() { None } else { self.raw.item_in_place(read) }
+    }
+}
+
 impl<T, E> Stream for ResponseStream<T, E> {
     type Item = Result<T, CallError<E>>;
 
