@@ -28,7 +28,8 @@ impl Metrics {
     /// recorder, call [`Metrics::new`].
     pub fn install() -> Result<Self, InstallError> {
         let others = PrometheusBuilder::new().with_recommended_naming(true).build_recorder();
-        let (handle, histograms) = (others.handle(), Arc::<Histograms>::default());
+        let handle = others.handle();
+        let histograms = Arc::<Histograms>::default();
         let recorder = Recorder { others, histograms: Arc::clone(&histograms) };
         metrics::set_global_recorder(recorder).map_err(|error| InstallError(error.to_string()))?;
         // The exporter's histograms store each value until the metrics are read or `run_upkeep` is called. Regular

@@ -194,7 +194,8 @@ mod tests {
         let ended = text([("0.001", 0), ("0.0015", 0), ("+Inf", 5)], r#",streaming="responses""#);
         let first =
             text([("0.001", 8), ("0.0015", 8), ("+Inf", 8)], "").replace("rpc_server_call", "rpcnet_server_first_item");
-        let (method, mut total) = (only_method(&[ended, first]), Calls::default());
+        let method = only_method(&[ended, first]);
+        let mut total = Calls::default();
         assert!(method.quantile(0.99).is_some_and(|seconds| seconds <= 0.001));
         total.add(&method);
         assert_eq!((total.count(), total.quantile(0.99)), (5, None));

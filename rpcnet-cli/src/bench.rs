@@ -113,7 +113,9 @@ impl Bench {
         let mut callers = JoinSet::new();
         for _ in 0..self.concurrency {
             for client in &clients {
-                let (client, method, metadata) = (client.clone(), self.method.clone(), metadata.clone());
+                let client = client.clone();
+                let method = self.method.clone();
+                let metadata = metadata.clone();
                 callers.spawn(call(client, method, metadata, message.clone(), from, until, Arc::clone(&calls)));
             }
         }

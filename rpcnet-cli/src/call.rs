@@ -62,7 +62,8 @@ impl Call {
         if let Some(timeout) = self.stream_timeout {
             client = client.with_timeout(timeout);
         }
-        let (name, text) = (&*self.method, &*text);
+        let name = &*self.method;
+        let text = &*text;
         let print = |text: &str| print(format, text);
         let called = match (&method.requests, method.streams_responses) {
             (None, false) => client.with_timeout(connection.timeout()).unary(name, text).await.map(Response::Value),

@@ -49,7 +49,8 @@ const MARKER: &str = "// Written by `rpcnet import`. You may edit this file. Che
 impl Import {
     pub(crate) fn run(self) -> Result<ExitCode, Box<dyn Error>> {
         let imported = rpcnet_protobuf::import(&self.read_files()?)?;
-        let (path, mut stdout) = (printable(&self.output.to_string_lossy()), io::stdout());
+        let path = printable(&self.output.to_string_lossy());
+        let mut stdout = io::stdout();
         let existing = match read_text(&self.output) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             text => text.map_err(|error| format!("cannot read `{path}`: {error}"))?,

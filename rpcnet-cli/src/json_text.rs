@@ -3,8 +3,10 @@
 /// Returns the text with line breaks and indentation for people, or without any whitespace between its tokens.
 pub(crate) fn format(text: &str, indented: bool) -> String {
     let mut formatted = String::with_capacity(text.len());
-    let (mut depth, mut after_opening) = (0_usize, false);
-    let (mut in_string, mut escaped) = (false, false);
+    let mut depth = 0_usize;
+    let mut after_opening = false;
+    let mut in_string = false;
+    let mut escaped = false;
     for character in text.chars() {
         if in_string {
             formatted.push(character);

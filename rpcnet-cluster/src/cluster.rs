@@ -163,8 +163,10 @@ impl ClusterMembership {
         }
         // Until this node has joined a cluster, its driver contacts the seeds.
         self.joined().await;
-        let (mut addrs, mut learned) = (found.gossip, self.seed_resolver.ask(found.rpc));
-        let (mut pending, mut pause) = (None, CONTACT_AGAIN_MIN);
+        let mut addrs = found.gossip;
+        let mut learned = self.seed_resolver.ask(found.rpc);
+        let mut pending = None;
+        let mut pause = CONTACT_AGAIN_MIN;
         loop {
             let contacted = addrs.iter().copied().collect();
             // There is no response if the node has left.
@@ -301,8 +303,10 @@ impl ClusterMembership {
     }
 
     pub(crate) fn downgrade(&self) -> WeakMembership {
-        let (commands, seeds) = (self.commands.downgrade(), self.seeds.downgrade());
-        let (shared, seed_resolver) = (Arc::clone(&self.shared), Arc::clone(&self.seed_resolver));
+        let commands = self.commands.downgrade();
+        let seeds = self.seeds.downgrade();
+        let shared = Arc::clone(&self.shared);
+        let seed_resolver = Arc::clone(&self.seed_resolver);
         WeakMembership { shared, commands, seeds, seed_resolver }
     }
 
@@ -524,8 +528,10 @@ pub(crate) struct WeakMembership {
 impl WeakMembership {
     /// Returns the handle if the node is still running.
     pub(crate) fn upgrade(&self) -> Option<ClusterMembership> {
-        let (commands, seeds) = (self.commands.upgrade()?, self.seeds.upgrade()?);
-        let (shared, seed_resolver) = (Arc::clone(&self.shared), Arc::clone(&self.seed_resolver));
+        let commands = self.commands.upgrade()?;
+        let seeds = self.seeds.upgrade()?;
+        let shared = Arc::clone(&self.shared);
+        let seed_resolver = Arc::clone(&self.seed_resolver);
         Some(ClusterMembership { shared, commands, seeds, seed_resolver })
     }
 }

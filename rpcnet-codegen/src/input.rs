@@ -55,7 +55,9 @@ pub fn check_depth(tokens: TokenStream) -> syn::Result<()> {
 
 fn check_depth_below(tokens: TokenStream, outer: usize) -> syn::Result<()> {
     // `prefixes` counts operators in a row, as in `&&&T`.
-    let (mut generics, mut prefixes, mut previous) = (0_usize, 0, None);
+    let mut generics = 0_usize;
+    let mut prefixes = 0;
+    let mut previous = None;
     for token in tokens {
         let punct = if let TokenTree::Punct(punct) = &token { Some(punct.as_char()) } else { None };
         match (previous, punct) {

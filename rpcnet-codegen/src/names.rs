@@ -38,7 +38,8 @@ pub(crate) struct Names {
 
 impl Names {
     pub(crate) fn of(service: &Service) -> Self {
-        let (name, items) = (&service.original.ident, &service.options.items);
+        let name = &service.original.ident;
+        let items = &service.options.items;
         let signatures: TokenStream =
             service.methods.iter().map(|method| method.original.sig.to_token_stream()).collect();
         Self {

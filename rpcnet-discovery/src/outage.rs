@@ -67,7 +67,8 @@ impl OutageLog {
 /// Returns the messages of an error and its causes, without repetitions.
 #[cfg(any(feature = "etcd", feature = "kubernetes"))]
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
-    let (mut message, mut cause) = (error.to_string(), error.source());
+    let mut message = error.to_string();
+    let mut cause = error.source();
     while let Some(error) = cause {
         let text = error.to_string();
         if !message.ends_with(&text) {

@@ -68,7 +68,8 @@ impl Drain {
 
     /// Makes the gateway `name` shut down with a server, which waits for it. Dropping the returned task undoes this.
     pub fn follow(&self, server: LocalServer, name: &'static str) -> JoinSet<()> {
-        let (drain, server) = (self.clone(), server.attach(name));
+        let drain = self.clone();
+        let server = server.attach(name);
         let mut task = JoinSet::new();
         task.spawn(async move {
             server.draining().await;

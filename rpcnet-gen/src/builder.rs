@@ -148,7 +148,8 @@ impl ServiceOutput {
             orphaned: output::orphaned(&folder, &files)?,
             folder,
         };
-        let (input, lock) = (input.path.clone(), service.lock.clone());
+        let input = input.path.clone();
+        let lock = service.lock.clone();
         Ok(Self { input, lock, folder: service.folder.clone(), files, report })
     }
 

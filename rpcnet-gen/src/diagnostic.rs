@@ -28,7 +28,8 @@ impl Diagnostic {
     }
 
     fn of(error: &syn::Error, path: &Path, source: &str) -> Self {
-        let (start, end) = (error.span().start(), error.span().end());
+        let start = error.span().start();
+        let end = error.span().end();
         let text = source.lines().nth(start.line.saturating_sub(1)).unwrap_or_default();
         // An error that spans several lines is marked up to the end of the first line.
         let last = if end.line == start.line { end.column } else { text.chars().count() };

@@ -47,7 +47,8 @@ impl fmt::Display for Error {
             }
             Kind::Refused(diagnostics) => separated(f, diagnostics),
             Kind::SameFolder { folder, inputs: [first, second] } => {
-                let (first, second) = (first.display(), second.display());
+                let first = first.display();
+                let second = second.display();
                 write!(
                     f,
                     "`{first}` and `{second}` both define a service with the directory `{folder}`: rename one of them"

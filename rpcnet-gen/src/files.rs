@@ -43,7 +43,8 @@ fn client(input: &Input, service: &Service) -> String {
 
 fn server(input: &Input, service: &Service) -> String {
     let documentation = format!(" The handler trait and the server of the service `{}`.", service.name);
-    let (handler, server) = (&service.expansion.handler, &service.expansion.server);
+    let handler = &service.expansion.handler;
+    let server = &service.expansion.server;
     unparse(input, &documentation, &quote!(use super::*; #handler #server))
 }
 
@@ -69,7 +70,8 @@ fn module(input: &Input, service: &Service, parts: Parts) -> String {
         )
     });
     let shared = parts.has_code().then(|| {
-        let (imports, methods) = (&input.imports, &service.expansion.methods);
+        let imports = &input.imports;
+        let methods = &service.expansion.methods;
         quote!(#(#imports)* #methods)
     });
     let has_documentation = input.attributes.iter().any(|attribute| attribute.path().is_ident("doc"));

@@ -63,7 +63,8 @@ impl Input {
     fn of(path: &Path, source: &str, file: File) -> syn::Result<Self> {
         let mut errors = Vec::new();
         let mut cut: Vec<Range<usize>> = file.attrs.iter().map(|attribute| attribute.span().byte_range()).collect();
-        let (mut services, mut rest) = (Vec::new(), Vec::new());
+        let mut services = Vec::new();
+        let mut rest = Vec::new();
         for item in file.items {
             rules::item(&item, &mut errors);
             let range = item.span().byte_range();

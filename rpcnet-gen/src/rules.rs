@@ -48,11 +48,14 @@ fn leaving_path(tokens: TokenStream, depth: usize, errors: &mut Vec<Error>) {
             TokenTree::Group(group) => {
                 let deeper = usize::from(in_module && group.delimiter() == Delimiter::Brace);
                 leaving_path(group.stream(), depth + deeper, errors);
-                (climbed, first, in_module) = (0, None, false);
+                climbed = 0;
+                first = None;
+                in_module = false;
             }
             TokenTree::Ident(ident) => {
                 in_module = ident == "mod" || in_module;
-                (climbed, first) = (0, None);
+                climbed = 0;
+                first = None;
             }
             TokenTree::Punct(_) | TokenTree::Literal(_) => (climbed, first, in_module) = (0, None, false),
         }

@@ -60,7 +60,8 @@ mod tests {
         let shared = Arc::new((AtomicUsize::new(0), Notify::new()));
         let connection = pin!(async {
             for _ in 0..calls {
-                let (call, shared) = (unanswered.begin(), Arc::clone(&shared));
+                let call = unanswered.begin();
+                let shared = Arc::clone(&shared);
                 tokio::spawn(async move {
                     let (responses, wakeup) = &*shared;
                     responses.fetch_add(1, Ordering::Relaxed);

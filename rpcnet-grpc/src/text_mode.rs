@@ -75,7 +75,8 @@ mod tests {
     fn padded_parts_are_decoded_wherever_the_text_is_cut() -> Result<(), ConnectError> {
         let text = b"YQ==YmM=ZGVm\r\n";
         for cut in 0..text.len() {
-            let (mut decoder, mut out) = (Decoder::default(), BytesMut::new());
+            let mut decoder = Decoder::default();
+            let mut out = BytesMut::new();
             decoder.decode(&text[..cut], &mut out)?;
             decoder.decode(&text[cut..], &mut out)?;
             decoder.finish()?;

@@ -50,7 +50,8 @@ pub(crate) fn expand(
     walk::arguments(service, &method.arguments, &mut arguments, &mut DecodeText).map_err(invalid)?;
     let mut decoded = Vec::new();
     list_strings(&arguments, &mut decoded);
-    let (mut expanded, mut copied) = (String::new(), 0);
+    let mut expanded = String::new();
+    let mut copied = 0;
     for (string, bytes) in strings(&text).zip(decoded) {
         if let Some(bytes) = bytes {
             expanded += &text[copied..string.start];

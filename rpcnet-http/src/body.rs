@@ -59,11 +59,13 @@ where
         return Err(too_large());
     }
     let mut body = pin!(body);
-    let (mut text, mut memory) = (Vec::new(), Charge::empty(memory));
+    let mut text = Vec::new();
+    let mut memory = Charge::empty(memory);
     let progress_min = (SENT_BYTES_PER_SECOND * idle_timeout.as_secs_f64()) as usize;
     // In each interval, the client has to send `progress_min` bytes. `end` is the end of the current interval, and
     // `bytes_before` the size of the text at its start.
-    let (mut end, mut bytes_before) = (Instant::now() + idle_timeout, 0);
+    let mut end = Instant::now() + idle_timeout;
+    let mut bytes_before = 0;
     loop {
         let Ok(frame) = timeout_at(end, body.frame()).await else {
             let message = "the client sends its request too slowly, or not at all";
@@ -81,7 +83,8 @@ where
         // Copy the data. Otherwise, even a single byte would keep its whole read buffer in memory.
         text.extend_from_slice(data);
         if text.len() - bytes_before >= progress_min {
-            (end, bytes_before) = (Instant::now() + idle_timeout, text.len());
+            end = Instant::now() + idle_timeout;
+            bytes_before = text.len();
         }
     }
     let text = String::from_utf8(text)

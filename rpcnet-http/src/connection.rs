@@ -38,7 +38,8 @@ pub(crate) async fn serve<C: Channel>(
     mut accepted: Accepted,
     state: &Arc<State<C>>,
 ) {
-    let (caller, busy) = (accepted.caller.clone(), accepted.busy.clone());
+    let caller = accepted.caller.clone();
+    let busy = accepted.busy.clone();
     let idle_timeout = state.settings.idle_timeout;
     let _counted = meters::count(Gauge::Connections);
     let service = service_fn(|mut request: Request<Incoming>| {

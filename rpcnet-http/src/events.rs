@@ -87,7 +87,8 @@ async fn pump<C>(
             let problem = Problem::new(StatusCode::INTERNAL_SERVER_ERROR, ErrorKind::Overloaded, message);
             return Err(problem.with_executed(Executed::Yes));
         };
-        let (mut batch, mut next) = (String::new(), timeout(HEARTBEAT, items.next()).await.ok());
+        let mut batch = String::new();
+        let mut next = timeout(HEARTBEAT, items.next()).await.ok();
         let end = loop {
             match next {
                 Some(Some(Ok(item))) => batch += &encoder.item(&item),

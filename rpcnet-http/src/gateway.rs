@@ -257,7 +257,8 @@ impl<C: Channel> GatewayBuilder<C> {
     ///
     /// Panics outside of a tokio runtime.
     pub async fn start(self) -> Result<Gateway, StartError> {
-        let (bind_addr, server) = (self.bind_addr, LocalServer::of(&self.channel));
+        let bind_addr = self.bind_addr;
+        let server = LocalServer::of(&self.channel);
         let tls = match self.security.tls(bind_addr, ALPN, server.as_ref()) {
             // Released programs start with such a listener.
             Err(reason) if matches!(self.security.encryption, Encryption::Unchosen) => {

@@ -69,7 +69,8 @@ mod tests {
     #[test]
     fn long_lists_lose_whole_members_and_leave_room_for_interceptors() {
         let members: Vec<_> = (0..32).map(|key| format!("k{key}={}", "v".repeat(256))).collect();
-        let (list, token) = (members.join(", "), "t".repeat(3000));
+        let list = members.join(", ");
+        let token = "t".repeat(3000);
         let lines = [("traceparent", PARENT), ("tracestate", &list), ("baggage", &list), ("authorization", &token)];
         let mut metadata = forward(&lines).expect("telemetry");
         assert_eq!(metadata.text("traceparent"), Some(PARENT));

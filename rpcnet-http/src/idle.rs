@@ -43,7 +43,8 @@ impl<S> IdleTimeout<S> {
             self.written += *written.as_ref().unwrap_or(&0);
             return Poll::Ready(written);
         }
-        let (timeout, left) = (self.timeout, self.left);
+        let timeout = self.timeout;
+        let left = self.left;
         let timer = self.timer.get_or_insert_with(|| {
             if left == timeout {
                 self.written = 0;

@@ -52,7 +52,8 @@ pub(crate) async fn discard_input(socket: impl AsyncRead + Unpin, limit: Duratio
 /// Consumes `reads`, which yields their sizes or `None` after an error, until it ends or reaches a limit.
 async fn discard(reads: impl Stream<Item = Option<usize>>, limit: Duration) {
     let all = async {
-        let (mut reads, mut total) = (pin!(reads), 0);
+        let mut reads = pin!(reads);
+        let mut total = 0;
         while total < DISCARDED_BYTES_MAX
             && let Ok(Some(Some(bytes))) = timeout(PAUSE_MAX, reads.next()).await
         {

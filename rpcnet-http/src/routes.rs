@@ -45,7 +45,8 @@ pub(crate) async fn respond<C: Channel>(
     request: Request<RequestBody>,
     busy: Busy,
 ) -> Response<Body> {
-    let (start, (head, body)) = (Instant::now(), request.into_parts());
+    let start = Instant::now();
+    let (head, body) = request.into_parts();
     let mut exchange = Exchange { head, body: Some(body), busy, response_metadata: None, method: None };
     let response = route(&state, &mut exchange).await;
     // The error of a handler can be as large as a response.
@@ -105,7 +106,8 @@ async fn method<C: Channel>(
     exchange: &mut Exchange,
     path: &str,
 ) -> Result<Response<Body>, Problem> {
-    let ((name, form), is_post) = (Form::split(path), exchange.head.method == Method::POST);
+    let (name, form) = Form::split(path);
+    let is_post = exchange.head.method == Method::POST;
     let mut snapshot = state.catalog.current();
     if snapshot.method(name).is_none() && name.contains('.') && is_post {
         state.catalog.refresh().await;

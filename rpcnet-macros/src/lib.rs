@@ -10,7 +10,8 @@ use proc_macro::TokenStream;
 #[expect(missing_docs, reason = "rpcnet documents the re-export")]
 #[proc_macro_attribute]
 pub fn service(attribute: TokenStream, item: TokenStream) -> TokenStream {
-    let (attribute, item) = (attribute.into(), item.into());
+    let attribute = attribute.into();
+    let item = item.into();
     // rust-analyzer sets this variable when it expands macros.
     match env::var_os("RUST_ANALYZER_INTERNALS_DO_NOT_USE") {
         Some(_) => rpcnet_codegen::expand_in_editor(attribute, item).into(),

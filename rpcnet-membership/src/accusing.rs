@@ -66,20 +66,23 @@ impl Membership {
     /// Reduces the timeout of a suspicion to the minimum, because another node has declared the suspect failed.
     pub(super) fn on_declared_failed(&mut self, now: Time, key: NodeIdHash) {
         let Some(suspicion) = self.suspicions.get_mut(&key) else { return };
-        (suspicion.declared_failed, suspicion.private) = (true, false);
+        suspicion.declared_failed = true;
+        suspicion.private = false;
         self.update_deadline(now, key);
     }
 
     /// Starts a suspicion, or restarts it for a later incarnation.
     pub(super) fn suspect(&mut self, now: Time, key: NodeIdHash, incarnation: u32, suspicion: Suspicion) {
         let Some(member) = self.roster.get(key) else { return };
-        let (record, was) = (Arc::clone(&member.record), member.state);
+        let record = Arc::clone(&member.record);
+        let was = member.state;
         self.roster.update(key, |member| {
             member.incarnation = incarnation;
             member.state = MemberState::Suspect;
             member.since = now;
         });
-        let (phi, private) = (suspicion.phi, suspicion.private);
+        let phi = suspicion.phi;
+        let private = suspicion.private;
         self.suspicions.insert(key, suspicion);
         self.update_deadline(now, key);
         if was != MemberState::Suspect {

@@ -115,7 +115,8 @@ impl Membership {
             self.on_refused(now, claim.key, record, spread);
             return false;
         }
-        let (is_known, was_live) = (known.is_some(), known.is_some_and(|member| member.state.is_member()));
+        let is_known = known.is_some();
+        let was_live = known.is_some_and(|member| member.state.is_member());
         if !was_live && !self.has_room(record) || self.is_address_new(now, record) {
             self.out.counters.over_limit += 1;
             return false;
@@ -181,7 +182,8 @@ impl Membership {
     }
 
     fn on_new_member(&mut self, now: Time, record: Record, spread: bool) {
-        let (key, record) = (record.id.to_hash(), Arc::new(record));
+        let key = record.id.to_hash();
+        let record = Arc::new(record);
         self.repair.wanted.remove(key);
         self.newcomers.on_admitted(key);
         self.roster.insert(Member::new(now, Arc::clone(&record)));
@@ -194,7 +196,8 @@ impl Membership {
     fn on_new_run(&mut self, now: Time, record: Record, spread: bool) {
         let key = record.id.to_hash();
         let Some(member) = self.roster.get(key) else { return };
-        let (former, was) = (Arc::clone(&member.record), member.state);
+        let former = Arc::clone(&member.record);
+        let was = member.state;
         let record = Arc::new(record);
         self.repair.wanted.remove(key);
         self.suspicions.remove(&key);
@@ -212,8 +215,10 @@ impl Membership {
                 member.joined = now;
             }
             member.record = Arc::clone(&record);
-            (member.incarnation, member.proof) = (0, None);
-            (member.state, member.since) = (MemberState::Alive, now);
+            member.incarnation = 0;
+            member.proof = None;
+            member.state = MemberState::Alive;
+            member.since = now;
         });
         if !was.is_member() || former.public_key != record.public_key {
             if was.is_member() {
@@ -303,7 +308,8 @@ impl Membership {
                 self.checks.add(member.record.gossip_address, 1);
                 let proof = claim.proof.map(Box::new);
                 self.roster.update(claim.key, |member| {
-                    (member.incarnation, member.proof) = (claim.status.incarnation, proof);
+                    member.incarnation = claim.status.incarnation;
+                    member.proof = proof;
                 });
             } else if claim.proof.is_some() || matches!(claim.status.state, MemberState::Alive | MemberState::Left) {
                 self.out.counters.refused += 1;
@@ -394,7 +400,8 @@ impl Membership {
 
     fn on_left(&mut self, now: Time, claim: &Claim, spread: bool) {
         let Some(member) = self.roster.get(claim.key) else { return };
-        let (record, was_live) = (Arc::clone(&member.record), member.state.is_member());
+        let record = Arc::clone(&member.record);
+        let was_live = member.state.is_member();
         self.suspicions.remove(&claim.key);
         self.roster.update(claim.key, |member| (member.state, member.since) = (MemberState::Left, now));
         self.on_changed(claim.key);

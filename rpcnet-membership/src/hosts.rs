@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn greedy_hosts_leave_room_for_others() {
-        let (mut usage, capacity) = (HostUsage::default(), 300);
+        let mut usage = HostUsage::default();
+        let capacity = 300;
         let mut fill = |address: &str| {
             let address = SocketAddr::new(address.parse().expect("an address"), 1);
             let mut added = 0;
@@ -126,7 +127,8 @@ mod tests {
 
     #[test]
     fn removed_entries_no_longer_count_for_their_host() {
-        let (mut usage, address) = (HostUsage::default(), ([10, 0, 0, 1], 1).into());
+        let mut usage = HostUsage::default();
+        let address = ([10, 0, 0, 1], 1).into();
         usage.add(address, 5);
         usage.remove(address, 2);
         assert_eq!((usage.total(), usage.fits(address, 1, 3), usage.fits(address, 1, 4)), (3, false, true));

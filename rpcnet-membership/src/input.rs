@@ -20,7 +20,9 @@ impl Membership {
     pub fn handle_packet(&mut self, now: Time, from: SocketAddr, payload: &[u8]) {
         self.observe(now);
         if now.since(self.checks_since) >= Duration::from_secs(1) {
-            (self.checks, self.forwarded, self.checks_since) = (Checks::default(), Checks::default(), now);
+            self.checks = Checks::default();
+            self.forwarded = Checks::default();
+            self.checks_since = now;
         }
         let before = self.uncounted_checks();
         self.receive(now, from, payload, false);

@@ -10,7 +10,8 @@ impl Membership {
         assert_eq!(own == MemberState::Alive, self.local.phase == Phase::Member);
         assert!(self.other_members().all(|member| member.state.is_member()));
         assert!(self.departed().all(|member| !member.state.is_member()));
-        let (max_members, max_departed) = (self.settings.max_members, self.settings.max_departed);
+        let max_members = self.settings.max_members;
+        let max_departed = self.settings.max_departed;
         assert!(self.departed().len() <= max_departed, "the oldest departed nodes are removed");
         assert!(self.member_count() <= max_members + max_departed, "only returning nodes can exceed the limit");
         let state = |key: &NodeIdHash| self.roster.get(*key).map(|member| member.state);

@@ -70,7 +70,8 @@ impl Membership {
     pub fn join(&mut self, now: Time, seeds: Vec<SocketAddr>) {
         self.observe(now);
         self.set_seeds(now, seeds);
-        (self.joining.done, self.joining.welcomed) = (false, false);
+        self.joining.done = false;
+        self.joining.welcomed = false;
         self.joining.attempts = 0;
         self.schedule_join(now, Duration::ZERO);
         self.on_join_due(now, now);

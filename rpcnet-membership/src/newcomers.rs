@@ -60,7 +60,8 @@ struct Owner {
 
 impl Owner {
     fn of(record: &Record) -> Self {
-        let (gossip_address, generation) = (record.gossip_address, record.generation);
+        let gossip_address = record.gossip_address;
+        let generation = record.generation;
         Self { public_key: record.public_key, identity_key: record.identity_key(), gossip_address, generation }
     }
 
@@ -200,7 +201,8 @@ impl Membership {
         let own = self.local.key;
         let records = claims.iter().filter(|claim| claim.status.state.is_member() && claim.key != own);
         for record in records.filter_map(|claim| claim.record.as_ref()) {
-            let (key, owner) = (record.id.to_hash(), Owner::of(record));
+            let key = record.id.to_hash();
+            let owner = Owner::of(record);
             self.remove_impostor(now, key, |known| owner.admits(known));
             if self.roster.get(key).is_none() {
                 self.newcomers.reserve(key, owner);
@@ -232,7 +234,8 @@ impl Membership {
 
     /// Returns whether the name in the record of an unknown node belongs to a different node.
     pub(super) fn is_name_taken(&self, now: Time, record: &Record) -> bool {
-        let (key, identity_key) = (record.id.to_hash(), record.identity_key());
+        let key = record.id.to_hash();
+        let identity_key = record.identity_key();
         now < self.newcomers.reserved_until
             && (self.newcomers.names.get(&key).is_some_and(|owner| !owner.admits(record))
                 || self.newcomers.departed.get(&key).is_some_and(|reserved| identity_key != Some(*reserved)))

@@ -32,7 +32,8 @@ impl Heartbeats {
     pub(crate) fn new(now: Time, interval: Duration, window: usize, deviation_min: Duration) -> Self {
         let guess = interval.as_secs_f32();
         let intervals = VecDeque::from([guess * 0.75, guess * 1.25]);
-        let (deviation_min, postponed) = (deviation_min.as_secs_f64(), Default::default());
+        let deviation_min = deviation_min.as_secs_f64();
+        let postponed = Default::default();
         Self { intervals, window, last_heartbeat: None, last: now, postponed, deviation_min, known: false }
     }
 
@@ -93,7 +94,8 @@ impl Heartbeats {
     pub(crate) fn suspicious_at(&self, threshold: f64) -> Time {
         let (mean, deviation) = self.distribution();
         // Bisection. After 40 steps, the error is below a microsecond for any deviation.
-        let (mut low, mut high) = (-Z_MAX, Z_MAX);
+        let mut low = -Z_MAX;
+        let mut high = Z_MAX;
         for _ in 0..40 {
             let middle = (low + high) / 2.0;
             *(if phi_of(middle) < threshold { &mut low } else { &mut high }) = middle;
@@ -130,7 +132,8 @@ fn normal_tail(z: f64) -> f64 {
         return 1.0;
     }
     // Integrate from |z| to where the density vanishes. Negative values follow by symmetry.
-    let (from, to) = (z.abs(), z.abs() + 10.0);
+    let from = z.abs();
+    let to = z.abs() + 10.0;
     const STEPS: usize = 200;
     let width = (to - from) / STEPS as f64;
     let inner: f64 =
@@ -171,7 +174,8 @@ mod tests {
     #[test]
     fn postponed_probes_do_not_change_the_intervals() {
         let mut beats = steady(0.0);
-        let (before, mut now) = (beats.distribution(), beats.last());
+        let before = beats.distribution();
+        let mut now = beats.last();
         for postponed in [0, 3000, 2000, 1000, 0].map(Duration::from_millis) {
             now = now + Duration::from_secs(1);
             beats.ask(postponed);
@@ -198,7 +202,8 @@ mod tests {
     #[test]
     fn phi_depends_on_the_regularity_of_heartbeats() {
         let after = |beats: &Heartbeats, millis| beats.phi(beats.last() + Duration::from_millis(millis));
-        let (even, uneven) = (steady(0.0), steady(0.2));
+        let even = steady(0.0);
+        let uneven = steady(0.2);
         assert!((after(&even, 1281) - 8.0).abs() < 0.2, "{}", after(&even, 1281));
         assert!(after(&uneven, 1300) < 2.0 && after(&uneven, 2200) > 8.0);
     }

@@ -179,7 +179,8 @@ impl Membership {
             self.health.stretch(self.settings.probe_timeout)
         };
         let resend = self.trips.resend_after(self.settings.resend_after);
-        let (nonce, request) = (self.local.signer.nonce(), self.local.signer.number());
+        let nonce = self.local.signer.nonce();
+        let request = self.local.signer.number();
         let helpers = Helpers::default();
         let must_prove = match purpose {
             Purpose::Monitor | Purpose::Random => {
@@ -244,7 +245,8 @@ impl Membership {
     /// Sends a ping. If the target is suspected, the ping tells it about the suspicion.
     fn ping(&mut self, nonce: u32, target: NodeIdHash) {
         let Some(member) = self.roster.get(target) else { return };
-        let (to, state) = (member.record.gossip_address, member.state);
+        let to = member.record.gossip_address;
+        let state = member.state;
         let notice = state != MemberState::Alive && !self.settings.is_plain() && !self.is_private(target);
         let notice = notice.then(|| self.claim_of(target, false)).flatten();
         let probe = self.probes.get(&nonce);
@@ -401,7 +403,8 @@ impl Membership {
         if self.forward_ack(nonce, packet) {
             return;
         }
-        let (sender, generation) = (packet.sender, packet.generation);
+        let sender = packet.sender;
+        let generation = packet.generation;
         let Some(probe) = self.probes.get(&nonce) else { return };
         if probe.target != sender {
             return self.on_wrong_answer(now, nonce);

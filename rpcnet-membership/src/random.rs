@@ -66,7 +66,9 @@ mod tests {
 
     #[test]
     fn equal_seeds_give_equal_numbers() {
-        let (mut one, mut same, mut other) = (Random::new(7), Random::new(7), Random::new(8));
+        let mut one = Random::new(7);
+        let mut same = Random::new(7);
+        let mut other = Random::new(8);
         let numbers = |random: &mut Random| [(); 8].map(|()| random.next_u64());
         assert_eq!(numbers(&mut one), numbers(&mut same));
         assert_ne!(numbers(&mut one), numbers(&mut other));

@@ -155,7 +155,8 @@ impl Record {
             return self.clone();
         }
         let omitted = Omitted { version: self.version, digest: self.details_digest() };
-        let (tags, unknown) = (Tags::default(), Box::default());
+        let tags = Tags::default();
+        let unknown = Box::default();
         Self { version: 0, tags, unknown, omitted: Some(Box::new(omitted)), ..self.clone() }
     }
 

@@ -45,7 +45,8 @@ impl Membership {
     pub(super) fn forward_ack(&mut self, nonce: u32, packet: &Packet) -> bool {
         let Some(relay) = self.relays.get(&nonce).filter(|relay| relay.target == packet.sender) else { return false };
         let Some(signature) = packet.signed_number() else { return true };
-        let (to, number) = (relay.requester, relay.number);
+        let to = relay.requester;
+        let number = relay.number;
         self.relays.remove(&nonce);
         self.timers.cancel(Timer::Relay(nonce));
         self.answer(to, Message::Relayed { number, signature }, &[]);
@@ -58,7 +59,8 @@ impl Membership {
             self.relays.remove(&nonce);
             return;
         }
-        let (to, number) = (relay.requester, relay.number);
+        let to = relay.requester;
+        let number = relay.number;
         // A late reply still helps the requester, so keep waiting for a while.
         self.timers.set(now + self.settings.probe_timeout, Timer::Relay(nonce));
         self.answer(to, Message::Nack { number }, &[]);

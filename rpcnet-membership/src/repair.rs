@@ -218,7 +218,8 @@ impl Membership {
     /// Merges the claims of one message. If several are about the same node, only the latest is used. Stops after
     /// checking [`SIGNATURES_PER_MESSAGE_MAX`] signatures, or after more than [`FORGED_PER_MESSAGE_MAX`] invalid ones.
     pub(super) fn apply_all(&mut self, now: Time, claims: impl IntoIterator<Item = Claim>, spread: bool) {
-        let (forged, checked) = (self.out.forged, self.out.checked);
+        let forged = self.out.forged;
+        let checked = self.out.checked;
         let mut claims = Vec::from_iter(greatest_claims(claims));
         if claims.len() as u64 > SIGNATURES_PER_MESSAGE_MAX {
             // Begin anywhere. Otherwise, nodes that change all the time could keep the last claims from being checked.

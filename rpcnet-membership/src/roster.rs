@@ -38,7 +38,8 @@ pub(crate) struct Member {
 impl Member {
     /// Creates the state of a node that joins now.
     pub(crate) fn new(now: Time, record: Arc<Record>) -> Self {
-        let (key, state) = (record.id.to_hash(), MemberState::Alive);
+        let key = record.id.to_hash();
+        let state = MemberState::Alive;
         Self { key, record, incarnation: 0, proof: None, state, since: now, joined: now }
     }
 
@@ -134,7 +135,8 @@ impl Roster {
     /// Adds a node and its tags to the usage counters.
     fn count(&mut self, position: usize) {
         let member = &self.members[position];
-        let (address, tags) = (member.record.gossip_address, member.record.tags.encoded_len());
+        let address = member.record.gossip_address;
+        let tags = member.record.tags.encoded_len();
         if member.state.is_member() {
             self.by_host.add(address, 1);
             self.tag_bytes.add(address, tags);
@@ -147,7 +149,8 @@ impl Roster {
     /// Reverts [`Self::count`], before a node is changed or removed.
     fn uncount(&mut self, position: usize) {
         let member = &self.members[position];
-        let (address, tags) = (member.record.gossip_address, member.record.tags.encoded_len());
+        let address = member.record.gossip_address;
+        let tags = member.record.tags.encoded_len();
         if member.state.is_member() {
             self.by_host.remove(address, 1);
             self.tag_bytes.remove(address, tags);
@@ -161,7 +164,8 @@ impl Roster {
     pub(crate) fn insert(&mut self, member: Member) {
         debug_assert!(self.get(member.key).is_none(), "the member is new");
         let position = self.members.len();
-        let (key, is_live) = (member.key, member.state.is_member());
+        let key = member.key;
+        let is_live = member.state.is_member();
         self.digest ^= contribution(&member);
         self.members.push(member);
         self.count(position);

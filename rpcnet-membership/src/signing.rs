@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn signatures_are_valid_only_for_their_message_and_key() {
-        let (signer, other) = (Signer::new(&NodeSecrets::new([1; 32])), Signer::new(&NodeSecrets::new([2; 32])));
+        let signer = Signer::new(&NodeSecrets::new([1; 32]));
+        let other = Signer::new(&NodeSecrets::new([2; 32]));
         let signature = signer.sign(b"alive");
         assert!(signer.public_key().has_signed(b"alive", &signature));
         assert!(!signer.public_key().has_signed(b"left", &signature));

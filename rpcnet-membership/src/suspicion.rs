@@ -64,7 +64,8 @@ pub(crate) fn timeout(settings: &Settings, confirmations: usize, others: usize) 
     if others == 0 {
         return settings.suspicion_with_two_nodes;
     }
-    let (min, max) = (settings.min_suspicion, settings.max_suspicion);
+    let min = settings.min_suspicion;
+    let max = settings.max_suspicion;
     let share = ((confirmations + 1) as f64).ln() / ((others + 1) as f64).ln();
     max.saturating_sub((max - min).mul_f64(share)).max(min)
 }

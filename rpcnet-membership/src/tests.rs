@@ -275,7 +275,8 @@ fn the_younger_of_two_nodes_with_one_name_waits_until_the_other_leaves() {
 #[test]
 fn a_member_reports_once_that_a_later_node_has_its_name() {
     let (now, mut nodes) = pair();
-    let (earlier, later) = (node("b", 3, GENERATION - 1), node("b", 4, GENERATION + 1));
+    let earlier = node("b", 3, GENERATION - 1);
+    let later = node("b", 4, GENERATION + 1);
     for namesake in [&earlier, &later, &later] {
         nodes[1].handle_packet(now, address(1), &packet_of("a", vec![namesake.own_claim(true)]));
     }
@@ -339,7 +340,8 @@ fn an_address_mismatch_is_reported_once() {
 fn a_node_whose_address_changes_is_told_why_it_is_suspected() {
     let (mut now, mut nodes) = pair();
     nodes.iter_mut().for_each(|node| drop(events(node)));
-    let (former, current) = (address(2), address(22));
+    let former = address(2);
+    let current = address(22);
     for _ in 0..1000 {
         now = now + std::time::Duration::from_millis(10);
         for from in 0..nodes.len() {

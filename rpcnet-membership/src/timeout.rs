@@ -106,7 +106,8 @@ impl Membership {
     /// Removes departed members after [`super::Settings::departed_retention`].
     fn on_sweep_due(&mut self, now: Time) {
         self.timers.set(now + SWEEP_EVERY, Timer::Sweep);
-        let (kept, started) = (self.settings.departed_retention, self.local.started);
+        let kept = self.settings.departed_retention;
+        let started = self.local.started;
         // Also remove members with a generation in the far future. While this node remembers such a generation, the
         // member cannot join again, because no node takes an even later generation.
         let is_old = |member: &&Member| {

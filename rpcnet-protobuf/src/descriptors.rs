@@ -105,7 +105,8 @@ pub(crate) fn kind_name(kind: &Kind) -> String {
 pub(crate) fn declared_type(field: &FieldDescriptor) -> String {
     match field.kind() {
         Kind::Message(entry) if field.is_map() => {
-            let (key, value) = (entry.map_entry_key_field().kind(), entry.map_entry_value_field().kind());
+            let key = entry.map_entry_key_field().kind();
+            let value = entry.map_entry_value_field().kind();
             format!("map<{}, {}>", kind_name(&key), kind_name(&value))
         }
         kind if field.is_list() => format!("repeated {}", kind_name(&kind)),

@@ -224,7 +224,8 @@ impl Findings {
         self.spend(description.len());
         self.count += 1;
         if self.differences.len() < DIFFERENCES_MAX {
-            let (method, description) = (printable(method), printable(&description));
+            let method = printable(method);
+            let description = printable(&description);
             let summary = summary.map_or_else(|| description.clone(), |summary| printable(&summary));
             self.differences.push(Difference { method, description, summary, effect });
         }
@@ -401,7 +402,8 @@ impl<'a, 'f> Comparison<'a, 'f> {
             return;
         }
         let declared = pair(writer, reader);
-        let (writer, reader) = (self.resolved(self.writer, writer), self.resolved(self.reader, reader));
+        let writer = self.resolved(self.writer, writer);
+        let reader = self.resolved(self.reader, reader);
         // A newtype may contain itself in a list or in another container.
         let is_newtype = pair(writer, reader) != declared;
         if is_newtype && (writer.is_container() || reader.is_container()) && !self.is_new(pair(writer, reader)) {

@@ -53,7 +53,8 @@ impl Display for MethodDescription {
         if let Some(requests) = &self.requests {
             write!(f, ", requests: Streaming<{requests}>")?;
         }
-        let (response, error) = (&self.response, &self.error);
+        let response = &self.response;
+        let error = &self.error;
         match (self.streams_responses, self.infallible) {
             (true, true) => write!(f, ") -> impl Stream<Item = {response}>;"),
             (true, false) => write!(f, ") -> Result<impl Stream<Item = Result<{response}, {error}>>, {error}>;"),

@@ -270,7 +270,9 @@ mod tests {
 
     #[test]
     fn variants_are_ambiguous_if_only_a_format_or_an_opaque_type_separates_them() {
-        let (id, text, number) = (json!({"text": "Uuid"}), json!({"primitive": "string"}), json!({"primitive": "u8"}));
+        let id = json!({"text": "Uuid"});
+        let text = json!({"primitive": "string"});
+        let number = json!({"primitive": "u8"});
         let any = json!({"opaque": {"name": "Value"}});
         let newtype = |ty: &Value| json!({"newtype": ty});
         let list = |ty: &Value| newtype(&json!({"list": ty}));

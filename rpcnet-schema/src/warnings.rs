@@ -39,7 +39,8 @@ impl ServiceDescription {
 
 /// A type has its full path as its name only if an earlier one has taken the short name.
 fn about_shared_name(path: &str) -> String {
-    let (name, path) = (printable(&short_name(path)), printable(path));
+    let name = printable(&short_name(path));
+    let path = printable(path);
     format!(
         "another type has the name of `{path}`, so the order of the methods decides which one is `{name}` in generated \
          code: rename one, for example with `#[serde(rename = \"…\")]`"

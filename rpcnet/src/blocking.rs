@@ -62,7 +62,8 @@ impl<C: Channel> Blocking<C> {
 
     /// Converts an iterator into a stream. A thread reads it, so that it can block without delaying the connection.
     pub fn requests<T: Send + 'static, R: BlockingRequests<T>>(&self, requests: R) -> impl Requests<T> + use<T, R, C> {
-        let ((sender, mut receiver), items) = (mpsc::channel(REQUESTS_BUFFERED), requests.into_results());
+        let (sender, mut receiver) = mpsc::channel(REQUESTS_BUFFERED);
+        let items = requests.into_results();
         let feed = move || items.map(Some).chain([None]).try_for_each(|item| sender.blocking_send(item).ok());
         let _ = thread::Builder::new().name("rpcnet-requests".into()).spawn(feed);
         // The end is sent explicitly, so that a panic of the iterator does not look like a complete stream.

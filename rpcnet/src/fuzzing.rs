@@ -96,7 +96,9 @@ pub fn messages(data: &[u8]) {
     let Some((&chunk_bytes, stream)) = data.split_first() else {
         return;
     };
-    let (mut reader, mut whole, mut expected) = (FrameReader::default(), BodyBuilder::default(), Vec::new());
+    let mut reader = FrameReader::default();
+    let mut whole = BodyBuilder::default();
+    let mut expected = Vec::new();
     for chunk in stream.chunks(usize::from(chunk_bytes).max(1)) {
         reader.push(Bytes::copy_from_slice(chunk));
         loop {
@@ -184,7 +186,8 @@ const DECODED_BYTES_MAX: usize = 16 << 20;
 /// Returns the frames of a stream. Also returns whether the last frame is complete, or an error if the stream violates
 /// the protocol.
 fn cut<'a>(chunks: impl IntoIterator<Item = &'a [u8]>) -> (Vec<Frame>, Result<bool, ProtocolError>) {
-    let (mut reader, mut frames) = (FrameReader::default(), Vec::new());
+    let mut reader = FrameReader::default();
+    let mut frames = Vec::new();
     for chunk in chunks {
         reader.push(Bytes::copy_from_slice(chunk));
         loop {

@@ -193,7 +193,8 @@ pub(crate) static TEST_HOSTS: parking_lot::Mutex<Vec<(&str, SocketAddr)>> = park
 
 /// Replaces a wildcard address, to which no packet can be sent, with loopback addresses. TCP does the same on Linux.
 fn connectable(mut addr: SocketAddr) -> Vec<SocketAddr> {
-    let (v4, v6) = ((Ipv4Addr::LOCALHOST, addr.port()).into(), (Ipv6Addr::LOCALHOST, addr.port()).into());
+    let v4 = (Ipv4Addr::LOCALHOST, addr.port()).into();
+    let v6 = (Ipv6Addr::LOCALHOST, addr.port()).into();
     // An IPv4-mapped IPv6 address is converted to IPv4, because it needs an IPv4 socket.
     addr.set_ip(addr.ip().to_canonical());
     match addr.ip() {

@@ -61,7 +61,8 @@ impl Input {
     /// Fails if only Rust can tell the variants of an untagged enum apart.
     pub(super) fn check_untagged(&self, variants: &[Variant]) -> Result<(), String> {
         let Some((first, second)) = self.types.ambiguous_variants(variants) else { return Ok(()) };
-        let (first, second) = (&first.name, &second.name);
+        let first = &first.name;
+        let second = &second.name;
         Err(format!(
             "only Rust can tell the untagged variants `{first}` and `{second}` apart, by checking the contents of \
              `{first}`: give the enum a tag"

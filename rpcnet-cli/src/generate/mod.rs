@@ -112,7 +112,8 @@ impl Job {
     /// Writes or checks the file.
     fn finish(&self, kind: Kind<'_>, services: Vec<ServiceDescription>) -> Result<ExitCode, Box<dyn Error>> {
         let (file, warning) = kind.generate(services, &self.output)?;
-        let (mut stdout, path) = (io::stdout(), printable(&self.output.to_string_lossy()));
+        let mut stdout = io::stdout();
+        let path = printable(&self.output.to_string_lossy());
         if file.is_current() {
             writeln!(stdout, "{path} is up to date")?;
         } else if self.check {

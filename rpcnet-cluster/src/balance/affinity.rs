@@ -10,7 +10,9 @@ use crate::membership::random::mix;
 /// Returns the worker with the highest score for this key (rendezvous hashing, Thaler and Ravishankar 1998) among the
 /// workers below their load bound.
 pub(crate) fn pick(candidates: &Candidates, request: &PickRequest<'_>, key: u64) -> Option<usize> {
-    let (mut best, mut calls, mut capacity) = (None, 1.0, 0.0);
+    let mut best = None;
+    let mut calls = 1.0;
+    let mut capacity = 0.0;
     for (index, candidate) in candidates.entries().iter().enumerate() {
         if candidates.admits_after_refusal(index, request) {
             calls += candidate.stats.load(request.now);

@@ -255,7 +255,8 @@ impl Candidates {
 
     /// Finds a worker that this call may probe, because its breaker is due for a probe, and claims the probe.
     fn claim_probe(&self, request: &PickRequest<'_>) -> Option<&Worker> {
-        let (now, last_recovery) = (request.now, self.pool.last_recovery());
+        let now = request.now;
+        let last_recovery = self.pool.last_recovery();
         let start = below(self.pool.random.next_u64() as u32, self.len());
         let indices = (start..self.len()).chain(0..start);
         let able = indices.filter(|&index| !request.avoids(&self.workers[index]));
@@ -267,8 +268,11 @@ impl Candidates {
 
 impl Candidate {
     fn new(worker: &Worker, capacity: u32) -> Self {
-        let (stats, capacity) = (Arc::clone(worker.stats()), capacity as f32);
-        let (key, warm_at, published) = (worker.key(), stats.warm_at, worker.info().health());
+        let stats = Arc::clone(worker.stats());
+        let capacity = capacity as f32;
+        let key = worker.key();
+        let warm_at = stats.warm_at;
+        let published = worker.info().health();
         Self { stats, key, warm_at, capacity, published, is_only_suspect: worker.info().is_only_suspect() }
     }
 

@@ -33,7 +33,8 @@ impl Hedging {
     /// Creates a policy that hedges at most the fraction `max_ratio` of the calls, plus the minimum and the reserve
     /// that are described at [`Hedging`].
     pub fn new(max_ratio: f64) -> Self {
-        let (latencies, zero) = (LatencyHistogram::new(), || AtomicU64::new(0));
+        let latencies = LatencyHistogram::new();
+        let zero = || AtomicU64::new(0);
         let budget = RetryBudget::new(max_ratio * (1.0 - FLOOR_SHARE), FLOOR);
         let reserve = RetryBudget::new(0.0, RESERVE);
         Self { latencies, budget, reserve, delay_us: zero(), last_delay_us: zero() }
@@ -162,7 +163,9 @@ mod tests {
 
     #[test]
     fn calls_that_used_half_of_their_time_may_use_the_reserve() {
-        let (hedging, now, within) = (Hedging::default(), Time::ZERO, Duration::from_secs(1));
+        let hedging = Hedging::default();
+        let now = Time::ZERO;
+        let within = Duration::from_secs(1);
         let try_after = |millis| hedging.try_spend_budget(now, Duration::from_millis(millis), within);
         assert_eq!([499, 499].map(try_after), [true, false]);
         assert_eq!([500; 5].map(try_after), [true, true, true, true, false]);
@@ -170,7 +173,8 @@ mod tests {
 
     #[test]
     fn refunded_permits_can_be_used_again() {
-        let (hedging, within) = (Hedging::default(), Duration::from_secs(1));
+        let hedging = Hedging::default();
+        let within = Duration::from_secs(1);
         let grant_after = |millis| hedging.permit(Time::ZERO, Duration::from_millis(millis), within);
         for _ in 0..10 {
             hedging.refund(grant_after(500).expect("one hedge is always allowed"));

@@ -67,7 +67,8 @@ impl LatencyHistogram {
         if now.since(Time::from_micros(rotated)) < GENERATION {
             return;
         }
-        let (from, to) = (rotated, now.as_micros());
+        let from = rotated;
+        let to = now.as_micros();
         if self.rotated_us.compare_exchange(from, to, Ordering::Relaxed, Ordering::Relaxed).is_ok() {
             let older = (self.current.load(Ordering::Relaxed) + 1) & 1;
             self.generations[older].iter().for_each(|bucket| bucket.store(0, Ordering::Relaxed));
@@ -86,7 +87,8 @@ fn bucket(latency: Duration) -> usize {
 }
 
 fn upper_end(bucket: usize) -> Duration {
-    let (power, eighth) = ((bucket >> 3).saturating_sub(1), bucket & 7);
+    let power = (bucket >> 3).saturating_sub(1);
+    let eighth = bucket & 7;
     let lower = if bucket < 8 { bucket as u64 } else { (8 + eighth as u64) << power };
     Duration::from_micros(lower + (1 << power))
 }

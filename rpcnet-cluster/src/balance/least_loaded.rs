@@ -40,7 +40,8 @@ pub(crate) fn cheapest_admitted(
         let (latency, load) = factors(*index);
         *index != best && latency * (load / weight(*index)).max(1.0 / largest) * slow_start(*index) <= least * ROUNDING
     };
-    let (mut chosen, mut total) = (best, weight(best));
+    let mut chosen = best;
+    let mut total = weight(best);
     for index in admitted.filter(is_within_share) {
         total += weight(index);
         if candidates.pool().random.unit() < f64::from(weight(index) / total) {
@@ -68,7 +69,9 @@ fn cheapest(
     indices: impl Iterator<Item = usize>,
     cost: impl Fn(usize) -> f32,
 ) -> Option<(usize, f32)> {
-    let (mut least, mut cheapest, mut equals) = (f32::INFINITY, None, 0);
+    let mut least = f32::INFINITY;
+    let mut cheapest = None;
+    let mut equals = 0;
     let mut lots = None;
     for index in indices {
         let cost = cost(index);

@@ -36,7 +36,8 @@ impl LoadShedder {
         if refused_us == 0 || now.as_micros().saturating_sub(refused_us) > SLOTS as u64 * SLOT_US {
             return true;
         }
-        let (refused, accepted) = (self.refused.sum(now), self.accepted.sum(now));
+        let refused = self.refused.sum(now);
+        let accepted = self.accepted.sum(now);
         let calls = refused + accepted;
         let excess = calls.saturating_sub(ACCEPTED_FACTOR * accepted + REFUSALS_IGNORED);
         if excess == 0 {
@@ -85,7 +86,8 @@ mod tests {
     /// Simulates a minute with 1,000 calls per second. Workers accept the fraction `accepted` of the calls that are
     /// sent. Returns the fraction of calls that were sent.
     fn sent(shedder: &LoadShedder, from: u64, accepted: f64) -> f64 {
-        let (mut sent, mut taken) = (0u32, 0.0);
+        let mut sent = 0u32;
+        let mut taken = 0.0;
         for call in 0..60_000 {
             let now = Time::from_micros(from * 1_000_000 + call * 1_000);
             if shedder.admit(now) {

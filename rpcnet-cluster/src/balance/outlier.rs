@@ -37,7 +37,8 @@ impl OutlierDetector {
     /// Between checks it costs one atomic load.
     pub fn eject_outliers(&self, now: Time, workers: &[Worker]) {
         let next = self.next_us.load(Ordering::Relaxed);
-        let (due, after) = (now.as_micros() >= next, (now + INTERVAL).as_micros());
+        let due = now.as_micros() >= next;
+        let after = (now + INTERVAL).as_micros();
         if !due || self.next_us.compare_exchange(next, after, Ordering::Relaxed, Ordering::Relaxed).is_err() {
             return;
         }

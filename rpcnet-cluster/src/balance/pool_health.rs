@@ -47,7 +47,10 @@ impl PoolHealth {
         candidates.pool().advance_time(now);
         let last_recovery = candidates.pool().last_recovery();
         let mut counts = [0usize; 4];
-        let (mut due, mut overdue, mut new, mut refuse) = (false, false, 0, true);
+        let mut due = false;
+        let mut overdue = false;
+        let mut new = 0;
+        let mut refuse = true;
         for candidate in candidates.entries() {
             let health = candidate.health(now);
             counts[health as usize] += 1;
@@ -124,7 +127,8 @@ fn sample(candidates: &Candidates) -> impl ExactSizeIterator<Item = &Candidate> 
 fn typical_others(candidates: &Candidates, now: Time) -> f32 {
     let sample = sample(candidates);
     let workers_min = (sample.len() / REPORTING_DIVISOR).max(2);
-    let (mut others, mut count) = ([0.0; SAMPLE_MAX], 0);
+    let mut others = [0.0; SAMPLE_MAX];
+    let mut count = 0;
     for average in sample.filter_map(|candidate| candidate.stats.average_others(now)) {
         others[count] = average;
         count += 1;
@@ -142,7 +146,8 @@ fn typical_others(candidates: &Candidates, now: Time) -> f32 {
 /// Workers without samples are assumed to have this latency. Outliers are excluded, because a single timed-out call
 /// could otherwise raise it so much that workers without samples get no calls for a minute.
 fn typical_us(candidates: &Candidates, now: Time) -> f32 {
-    let (expected, sample) = (candidates.pool().median.get(), sample(candidates));
+    let expected = candidates.pool().median.get();
+    let sample = sample(candidates);
     let mut latencies = [0.0; SAMPLE_MAX];
     let latencies = &mut latencies[..sample.len()];
     for (latency, candidate) in latencies.iter_mut().zip(sample) {

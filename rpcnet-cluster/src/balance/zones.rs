@@ -89,7 +89,8 @@ fn by_zone<'a>(workers: &'a [Worker], capacities: &[u32], callers: &'a [(String,
 fn normalize(zones: &mut BTreeMap<&str, Zone>) {
     let sum =
         |of: fn(&Zone) -> f64, zones: &BTreeMap<&str, Zone>| zones.values().map(of).sum::<f64>().max(f64::MIN_POSITIVE);
-    let (capacity, callers) = (sum(|zone| zone.capacity, zones), sum(|zone| zone.callers, zones));
+    let capacity = sum(|zone| zone.capacity, zones);
+    let callers = sum(|zone| zone.callers, zones);
     for zone in zones.values_mut() {
         zone.capacity /= capacity;
         zone.callers /= callers;

@@ -206,7 +206,8 @@ mod tests {
 
     #[test]
     fn tickets_expire_and_are_bound_to_their_server() {
-        let (tickets, other) = (Tickets::new().expect("random"), Tickets::new().expect("random"));
+        let tickets = Tickets::new().expect("random");
+        let other = Tickets::new().expect("random");
         let ticket = tickets.issue(Duration::from_secs(100));
         assert!(tickets.current(Duration::from_secs(130)).contains(&ticket));
         assert!(!tickets.current(Duration::from_secs(160)).contains(&ticket));

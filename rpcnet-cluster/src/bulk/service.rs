@@ -124,8 +124,10 @@ impl MembershipSyncService {
     /// Returns an error if the system's random number generator fails.
     pub fn new() -> Result<Self, std::io::Error> {
         let tickets = Tickets::new().map_err(std::io::Error::other)?;
-        let (node, node_hash) = (OnceLock::new(), Arc::default());
-        let (permits, refused) = (Semaphore::new(REQUESTS_MAX), AtomicU64::new(0));
+        let node = OnceLock::new();
+        let node_hash = Arc::default();
+        let permits = Semaphore::new(REQUESTS_MAX);
+        let refused = AtomicU64::new(0);
         Ok(Self { inner: Arc::new(Inner { node, node_hash, tickets, started: Instant::now(), permits, refused }) })
     }
 

@@ -68,8 +68,10 @@ impl<'a> Attempts<'a> {
         may_repeat: bool,
         instant: Instant,
     ) -> Result<Self, RpcError> {
-        let (shared, group) = (channel.shared(), &**channel.group()?);
-        let (state, now) = (RetryState::default(), shared.time(instant));
+        let shared = channel.shared();
+        let group = &**channel.group()?;
+        let state = RetryState::default();
+        let now = shared.time(instant);
         Ok(Self { shared, group, method, method_id, version_id, may_repeat, state, next: None, now, instant })
     }
 
@@ -112,7 +114,10 @@ impl<'a> Attempts<'a> {
         let worker = &picked.worker;
         let number = self.state.begin(worker);
         let timed = Some(worker.begin_borrowed_call(self.now));
-        let (shared, group, method, version_id) = (self.shared, self.group, self.method, self.version_id);
+        let shared = self.shared;
+        let group = self.group;
+        let method = self.method;
+        let version_id = self.version_id;
         Attempt { shared, group, method, version_id, worker, timed, number, hedge, error_class: None }
     }
 
@@ -303,7 +308,10 @@ mod tests {
         let client = PingClient::new(InProcess::new(PingServer::new(Server)).with_attempt_interceptor(refuse));
         let error = client.ping().await.expect_err("refused").rpc_error().expect("no application error").clone();
         let timed = Some(worker.begin_borrowed_call(Time::ZERO));
-        let (shared, group, method, version_id) = (&shared, &*group, "", 0);
+        let shared = &shared;
+        let group = &*group;
+        let method = "";
+        let version_id = 0;
         let attempt =
             Attempt { error_class: None, shared, group, method, version_id, worker, timed, number: 1, hedge: false };
         attempt.finish(Err(error), false);

@@ -52,7 +52,8 @@ impl ClusterChannel {
 
     /// Waits for the source's list, and returns the matching workers, whether they are connected or not.
     async fn matching_workers(&self) -> Result<Vec<NodeId>, RpcError> {
-        let (group, shared) = (self.group()?, self.shared());
+        let group = self.group()?;
+        let shared = self.shared();
         let mut changes = group.changes();
         let is_known = |_: &u64| {
             let unconnected = &group.snapshot().unconnected;

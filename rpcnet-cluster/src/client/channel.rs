@@ -66,7 +66,8 @@ impl ClusterChannel {
     /// cache data. If the worker has no free slot, a call waits for it for a limited time.
     #[must_use]
     pub fn with_affinity(&self, key: impl AsRef<[u8]>) -> Self {
-        let (key, balancer) = (Some(affinity_key(key.as_ref())), Arc::new(LoadBalancingStrategy::Affinity));
+        let key = Some(affinity_key(key.as_ref()));
+        let balancer = Arc::new(LoadBalancingStrategy::Affinity);
         Self { inner: Arc::new(Inner { key, balancer, ..Inner::clone(&self.inner) }) }
     }
 

@@ -174,7 +174,8 @@ impl LoadListener for WorkerListener {
 
 impl Endpoint {
     pub(super) fn of(info: &WorkerInfo) -> Self {
-        let (target, dialed_in) = (info.target(), info.dialed_in.clone());
+        let target = info.target();
+        let dialed_in = info.dialed_in.clone();
         Self { id: info.id.clone(), node: info.node, generation: info.generation, target, dialed_in }
     }
 

@@ -65,9 +65,14 @@ struct ManagedConnection {
 
 impl ConnectionManager {
     pub(super) fn new(shared: Arc<Shared>, known: KnownWorkers, pool: WorkerTracker) -> Self {
-        let (workers, connections, outliers) = (Vec::new(), HashMap::new(), OutlierDetector::default());
-        let (unreported, events) = (Vec::new(), mpsc::channel(EVENTS_MAX));
-        let (open, ejected, first_attempts) = (Vec::new(), HashSet::new(), HashMap::new());
+        let workers = Vec::new();
+        let connections = HashMap::new();
+        let outliers = OutlierDetector::default();
+        let unreported = Vec::new();
+        let events = mpsc::channel(EVENTS_MAX);
+        let open = Vec::new();
+        let ejected = HashSet::new();
+        let first_attempts = HashMap::new();
         Self {
             shared,
             known,
@@ -131,7 +136,8 @@ impl ConnectionManager {
         self.unreported.clear();
         let open: Vec<_> = self.open.iter().filter_map(Weak::upgrade).collect();
         self.connections.clear();
-        let (limit, reason) = (self.shared.config.timeout(), super::closed().with_executed(Executed::Maybe));
+        let limit = self.shared.config.timeout();
+        let reason = super::closed().with_executed(Executed::Maybe);
         join_all(open.into_iter().map(|connection| connection.close_gracefully(limit, &reason))).await;
     }
 
@@ -253,7 +259,8 @@ impl ConnectionManager {
                     let fresh = ManagedConnection::new(connection.endpoint.clone(), &mut self.last_id);
                     let released = std::mem::replace(connection, fresh);
                     if let ConnectionState::Connected(_) = released.state {
-                        let (worker, connection_id) = (worker.id().clone(), released.id);
+                        let worker = worker.id().clone();
+                        let connection_id = released.id;
                         self.unreported.push(ConnectionEvent { worker, connection_id, state: ConnectionState::Idle });
                     }
                 }
@@ -441,7 +448,8 @@ mod tests {
                 self.0.fetch_add(usize::from(matches!(event, WorkerEvent::Ejected { .. })), Ordering::Relaxed);
             }
         }
-        let (config, ejections) = (ClientConfig::development().build().expect("valid"), Ejections::default());
+        let config = ClientConfig::development().build().expect("valid");
+        let ejections = Ejections::default();
         let settings = Settings { observer: Some(Box::new(ejections.clone())), ..Settings::default() };
         let (updates, known) = WorkerSink::channel();
         let mut connections =

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn lists_the_workers_that_lack_a_method_and_forgets_the_oldest_methods() {
-        let (old, older) = (MissingMethods::default(), MissingMethods::default());
+        let old = MissingMethods::default();
+        let older = MissingMethods::default();
         assert!(old.insert(7) && !old.insert(7) && older.insert(7) && older.insert(3));
         let mut missing_methods = MissingMethodIndex::default();
         assert!(missing_methods.of(7).is_empty());

@@ -220,7 +220,8 @@ mod tests {
 
     #[test]
     fn errors_say_maybe_executed_after_a_lost_attempt() {
-        let (workers, mut state) = (workers(2), RetryState::default());
+        let workers = workers(2);
+        let mut state = RetryState::default();
         workers.iter().for_each(|worker| {
             state.begin(worker);
         });
@@ -242,7 +243,8 @@ mod tests {
 
     #[test]
     fn skipped_workers_become_available_again_but_failed_ones_do_not() {
-        let (workers, mut state) = (workers(5), RetryState::default());
+        let workers = workers(5);
+        let mut state = RetryState::default();
         state.begin(&workers[0]);
         state.on_failure(&workers[0], at_capacity());
         state.skip(&workers[1], at_capacity());
@@ -262,7 +264,8 @@ mod tests {
 
     #[test]
     fn skipping_many_workers_never_forgets_failed_ones() {
-        let (workers, mut state) = (workers(30), RetryState::default());
+        let workers = workers(30);
+        let mut state = RetryState::default();
         for worker in &workers[..2] {
             state.begin(worker);
             state.on_failure(worker, at_capacity());
@@ -275,7 +278,8 @@ mod tests {
 
     #[test]
     fn refused_attempts_do_not_count_towards_the_limit() {
-        let (workers, mut state) = (workers(3), RetryState::default());
+        let workers = workers(3);
+        let mut state = RetryState::default();
         assert_eq!(state.begin(&workers[0]), 1);
         state.on_refused(&workers[0], error(ErrorKind::Connection, Executed::No), false);
         assert_eq!((state.begin(&workers[1]), state.counted()), (2, 1));
@@ -286,7 +290,8 @@ mod tests {
 
     #[test]
     fn next_attempt_reuses_the_number_of_an_unsent_one() {
-        let (workers, mut state) = (workers(3), RetryState::default());
+        let workers = workers(3);
+        let mut state = RetryState::default();
         state.begin(&workers[0]);
         state.withdraw();
         state.on_not_sent(&workers[0], error(ErrorKind::Connection, Executed::No), false);
@@ -297,7 +302,8 @@ mod tests {
 
     #[test]
     fn timeout_errors_name_the_last_worker() {
-        let (workers, mut state) = (workers(1), RetryState::default());
+        let workers = workers(1);
+        let mut state = RetryState::default();
         let late = || error(ErrorKind::DeadlineExceeded, Executed::No);
         assert_eq!(state.with_last_peer(late()).worker(), None);
         state.begin(&workers[0]);

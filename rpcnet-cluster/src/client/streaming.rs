@@ -34,7 +34,8 @@ impl ClusterChannel {
         call: &mut StreamingCall,
         first: Option<&[u8]>,
     ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let (handle, group) = (self.handle(), self.group()?);
+        let handle = self.handle();
+        let group = self.group()?;
         let method = (call.method(), call.method_id(), call.version_id());
         let mut attempts = Attempts::new(self, method, call.is_repeatable(), Instant::now())?;
         if call.attempt_count() == 0 {
@@ -145,13 +146,17 @@ pub(super) struct StreamTracker {
 
 impl StreamTracker {
     pub(super) fn new(handle: &Arc<Handle>, group: &Arc<Group>, picked: &Picked, call: &StreamingCall) -> Self {
-        let (worker, missing) = (&picked.worker, Arc::clone(&picked.connection.missing));
-        let (handle, group) = (Arc::clone(handle), Arc::clone(group));
+        let worker = &picked.worker;
+        let missing = Arc::clone(&picked.connection.missing);
+        let handle = Arc::clone(handle);
+        let group = Arc::clone(group);
         let began = handle.shared.now();
         let (timed, lasting) = count(worker, began, call.has_single_response());
         let begins_by = if call.has_single_response() { call.deadline() } else { Some(call.start_deadline()) };
         let (worker, name) = (worker.clone(), worker.id().text());
-        let (method, version_id, number) = (call.method(), call.version_id(), call.attempt_count() + 1);
+        let method = call.method();
+        let version_id = call.version_id();
+        let number = call.attempt_count() + 1;
         Self {
             handle,
             group,
@@ -172,7 +177,8 @@ impl StreamTracker {
 
     /// Discards the tracker because the stream was not sent.
     pub(super) fn withdraw(mut self) {
-        (self.is_starting, self.timed) = (false, None);
+        self.is_starting = false;
+        self.timed = None;
     }
 
     /// Records that the response has begun, or that the call failed before any response.
@@ -189,8 +195,11 @@ impl StreamTracker {
         let is_draining = matches!(result, AttemptResult::Failed(error) if error.kind() == ErrorKind::Draining);
         self.group.resilience.on_attempt(self.version_id, now, outcome, is_draining);
         if let Some(observer) = self.shared().observer() {
-            let (worker, method, number) = (self.worker.id(), self.method, self.number);
-            let (elapsed, error_class) = (now.since(self.began), self.error_class);
+            let worker = self.worker.id();
+            let method = self.method;
+            let number = self.number;
+            let elapsed = now.since(self.began);
+            let error_class = self.error_class;
             observer.on_attempt(&AttemptEvent { method, worker, number, hedge: false, elapsed, result, error_class });
         }
     }
@@ -260,7 +269,8 @@ mod tests {
 
     #[test]
     fn uploads_do_not_affect_the_latency_of_a_worker() {
-        let (now, later) = (Time::ZERO, Time::ZERO + Duration::from_secs(60));
+        let now = Time::ZERO;
+        let later = Time::ZERO + Duration::from_secs(60);
         let workers = WorkerTracker::new(1).set_workers(now, [WorkerInfo::at(([127, 0, 0, 1], 1).into())]);
         let [worker] = &*workers else { unreachable!("one was given") };
         let stats = worker.stats();

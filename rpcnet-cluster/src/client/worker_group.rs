@@ -94,9 +94,10 @@ impl Group {
         known: bool,
         options: &CandidateOptions,
     ) {
-        let (mut unconnected, mut missing_methods) =
-            (Unconnected { known, ..Unconnected::default() }, MissingMethodIndex::default());
-        let (mut connected, mut connections) = (Vec::new(), HashMap::new());
+        let mut unconnected = Unconnected { known, ..Unconnected::default() };
+        let mut missing_methods = MissingMethodIndex::default();
+        let mut connected = Vec::new();
+        let mut connections = HashMap::new();
         for (worker, connection) in workers {
             unconnected.matching += 1;
             match connection {

@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_secret_in_place_of_a_path_is_not_printed() {
-        let (digits, base64) = ("5a".repeat(32), "q83v/Ej4kPq83vEj4kPq83vEj4kPq83vEj4kPq83vEj=");
+        let digits = "5a".repeat(32);
+        let base64 = "q83v/Ej4kPq83vEj4kPq83vEj4kPq83vEj4kPq83vEj=";
         for (key, secret) in [("identity_key", &*digits), ("key", base64), ("keyring", base64)] {
             let error = load_text("pasted", &format!("[cluster]\n{key} = '{secret}'")).expect_err(key).to_string();
             assert!(error.contains(&format!("pasted.toml:2: `{key}`")) && !error.contains(secret), "{error}");

@@ -148,8 +148,10 @@ impl ClusterConfigBuilder {
     /// Removes the settings that identify a node, so that a tool can join with the configuration of a running one.
     #[doc(hidden)]
     pub fn for_tool(mut self) -> Self {
-        (self.node_id, self.identity_key) = (None, None);
-        (self.advertise_server_addr, self.advertise_gossip_addr) = (None, None);
+        self.node_id = None;
+        self.identity_key = None;
+        self.advertise_server_addr = None;
+        self.advertise_gossip_addr = None;
         self.tags.clear();
         self
     }

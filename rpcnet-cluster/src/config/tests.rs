@@ -82,7 +82,8 @@ fn requires_a_key_if_other_machines_can_connect() {
 
 #[test]
 fn rejects_values_that_are_out_of_range() {
-    let (zero, hour) = (Duration::ZERO, Duration::from_secs(3600));
+    let zero = Duration::ZERO;
+    let hour = Duration::from_secs(3600);
     check_error(builder().with_gossip_interval(zero), "with_gossip_interval: 0ns is out of range");
     check_error(builder().with_probe_timeout(hour), "with_probe_timeout: 3600s is out of range");
     check_error(builder().with_max_suspicion_timeout(hour), "with_max_suspicion_timeout: 3600s is out of range");
@@ -110,7 +111,8 @@ fn rejects_values_that_are_out_of_range() {
 
 #[test]
 fn rejects_contradictory_settings() {
-    let (long, short) = (Duration::from_secs(2), Duration::from_secs(1));
+    let long = Duration::from_secs(2);
+    let short = Duration::from_secs(1);
     let builder = builder().with_probe_timeout(long).with_max_suspicion_timeout(short);
     check_error(builder, "with_max_suspicion_timeout: 1s is shorter than the probe timeout of 2s");
 }

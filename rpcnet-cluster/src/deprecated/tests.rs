@@ -82,7 +82,8 @@ fn node_settings_are_applied() -> TestResult {
         .with_client_config(ClientConfig::development().build()?)
         .with_events_max(32);
     let config = builder.clone().build()?;
-    let (settings, timing) = (config.settings(), &config.settings().timing);
+    let settings = config.settings();
+    let timing = &config.settings().timing;
     assert_eq!((settings.gossip_bind, settings.rpc_addr), (addr(7001), addr(8000)));
     assert_eq!((timing.suspicion_timeout, timing.partition_majority_of), (Some(20 * SECOND), Some(5)));
     assert_eq!((settings.client.is_some(), settings.events_max, timing.health.interval), (true, 32, Some(2 * SECOND)));
@@ -149,7 +150,8 @@ fn candidates_panic_if_most_workers_have_failed() {
 
 #[test]
 fn a_sweep_returns_the_workers_that_it_ejects() {
-    let (workers, detector) = (workers(10), OutlierDetector::default());
+    let workers = workers(10);
+    let detector = OutlierDetector::default();
     for (index, worker) in workers.iter().enumerate() {
         end_calls(worker, 200, if index == 3 { Outcome::Failure } else { Outcome::Success });
     }
@@ -216,7 +218,8 @@ async fn a_node_sees_another_one_join_and_leave() -> TestResult {
 #[tokio::test]
 async fn an_unwell_part_degrades_the_node() -> TestResult {
     let cluster = ClusterMembership::new(config("a").build()?).await?;
-    let (health, id) = (HealthChecker::new(cluster.clone()), cluster.local_node_id());
+    let health = HealthChecker::new(cluster.clone());
+    let id = cluster.local_node_id();
     health.start().await;
     assert!(!cluster.view().local().is_degraded());
     health.report("disk", false);
@@ -233,7 +236,8 @@ async fn an_unwell_part_degrades_the_node() -> TestResult {
 async fn a_shutdown_waits_for_the_drain_notice() -> TestResult {
     let builder = Server::builder(ServerConfig::development().build()?).enable_cluster(config("a").build()?);
     let server = builder.with_drain_notice(100 * SECOND).start().await?;
-    let (cluster, start) = (server.cluster(), Instant::now());
+    let cluster = server.cluster();
+    let start = Instant::now();
     let during_notice = async {
         cluster.wait_until(|view| view.local().draining).await.expect("a member");
         tokio::time::advance(50 * SECOND).await;

@@ -116,7 +116,8 @@ impl DialIn {
         if directors.is_empty() && source.is_none() {
             return Err(invalid("DialIn", &"there is no director: add one with `with_director` or `with_directors`"));
         }
-        let (status, run) = (Arc::<Status>::default(), environment::random());
+        let status = Arc::<Status>::default();
+        let run = environment::random();
         let readiness = Arc::clone(&status);
         server.add_readiness_check("directors", move || readiness.check());
         let worker = Worker {

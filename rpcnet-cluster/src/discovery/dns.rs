@@ -188,7 +188,8 @@ mod tests {
         let source = DnsWorkers::new("workers.example:7443").expect("valid").with_interval(Duration::from_secs(60));
         let status = Arc::<crate::discovery::SourceStatus>::default();
         let (updates, _known) = WorkerSink::with_status(Arc::clone(&status));
-        let (began, lookups) = (Instant::now(), RefCell::new(Vec::new()));
+        let began = Instant::now();
+        let lookups = RefCell::new(Vec::new());
         let lookup = || {
             lookups.borrow_mut().push(began.elapsed().as_millis());
             std::future::ready(Err(io::Error::other("no such name")))

@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn the_number_of_concurrent_port_checks_is_limited() {
-        let (checks, addr) = (PortChecks::new(), SocketAddr::from(([127, 0, 0, 1], 1)));
+        let checks = PortChecks::new();
+        let addr = SocketAddr::from(([127, 0, 0, 1], 1));
         let running: Vec<_> = (0..100).filter_map(|_| checks.start(addr, addr)).collect();
         assert_eq!(running.len(), CHECKS_MAX);
         drop(running);

@@ -41,7 +41,8 @@ impl SeedResolver {
     pub(crate) async fn resolve(&self, seeds: &[Seed], is_retry: bool) -> SeedAddresses {
         let found = join_all(seeds.iter().cloned().map(&self.look_up)).await;
         let are_self = found.iter().all(|addrs| !addrs.is_empty() && addrs.iter().all(|addr| self.is_self(*addr)));
-        let (mut gossip, mut rpc) = (BTreeSet::new(), BTreeSet::new());
+        let mut gossip = BTreeSet::new();
+        let mut rpc = BTreeSet::new();
         for (seed, addrs) in seeds.iter().zip(found) {
             for addr in addrs {
                 match seed.kind() {

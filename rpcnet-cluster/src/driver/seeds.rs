@@ -200,7 +200,10 @@ mod tests {
         let seeds = ["own.example:7946", "all.example:7946"].map(|seed| seed.parse().expect("a seed"));
         let mut task =
             SeedsTask::new(seeds.to_vec(), added, commands.downgrade(), Arc::clone(&shared), Arc::new(resolver));
-        let (unresolved, own, both, other) = (vec![], vec![1], vec![1, 2], vec![2]);
+        let unresolved = vec![];
+        let own = vec![1];
+        let both = vec![1, 2];
+        let other = vec![2];
         let lookups = [&unresolved, &own, &own, &own, &both, &own, &own, &own, &unresolved, &own, &own, &own];
         for (found, is_founder) in lookups.map(|found| (found, false)).into_iter().chain([(&own, true), (&other, true)])
         {

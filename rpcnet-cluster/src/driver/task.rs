@@ -53,7 +53,9 @@ impl Driver {
         bulk_client: Option<Arc<BulkClient>>,
         commands: mpsc::WeakSender<Command>,
     ) -> Self {
-        let (started, resyncs, datagram) = (Instant::now(), Vec::new(), Vec::with_capacity(DATAGRAM_BYTES));
+        let started = Instant::now();
+        let resyncs = Vec::new();
+        let datagram = Vec::with_capacity(DATAGRAM_BYTES);
         let rejections = RejectionLog::default();
         Self {
             socket,
@@ -217,7 +219,8 @@ impl Driver {
 
     /// Passes the state that the program has requested for this node, such as its tags, to the membership protocol.
     fn apply_desired(&mut self) {
-        let (now, desired) = (self.now(), self.shared.desired());
+        let now = self.now();
+        let desired = self.shared.desired();
         for (name, value) in desired.tags.iter() {
             if let Err(error) = self.core.set_tag(now, name, value) {
                 tracing::warn!(name, %error, "cannot set a tag");

@@ -96,7 +96,8 @@ impl WorkerRegistry {
 
     fn build(cluster: ClusterMembership, filter: Filter, strategy: LoadBalancingStrategy) -> Self {
         let pool = Mutex::new(WorkerTracker::new(seed(&cluster)));
-        let (since, workers) = (Instant::now(), ArcSwap::from_pointee(Workers::default()));
+        let since = Instant::now();
+        let workers = ArcSwap::from_pointee(Workers::default());
         Self { shared: Arc::new(Shared { cluster, filter, strategy, since, workers, pool }) }
     }
 
@@ -196,7 +197,8 @@ impl Shared {
 
     /// Reads the list of workers from the latest view. The lock ensures that an older list never replaces a newer one.
     fn refresh(&self, mut pool: MutexGuard<'_, WorkerTracker>) {
-        let (view, before) = (self.cluster.view(), self.workers.load());
+        let view = self.cluster.view();
+        let before = self.workers.load();
         if view.version() == before.version {
             return;
         }

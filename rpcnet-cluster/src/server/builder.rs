@@ -94,7 +94,8 @@ async fn join(config: &ClusterConfig, bulk: &MembershipSyncService) -> Result<Cl
 /// Registers hooks that mark the node as draining when the server drains, and make it leave the cluster when the server
 /// has stopped or handed its port over. Also makes the server's readiness depend on the node.
 fn register_hooks(server: &Server, cluster: &ClusterMembership) {
-    let (node, monitor) = (cluster.downgrade(), server.monitor());
+    let node = cluster.downgrade();
+    let monitor = server.monitor();
     server.on_drain(move || async move {
         let Some(node) = node.upgrade() else { return };
         if monitor.is_port_handed_over() {

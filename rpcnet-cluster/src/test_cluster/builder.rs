@@ -38,7 +38,8 @@ impl TestClusterBuilder {
         let configure = Rc::new(configure);
         for _ in 0..count {
             self.workers += 1;
-            let (name, configure) = (format!("worker-{}", self.workers), Rc::clone(&configure));
+            let name = format!("worker-{}", self.workers);
+            let configure = Rc::clone(&configure);
             self = self.with_node(name, async move |node| {
                 let server = configure(Server::builder(node.server_config().build()?));
                 let server = server.enable_cluster(node.cluster_config().with_tag("role", "worker").build()?);
@@ -107,7 +108,8 @@ impl TestClusterBuilder {
         }
         let mut links = vec![Links::default(); names.len()];
         let draining = names.iter().map(|_| Default::default()).collect();
-        let (identity, key) = (Identity::self_signed([SERVER_NAME])?, ClusterKey::generate()?);
+        let identity = Identity::self_signed([SERVER_NAME])?;
+        let key = ClusterKey::generate()?;
         let world = Rc::new(World { names, draining, faults: Default::default(), identity, key });
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
@@ -120,11 +122,13 @@ impl TestClusterBuilder {
         for (index, program) in programs.into_iter().enumerate() {
             let shared = Rc::clone(&world);
             sim.host(world.names[index].as_str(), move || {
-                let (name, run) = (shared.names[index].clone(), program(TestNode { world: Rc::clone(&shared), index }));
+                let name = shared.names[index].clone();
+                let run = program(TestNode { world: Rc::clone(&shared), index });
                 async move { run.await.map_err(|error| format!("{name}: {error}").into()) }
             });
         }
-        let (own, workers) = (TestNode { world: Rc::clone(&world), index: links.len() - 1 }, self.workers);
+        let own = TestNode { world: Rc::clone(&world), index: links.len() - 1 };
+        let workers = self.workers;
         sim.client(TEST, async move { test(join(own, workers).await?).await });
         while !sim.step()? {
             if sim.elapsed() > self.time_limit {

@@ -9,7 +9,8 @@ use super::modules::ItemModule;
 
 pub(super) fn expand(context: &Context<'_>) -> Option<TokenStream> {
     let Context { service, names, runtime, private, deprecated, names_trait, names_methods, .. } = context;
-    let (place, channel) = (ItemModule::of(context, names.blocking.as_ref()?), &names.channel);
+    let place = ItemModule::of(context, names.blocking.as_ref()?);
+    let channel = &names.channel;
     let documentation = format!(
         " A client of {} for programs without an async runtime. Its methods panic in async code.",
         place.link(),
@@ -22,7 +23,8 @@ pub(super) fn expand(context: &Context<'_>) -> Option<TokenStream> {
     };
     let item =
         place.item(&attributes, &quote!(<#channel = #runtime::Client>), &quote!(inner: #private::Blocking<#channel>,));
-    let (client, visibility) = (place.path(), &service.original.vis);
+    let client = place.path();
+    let visibility = &service.original.vis;
     let methods =
         service.methods.iter().enumerate().map(|(place, method)| call(context, place, method, Style::Blocking));
     Some(quote! {

@@ -24,7 +24,8 @@ pub(super) enum Style {
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, runtime, private, deprecated, names_methods, .. } = context;
-    let (place, channel) = (ItemModule::of(context, &names.client), &names.channel);
+    let place = ItemModule::of(context, &names.client);
+    let channel = &names.channel;
     let documentation = format!(
         " A client of {}. Create one with [`connect`](Self::connect), or with [`new`](Self::new) for an existing channel.",
         place.link(),
@@ -92,7 +93,8 @@ fn connect(context: &Context<'_>, client: &TokenStream) -> TokenStream {
 
 fn constructors(context: &Context<'_>) -> TokenStream {
     let Context { service, names, private, .. } = context;
-    let (visibility, channel) = (&service.original.vis, &names.channel);
+    let visibility = &service.original.vis;
+    let channel = &names.channel;
     quote! {
         /// Creates a client that sends its calls over `channel`.
         #[must_use]
@@ -125,11 +127,14 @@ pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: 
     let Context { service, names, private, .. } = context;
     let visibility = &service.original.vis;
     let attributes = &method.attributes;
-    let (cfgs, deprecated, allows) = (&attributes.cfgs, &attributes.deprecated, &attributes.allows);
+    let cfgs = &attributes.cfgs;
+    let deprecated = &attributes.deprecated;
+    let allows = &attributes.allows;
     let documentation = documentation(context, method);
     let ident = generated(method.ident());
     let parameters = method.arguments.iter().map(|argument| {
-        let (name, ty) = (&argument.name, &argument.original.ty);
+        let name = &argument.name;
+        let ty = &argument.original.ty;
         quote!(#name: #ty)
     });
 
@@ -137,7 +142,8 @@ pub(super) fn call(context: &Context<'_>, place: usize, method: &Method, style: 
     // report the client's method, too.
     let many =
         (method.original.sig.inputs.len() > MANY_ARGUMENTS).then(|| quote!(#[allow(clippy::too_many_arguments)]));
-    let (mut generics, mut requests) = (None, None);
+    let mut generics = None;
+    let mut requests = None;
     if let Some(Requests { argument: Argument { name, .. }, item }) = &method.requests {
         let parameter = &names.requests;
         let bound = if style == Style::Async { quote!(Requests) } else { quote!(BlockingRequests) };
@@ -194,7 +200,9 @@ fn body(context: &Context<'_>, place: usize, method: &Method, style: Style) -> T
 
 /// Generates the call of a method of rpcnet's `Caller`.
 fn invocation(context: &Context<'_>, place: &Literal, method: &Method, style: Style) -> TokenStream {
-    let (types, parameter, call) = (&context.names.types, &context.names.requests, entry(method.shape()));
+    let types = &context.names.types;
+    let parameter = &context.names.requests;
+    let call = entry(method.shape());
     let arguments = method.arguments.iter().map(|argument| &argument.name);
     let arguments = quote!((#(#arguments,)*));
     match (method.requests.as_ref().map(|requests| &requests.argument.name), advance(context, method)) {
@@ -210,7 +218,8 @@ fn invocation(context: &Context<'_>, place: &Literal, method: &Method, style: St
 pub(super) fn advance(context: &Context<'_>, method: &Method) -> Option<TokenStream> {
     let (index, argument) = method.resumed_argument()?;
     let span = generated_at(argument.original.ty.span());
-    let (private, ty) = (located(&context.private, span), &argument.original.ty);
+    let private = located(&context.private, span);
+    let ty = &argument.original.ty;
     let index = syn::Index { span, ..index.into() };
     Some(match &method.options.cursor {
         None => quote_spanned!(span=> |arguments, _| <#ty as #private::ResumePosition>::advance(&mut arguments.#index)),
@@ -235,8 +244,10 @@ fn future(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
 /// documentation.
 fn output(context: &Context<'_>, place: usize, method: &Method, style: Style) -> TokenStream {
     let private = &context.private;
-    let (return_type, responded) = (ReturnType::of(context, place, method), method.output.responded());
-    let (declared, [value, error]) = (return_type.declared(), return_type.parts());
+    let return_type = ReturnType::of(context, place, method);
+    let responded = method.output.responded();
+    let declared = return_type.declared();
+    let [value, error] = return_type.parts();
     // The result of a call with one response, with a stream, and with the responses of a blocking client.
     let [single, stream, iterator] = match (return_type.returned, return_type.may_be_infallible()) {
         (Returned::Unknown, true) => {

@@ -14,7 +14,8 @@ use crate::model::Service;
 pub(crate) fn aliases(service: &Service) -> TokenStream {
     let context = Context::of(service);
     let Context { names, private, names_trait, .. } = &context;
-    let (client, channel) = (ItemModule::of(&context, &names.client).path(), &names.channel);
+    let client = ItemModule::of(&context, &names.client).path();
+    let channel = &names.channel;
     let visibility = &service.original.vis;
     let aliases = [
         ("with_deadline", "with_timeout", quote!(timeout), quote!(#private::Duration)),
@@ -22,7 +23,9 @@ pub(crate) fn aliases(service: &Service) -> TokenStream {
     ];
     let is_free = |name: &str| service.methods.iter().all(|method| method.ident().unraw() != name);
     let methods = aliases.into_iter().filter(|(old, ..)| is_free(old)).map(|(old, new, parameter, ty)| {
-        let (note, old, new) = (format!("use `{new}`"), format_ident!("{old}"), format_ident!("{new}"));
+        let note = format!("use `{new}`");
+        let old = format_ident!("{old}");
+        let new = format_ident!("{new}");
         quote! {
             #[deprecated(note = #note)]
             #[doc(hidden)]

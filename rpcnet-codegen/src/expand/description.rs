@@ -11,9 +11,12 @@ use super::Context;
 /// the service, and the index and documentation of each method.
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, private, .. } = context;
-    let (types, name, own) = (&names.types, service.wire_name(), documentation(&service.original.attrs));
+    let types = &names.types;
+    let name = service.wire_name();
+    let own = documentation(&service.original.attrs);
     let methods = service.methods.iter().enumerate().map(|(place, method)| {
-        let (cfgs, place) = (&method.attributes.cfgs, Literal::usize_unsuffixed(place));
+        let cfgs = &method.attributes.cfgs;
+        let place = Literal::usize_unsuffixed(place);
         let documentation = documentation(&method.attributes.docs);
         quote!(#(#cfgs)* #place: #documentation)
     });
@@ -23,7 +26,8 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
 /// Generates a call of `lock!`, which defines the test that compares the service with its lock file.
 pub(super) fn lock(context: &Context<'_>) -> Option<TokenStream> {
     let Context { service, names, private, .. } = context;
-    let (types, path) = (&names.types, service.options.lock.as_ref()?);
+    let types = &names.types;
+    let path = service.options.lock.as_ref()?;
     let test = format_ident!("schema_lock_of_{}", names.service.unraw());
     // With this argument, cargo rebuilds the crate when the lock file changes.
     let tracked = service.is_locked.then(|| quote!(, TRACKED));

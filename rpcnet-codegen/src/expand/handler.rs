@@ -14,8 +14,11 @@ use crate::stream;
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, private, names_trait, .. } = context;
     let original = &service.original;
-    let (attributes, visibility, token) = (&original.attrs, &original.vis, original.trait_token);
-    let (name, handler) = (&original.ident, &names.handler);
+    let attributes = &original.attrs;
+    let visibility = &original.vis;
+    let token = original.trait_token;
+    let name = &original.ident;
+    let handler = &names.handler;
     let supertraits = &original.supertraits;
     let plus = (!supertraits.is_empty() && !supertraits.trailing_punct()).then(|| quote!(+));
     let clause = &original.generics.where_clause;
@@ -48,7 +51,9 @@ fn hint(attributes: &[Attribute]) -> Option<TokenStream> {
 fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     let attributes = &method.attributes.kept;
     let signature = &method.original.sig;
-    let (token, ident, inputs) = (signature.fn_token, &signature.ident, &signature.inputs);
+    let token = signature.fn_token;
+    let ident = &signature.ident;
+    let inputs = &signature.inputs;
     let end = default_body(private, method).unwrap_or_else(|| method.original.semi_token.to_token_stream());
     // If a handler's future is not `Send`, rustc's error points to this method.
     let span = generated_at(signature.asyncness.span());
@@ -57,7 +62,8 @@ fn signature(private: &TokenStream, method: &Method) -> TokenStream {
     // Lints refer to the span from the first to the last token of the return type. With the user's spans, they point to
     // the user's code instead of the macro.
     let (first, last) = ends(method.original.sig.output.to_token_stream());
-    let (opaque, close) = (quote_spanned!(first=> impl), quote_spanned!(last=> >));
+    let opaque = quote_spanned!(first=> impl);
+    let close = quote_spanned!(last=> >);
     let future = quote_spanned!(span=> #opaque #private::Send + #private::Future<Output = #output #close);
     quote! {
         #(#attributes)*

@@ -17,15 +17,20 @@ use crate::stream::result_types;
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { service, names, private, names_methods, .. } = context;
-    let (visibility, table, types) = (&service.original.vis, &names.methods, &names.types);
+    let visibility = &service.original.vis;
+    let table = &names.methods;
+    let types = &names.types;
     let wire_name = service.wire_name();
     let constants = service.methods.iter().map(|method| constant(context, &wire_name, method));
     let entries = service.methods.iter().map(|method| {
-        let (cfgs, ident) = (&method.attributes.cfgs, generated(method.ident()));
+        let cfgs = &method.attributes.cfgs;
+        let ident = generated(method.ident());
         quote!(#(#cfgs)* Self::#ident)
     });
     let signatures = service.methods.iter().enumerate().map(|(place, method)| signature(context, place, method));
-    let (errors, description, lock) = (errors(context), description::expand(context), description::lock(context));
+    let errors = errors(context);
+    let description = description::expand(context);
+    let lock = description::lock(context);
     let warnings = service.methods.iter().map(super::warnings::expand);
     let documentation = format!(" The descriptors of the methods of [`{}`].", names.service.unraw());
     let table_documentation = format!(" The descriptor of the service `{wire_name}`.");
@@ -64,11 +69,13 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
 fn constant(context: &Context<'_>, service: &str, method: &Method) -> TokenStream {
     let Context { private, .. } = context;
     let visibility = &context.service.original.vis;
-    let (cfgs, deprecated) = (&method.attributes.cfgs, &method.attributes.deprecated);
+    let cfgs = &method.attributes.cfgs;
+    let deprecated = &method.attributes.deprecated;
     let ident = generated(method.ident());
     let wire_name = format!("{service}.{}", method.wire_name());
     let arguments = method.arguments.iter().map(|argument| argument.name.unraw().to_string());
-    let (shape, options) = (shape(method), options(context, method));
+    let shape = shape(method);
+    let options = options(context, method);
     let documentation = format!(" The descriptor of `{wire_name}`.");
     quote! {
         #[doc = #documentation]
@@ -83,11 +90,14 @@ fn constant(context: &Context<'_>, service: &str, method: &Method) -> TokenStrea
 /// an invalid type once, at the user's signature.
 fn signature(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
     let Context { names, private, names_methods, .. } = context;
-    let (cfgs, ident) = (&method.attributes.cfgs, generated(method.ident()));
-    let (table, types) = (&names.methods, &names.types);
+    let cfgs = &method.attributes.cfgs;
+    let ident = generated(method.ident());
+    let table = &names.methods;
+    let types = &names.types;
     let return_type = ReturnType::of(context, place, method);
     let attributes = quote!(#(#cfgs)* #names_methods);
-    let (alias, output) = (return_type.alias(&attributes), return_type.declared());
+    let alias = return_type.alias(&attributes);
+    let output = return_type.declared();
     let place = Literal::usize_unsuffixed(place);
     let arguments = method.arguments.iter().map(|argument| &argument.original.ty);
     let requests = method.requests.iter().map(|requests| &requests.argument.original.ty);
@@ -111,7 +121,8 @@ fn errors(context: &Context<'_>) -> TokenStream {
     let mut seen = HashSet::new();
     let methods = service.methods.iter().enumerate().filter_map(|(place, method)| {
         let error = ReturnType::of(context, place, method).error_key();
-        let (cfgs, place) = (&method.attributes.cfgs, Literal::usize_unsuffixed(place));
+        let cfgs = &method.attributes.cfgs;
+        let place = Literal::usize_unsuffixed(place);
         seen.insert(quote!(#(#cfgs)* #error).to_string()).then(|| quote!(#(#cfgs)* #place))
     });
     quote!(#private::register_errors!(#types: #(#methods)*);)
@@ -178,7 +189,8 @@ fn options(context: &Context<'_>, method: &Method) -> TokenStream {
 fn duration(private: &TokenStream, Duration { micros }: Duration) -> TokenStream {
     let fitting = UNITS.iter().find(|(unit, _)| micros.is_multiple_of(*unit));
     let (unit, constructor) = fitting.copied().unwrap_or((1, "from_micros"));
-    let (constructor, count) = (format_ident!("{constructor}"), Literal::u64_unsuffixed(micros / unit));
+    let constructor = format_ident!("{constructor}");
+    let count = Literal::u64_unsuffixed(micros / unit);
     quote!(#private::Duration::#constructor(#count))
 }
 

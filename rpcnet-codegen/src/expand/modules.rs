@@ -47,7 +47,8 @@ impl<'a> ItemModule<'a> {
     /// Returns the definition of the struct, with its module and import.
     pub(super) fn item(&self, attributes: &TokenStream, parameters: &TokenStream, field: &TokenStream) -> TokenStream {
         let Context { service, names_trait, .. } = self.context;
-        let (visibility, name) = (&service.original.vis, self.name);
+        let visibility = &service.original.vis;
+        let name = self.name;
         let Some(module) = &self.module else {
             return quote!(#attributes #visibility struct #name #parameters { #field });
         };

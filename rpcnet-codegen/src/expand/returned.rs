@@ -30,7 +30,8 @@ impl<'a> ReturnType<'a> {
 
     /// Generates an alias for a type that rustc has to classify, so that it does so once.
     pub(super) fn alias(&self, attributes: &TokenStream) -> Option<TokenStream> {
-        let (alias, declared) = (&self.alias, self.declared_in_full());
+        let alias = &self.alias;
+        let declared = self.declared_in_full();
         (self.returned == Returned::Unknown).then(|| quote!(#attributes type #alias = #declared;))
     }
 
@@ -52,7 +53,8 @@ impl<'a> ReturnType<'a> {
     }
 
     fn declared_in_full(&self) -> TokenStream {
-        let (responded, error) = (self.output.responded(), self.error_before_stream().into_iter());
+        let responded = self.output.responded();
+        let error = self.error_before_stream().into_iter();
         let span = responded.span();
         let private = located(self.private, span);
         match self.returned {
@@ -64,7 +66,8 @@ impl<'a> ReturnType<'a> {
 
     /// Returns the types of the value and of the handler's error.
     pub(super) fn parts(&self) -> [TokenStream; 2] {
-        let (private, responded) = (self.private, self.output.responded());
+        let private = self.private;
+        let responded = self.output.responded();
         match self.returned {
             Returned::Result => parts_of_result(private, responded),
             Returned::Plain => {
@@ -72,7 +75,8 @@ impl<'a> ReturnType<'a> {
                 [responded.to_token_stream(), error]
             }
             Returned::Unknown => {
-                let (span, declared) = (responded.span(), self.declared());
+                let span = responded.span();
+                let declared = self.declared();
                 let private = located(private, span);
                 let result = quote_spanned!(span=> <#declared as #private::Declared>::Result);
                 parts_of_alias(&private, &result, span)
@@ -105,7 +109,8 @@ impl<'a> ReturnType<'a> {
 
     /// Returns the error of the `Result` around a stream, if there is one.
     fn error_before_stream(&self) -> Option<TokenStream> {
-        let (private, around) = (self.private, self.around_stream()?);
+        let private = self.private;
+        let around = self.around_stream()?;
         Some(match result_types(&around) {
             Some((_, error)) => error.to_token_stream(),
             // This exists for every type, so that one that is no `Result` causes only the error of `AroundStream`.

@@ -12,7 +12,8 @@ use crate::names::{Names, generated, generated_at, located};
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let Context { names, private, deprecated, .. } = context;
-    let (place, implementor) = (ItemModule::of(context, &names.server), &names.implementor);
+    let place = ItemModule::of(context, &names.server);
+    let implementor = &names.implementor;
     let documentation =
         format!(" The service {}. Add it to a server, or call [`serve`](Self::serve) to run it alone.", place.link());
     let attributes = quote! {
@@ -39,7 +40,9 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
 
 fn constructors(context: &Context<'_>, server: &TokenStream) -> TokenStream {
     let Context { service, names, private, names_trait, .. } = context;
-    let (visibility, name, implementor) = (&service.original.vis, &names.service, &names.implementor);
+    let visibility = &service.original.vis;
+    let name = &names.service;
+    let implementor = &names.implementor;
     quote! {
         #[allow(dead_code)]
         #names_trait
@@ -85,9 +88,12 @@ fn constructors(context: &Context<'_>, server: &TokenStream) -> TokenStream {
 /// Generates the constructor of a service without a handler, and the table of its methods.
 fn forward(context: &Context<'_>, server: &TokenStream) -> TokenStream {
     let Context { service, names, private, names_trait, names_methods, .. } = context;
-    let (visibility, table, types) = (&service.original.vis, &names.methods, &names.types);
+    let visibility = &service.original.vis;
+    let table = &names.methods;
+    let types = &names.types;
     let methods = service.methods.iter().enumerate().map(|(place, method)| {
-        let (cfgs, allows) = (&method.attributes.cfgs, &method.attributes.allows);
+        let cfgs = &method.attributes.cfgs;
+        let allows = &method.attributes.allows;
         let place = Literal::usize_unsuffixed(place);
         let kind = match client::advance(context, method) {
             Some(advance) => quote!(resumable(#advance)),
@@ -121,7 +127,10 @@ fn forward(context: &Context<'_>, server: &TokenStream) -> TokenStream {
 
 fn dispatch(context: &Context<'_>, server: &TokenStream) -> TokenStream {
     let Context { service, names, private, names_methods, .. } = context;
-    let (name, implementor, table, types) = (&names.service, &names.implementor, &names.methods, &names.types);
+    let name = &names.service;
+    let implementor = &names.implementor;
+    let table = &names.methods;
+    let types = &names.types;
     let arms = service.methods.iter().enumerate().map(|(place, method)| arm(context, place, method));
     quote! {
         #names_methods
@@ -140,9 +149,11 @@ fn dispatch(context: &Context<'_>, server: &TokenStream) -> TokenStream {
 
 fn arm(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
     let Names { service, methods, types, implementor, .. } = &context.names;
-    let (cfgs, allows) = (&method.attributes.cfgs, &method.attributes.allows);
+    let cfgs = &method.attributes.cfgs;
+    let allows = &method.attributes.allows;
     let return_type = ReturnType::of(context, place, method);
-    let (place, ident) = (Literal::usize_unsuffixed(place), generated(method.ident()));
+    let place = Literal::usize_unsuffixed(place);
+    let ident = generated(method.ident());
     let arguments: Vec<_> = method.arguments.iter().map(|argument| &argument.name).collect();
     let requests: Vec<_> = method.requests.iter().map(|requests| &requests.argument.name).collect();
     let call = match method.shape() {

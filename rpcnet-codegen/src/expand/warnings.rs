@@ -24,7 +24,8 @@ pub(super) fn expand(method: &Method) -> TokenStream {
 }
 
 fn warning(method: &Method, TypeWarning { ty, note }: &TypeWarning<'_>) -> TokenStream {
-    let (cfgs, allows) = (&method.attributes.cfgs, &method.attributes.allows);
+    let cfgs = &method.attributes.cfgs;
+    let allows = &method.attributes.allows;
     let usage = quote_spanned!(generated_at(ty.span())=> WARNING);
     quote! {
         #(#cfgs)*

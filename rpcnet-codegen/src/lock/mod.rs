@@ -28,7 +28,8 @@ pub(crate) fn check(service: &Service, lock: &str, errors: &mut Errors) {
     };
     let name = service.wire_name();
     let Some(locked) = services.items().iter().find(|locked| locked.get("name").text() == name) else { return };
-    let (definitions, locked) = (locked.get("types"), locked.get("methods").items());
+    let definitions = locked.get("types");
+    let locked = locked.get("methods").items();
     let mut added = service.methods.iter().filter(|method| named(locked, &method.wire_name()).is_none());
     for old in locked {
         let name = old.get("name").text();
@@ -89,7 +90,8 @@ fn arguments(method: &Method, locked: &[Value], definitions: &Value, errors: &mu
         |old: &&Value| method.arguments.iter().any(|argument| argument.name.unraw() == old.get("name").text());
     let mut removed = locked.iter().filter(|old| !is_kept(old));
     for argument in &method.arguments {
-        let (name, ty) = (&argument.name.unraw(), &*argument.original.ty);
+        let name = &argument.name.unraw();
+        let ty = &*argument.original.ty;
         match named(locked, &name.to_string()) {
             Some(old) => {
                 let remedy = "add an `Option` of the new type with another name";

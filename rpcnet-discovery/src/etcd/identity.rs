@@ -51,7 +51,8 @@ impl ResolvesClientCert for Identity {
 }
 
 fn read(cert: &Pem, key: &Pem) -> Result<Arc<CertifiedKey>, ConfigError> {
-    let (cert, key) = (read_pem(cert, PemRole::Certificate)?, read_pem(key, PemRole::PrivateKey)?);
+    let cert = read_pem(cert, PemRole::Certificate)?;
+    let key = read_pem(key, PemRole::PrivateKey)?;
     // The error of the parser may contain a line of the key.
     let private_key =
         PrivateKeyDer::from_pem_slice(&key.bytes).map_err(|_| unusable(&key, &"it contains no valid private key"))?;
@@ -70,7 +71,8 @@ mod tests {
     #[test]
     fn uses_the_new_certificate_after_its_files_are_replaced() {
         let files = TempDir::new().expect("space for a directory");
-        let (cert, key) = (files.path().join("cert.pem"), files.path().join("key.pem"));
+        let cert = files.path().join("cert.pem");
+        let key = files.path().join("key.pem");
         let replace = || {
             let new = rcgen::generate_simple_self_signed(["client".to_owned()]).expect("random bytes");
             fs::write(&cert, new.cert.pem()).expect("space for a file");

@@ -156,7 +156,8 @@ mod tests {
     #[test]
     fn certificates_can_be_passed_as_text() {
         let own = rcgen::generate_simple_self_signed(["etcd".to_owned()]).expect("random bytes");
-        let (cert, key) = (own.cert.pem(), own.signing_key.serialize_pem());
+        let cert = own.cert.pem();
+        let key = own.signing_key.serialize_pem();
         let builder = Etcd::builder(["https://etcd"]).with_ca_cert(&cert).with_cert_and_key(&cert, key);
         builder.build().expect("valid certificates");
     }

@@ -99,7 +99,8 @@ impl EtcdRegistration {
                 }
             }
         };
-        let (monitor, remove) = (server.monitor(), hook.clone());
+        let monitor = server.monitor();
+        let remove = hook.clone();
         server.on_drain(async move || {
             // After a hand-over, another process serves the same address, so the entry is still valid.
             if !monitor.is_port_handed_over() {

@@ -53,7 +53,8 @@ impl EtcdWorkers {
 impl WorkerSource for EtcdWorkers {
     async fn run(self, workers: WorkerSink) {
         let reporter = Reporter::new(format!("workers in etcd at {}", self.prefix), workers);
-        let (client, workers) = (self.etcd.client, BTreeMap::new());
+        let client = self.etcd.client;
+        let workers = BTreeMap::new();
         Watch { client, prefix: self.prefix, workers, latest: None, reporter }.run().await;
     }
 }

@@ -59,7 +59,8 @@ impl KubernetesWorkers {
     /// Clients connect to a UDP port with QUIC, and to a TCP port with `tcp://`, which requires the feature `tcp` of
     /// the crate `rpcnet`.
     pub fn new(service: impl Into<String>, port_name: impl Into<String>) -> Self {
-        let (service, port_name) = (service.into(), port_name.into());
+        let service = service.into();
+        let port_name = port_name.into();
         Self { service, port_name, namespace: None, api_server: None, tags: Tags::default() }
     }
 
@@ -101,7 +102,8 @@ impl KubernetesWorkers {
             }
             None => Config::incluster()?,
         };
-        (config.read_timeout, config.default_retry) = (Some(SILENCE_MAX), false);
+        config.read_timeout = Some(SILENCE_MAX);
+        config.default_retry = false;
         let namespace = self.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
         Ok((Client::try_from(config)?, namespace))
     }

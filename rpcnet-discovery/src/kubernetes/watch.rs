@@ -43,8 +43,10 @@ enum Failure {
 
 impl<'a> Watch<'a> {
     pub(super) fn new(client: Client, namespace: &str, name: &str, service: Service<'a>, reporter: Reporter) -> Self {
-        let (api, selector) = (Api::namespaced(client, namespace), format!("kubernetes.io/service-name={name}"));
-        let (slices, listed) = (Slices::default(), Instant::now());
+        let api = Api::namespaced(client, namespace);
+        let selector = format!("kubernetes.io/service-name={name}");
+        let slices = Slices::default();
+        let listed = Instant::now();
         Self { api, selector, service, slices, version: None, listed, mistake: None, reporter }
     }
 
@@ -75,7 +77,8 @@ impl<'a> Watch<'a> {
     async fn list(&mut self) -> Result<(), Failure> {
         let params = ListParams::default().labels(&self.selector);
         let list = timeout(RESPONSE_TIMEOUT, self.api.list(&params)).await.map_err(|_| Failure::timeout())??;
-        (self.version, self.listed) = (list.metadata.resource_version, Instant::now());
+        self.version = list.metadata.resource_version;
+        self.listed = Instant::now();
         self.slices = list.items.into_iter().collect();
         self.report();
         Ok(())
@@ -115,7 +118,8 @@ impl<'a> Watch<'a> {
             self.slices.lack_port(self.service.port_name).then_some("the service has no TCP or UDP port with this name")
         };
         if let Some(mistake) = mistake.filter(|_| mistake != self.mistake) {
-            let (service, port) = (&*self.service.server_name, self.service.port_name);
+            let service = &*self.service.server_name;
+            let port = self.service.port_name;
             tracing::warn!(service, port, "cannot find workers: {mistake}");
         }
         self.mistake = mistake;

@@ -108,7 +108,8 @@ mod tests {
     fn targets_keep_their_addresses_while_lookups_fail() {
         let previous = [record(1, 1, &[[10, 0, 0, 1]]), record(1, 2, &[[10, 0, 0, 2]])];
         let mut records = [record(1, 1, &[]), record(1, 2, &[]), record(1, 3, &[])];
-        (records[1].addrs, records[2].addrs) = (None, None);
+        records[1].addrs = None;
+        records[2].addrs = None;
         fill_in_addrs(&mut records, &previous);
         assert_eq!(check(&records), [(2, "2".into(), false)]);
     }

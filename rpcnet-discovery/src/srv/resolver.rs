@@ -61,7 +61,8 @@ impl<'a> Resolver<'a> {
                 sent.entry(record.name.clone()).or_default().push((addr, record.ttl));
             }
         }
-        let (resolver, sent) = (&resolver, &sent);
+        let resolver = &resolver;
+        let sent = &sent;
         let deadline = time::Instant::now() + LOOKUP_TIMEOUT;
         let mut lookups = stream::iter(services)
             .map(|srv| async move {
@@ -71,7 +72,8 @@ impl<'a> Resolver<'a> {
             })
             // Unordered, so that an unresponsive target does not delay the others.
             .buffer_unordered(LOOKUPS_MAX);
-        let (mut records, mut workers) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut workers = 0;
         // Ignore the rest if there are too many workers: thousands of records for a target with thousands of addresses
         // would take hundreds of megabytes.
         while workers <= WORKERS_MAX
@@ -94,7 +96,8 @@ impl<'a> Resolver<'a> {
 
     /// Looks up the SRV records over TCP. Uses `fallback` if no server responds that way.
     async fn records(&self, fallback: &TokioResolver) -> Result<Lookup, String> {
-        let (name, tcp) = (parse(self.name)?, self.start(true).map_err(|error| error.to_string())?);
+        let name = parse(self.name)?;
+        let tcp = self.start(true).map_err(|error| error.to_string())?;
         let found = match timeout(LOOKUP_TIMEOUT / 2, tcp.lookup(name.clone(), RecordType::SRV)).await {
             Ok(found @ (Ok(_) | Err(NetError::Dns(_)))) => found,
             _ => timeout(LOOKUP_TIMEOUT, fallback.lookup(name, RecordType::SRV)).await.map_err(|_| no_response())?,

@@ -22,7 +22,9 @@ use crate::{call::Form, state::Settings};
 /// It leaves out the form [`Form::Plain`] of streams, because generated clients ignore the names of events, and would
 /// take its last event for an item.
 pub(crate) fn document(services: &[ServiceDescription], settings: &Settings) -> Value {
-    let (mut paths, mut components, mut ids) = (Map::new(), Components::default(), Names::default());
+    let mut paths = Map::new();
+    let mut components = Components::default();
+    let mut ids = Names::default();
     for service in services {
         let mut operations = Operations::new(Schemas::new(service, &mut components));
         let mut methods: Vec<_> = service.methods.iter().filter(|method| method.requests.is_none()).collect();

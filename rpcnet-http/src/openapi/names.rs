@@ -10,7 +10,8 @@ impl Names {
     /// Returns `wanted`, with a number at its end if a similar name is taken.
     pub(super) fn unique(&mut self, wanted: &str) -> String {
         let letters = |name: &str| name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect();
-        let (mut name, mut number) = (wanted.to_owned(), 1);
+        let mut name = wanted.to_owned();
+        let mut number = 1;
         while !self.0.insert(letters(&name)) {
             number += 1;
             name = format!("{wanted}{number}");

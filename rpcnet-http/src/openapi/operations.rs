@@ -62,8 +62,8 @@ impl<'a> Operations<'a> {
             "responses": responses,
         });
         if method.resume.is_some() && form == Form::Events {
-            let (meaning, schema) =
-                ("The `id` of the event after which the stream continues.", json!({"type": "string"}));
+            let meaning = "The `id` of the event after which the stream continues.";
+            let schema = json!({"type": "string"});
             operation["parameters"] =
                 json!([{"name": "Last-Event-ID", "in": "header", "description": meaning, "schema": schema}]);
         }

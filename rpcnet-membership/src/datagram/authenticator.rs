@@ -254,7 +254,8 @@ impl Sealing {
         authentic: &Authentic<'a>,
         counters: &mut DatagramCounters,
     ) -> Result<Opened<'a>, DropReason> {
-        let (Head { kind, boot, counter, key: key_id }, from) = (authentic.head, authentic.from);
+        let Head { kind, boot, counter, key: key_id } = authentic.head;
+        let from = authentic.from;
         let (ticket, body) = split_ticket(authentic.body).ok_or(DropReason::Malformed)?;
         let is_valid = match self.senders.get(boot, from) {
             Some(sender) if !sender.window.is_new(counter) => return Err(DropReason::Replayed),

@@ -289,7 +289,8 @@ mod tests {
     #[test]
     fn rotation_installs_the_new_key_uses_it_and_removes_the_old_one() {
         let mut ring = Keyring::new(key(1));
-        let (old, new) = (key(1).id(), ring.install(key(2)).expect("there is room"));
+        let old = key(1).id();
+        let new = ring.install(key(2)).expect("there is room");
         assert_eq!(ring.in_use(), old);
         ring.use_key(new).expect("it is installed");
         assert_eq!(ring.in_use(), new);

@@ -88,9 +88,11 @@ impl Sender {
 
     /// Records a datagram with a valid ticket.
     pub(crate) fn on_received(&mut self, now: Duration, ticket: Ticket, key_id: KeyId, key: &DerivedKey) {
-        (self.ticket, self.last_received) = (ticket, now);
+        self.ticket = ticket;
+        self.last_received = now;
         if self.key_id != key_id {
-            (self.key_id, self.key) = (key_id, key.clone());
+            self.key_id = key_id;
+            self.key = key.clone();
         }
     }
 }
@@ -103,7 +105,8 @@ mod tests {
     use super::*;
 
     fn admit(senders: &mut Senders, seconds: u64, id: u8) -> bool {
-        let (now, addr) = (Duration::from_secs(seconds), ([127, 0, 0, id], 1).into());
+        let now = Duration::from_secs(seconds);
+        let addr = ([127, 0, 0, id], 1).into();
         let has_room = senders.make_room(now, addr);
         if has_room {
             let sender = Sender::new(now, Ticket::from_bytes([0; 6]), KeyId::from_bits(0), DerivedKey::new([0; 32]));

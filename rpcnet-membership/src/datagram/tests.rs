@@ -102,7 +102,8 @@ const NOW: Time = Time::from_micros(100_000_000);
 
 #[test]
 fn only_the_first_payload_needs_a_challenge() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     assert_eq!(exchange(NOW, &mut a, &mut b, b"ping").len(), 3, "hello, challenge, payload");
     assert_eq!(b.received, [b"ping"]);
     assert_eq!(exchange(NOW, &mut b, &mut a, b"ack").len(), 1, "the payload brought a ticket for the way back");
@@ -112,11 +113,14 @@ fn only_the_first_payload_needs_a_challenge() {
 
 #[test]
 fn both_peers_can_send_first() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
-    let (from_a, from_b) = (a.send(NOW, &b, b"from a"), b.send(NOW, &a, b"from b"));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
+    let from_a = a.send(NOW, &b, b"from a");
+    let from_b = b.send(NOW, &a, b"from b");
     let for_a = b.take(NOW, &from_a).expect("a challenge");
     let for_b = a.take(NOW, &from_b).expect("a challenge");
-    let (from_a, from_b) = (a.take(NOW, &for_a).expect("again"), b.take(NOW, &for_b).expect("again"));
+    let from_a = a.take(NOW, &for_a).expect("again");
+    let from_b = b.take(NOW, &for_b).expect("again");
     b.take(NOW, &from_a);
     a.take(NOW, &from_b);
     assert_eq!((&a.received[0][..], &b.received[0][..]), (&b"from b"[..], &b"from a"[..]));
@@ -124,7 +128,8 @@ fn both_peers_can_send_first() {
 
 #[test]
 fn envelopes_have_38_bytes_and_the_largest_payload_fits() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let first = exchange(NOW, &mut a, &mut b, &[1; PAYLOAD_BYTES_MAX]);
     assert_eq!(first[2].bytes.len(), DATAGRAM_BYTES_MAX);
     exchange(NOW, &mut b, &mut a, b"ack");
@@ -135,7 +140,8 @@ fn envelopes_have_38_bytes_and_the_largest_payload_fits() {
 
 #[test]
 fn challenges_are_no_larger_than_the_datagrams_they_answer() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let packets = exchange(NOW, &mut a, &mut b, b"");
     assert_eq!(packets[0].bytes.len(), CHALLENGE_BYTES);
     assert_eq!(packets[1].bytes.len(), CHALLENGE_BYTES);
@@ -149,7 +155,8 @@ fn challenges_are_no_larger_than_the_datagrams_they_answer() {
 
 #[test]
 fn a_repeated_datagram_causes_one_challenge() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let hello = a.send(NOW, &b, b"ping");
     let answers = (0..1000).filter_map(|i| b.take(NOW + seconds(i), &hello)).count();
     assert_eq!((answers, b.counters().challenges_sent), (1, 1));
@@ -159,7 +166,8 @@ fn a_repeated_datagram_causes_one_challenge() {
 
 #[test]
 fn datagrams_with_an_unknown_key_get_no_reply_and_are_counted() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(8)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(8));
     let packet = a.send(NOW, &b, b"ping");
     assert!(b.take(NOW, &packet).is_none());
     assert_eq!(b.counters(), DatagramCounters { unknown_key: 1, ..DatagramCounters::default() });
@@ -172,7 +180,8 @@ fn datagrams_with_an_unknown_key_get_no_reply_and_are_counted() {
 
 #[test]
 fn replayed_datagrams_have_no_effect() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let packets = exchange(NOW, &mut a, &mut b, b"ping");
     exchange(NOW, &mut b, &mut a, b"ack");
     for packet in packets.iter().filter(|packet| packet.to == addr(2)) {
@@ -192,7 +201,8 @@ fn replayed_datagrams_have_no_effect() {
 
 #[test]
 fn datagrams_replayed_to_a_restarted_node_have_no_effect() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let mut captured = exchange(NOW, &mut a, &mut b, b"ping");
     captured.extend(exchange(NOW, &mut a, &mut b, b"news"));
     let mut fresh = Node::boot(2, 9, ring(7));
@@ -205,7 +215,9 @@ fn datagrams_replayed_to_a_restarted_node_have_no_effect() {
 
 #[test]
 fn datagrams_for_another_node_are_rejected() {
-    let (mut a, mut b, mut c) = (Node::new(1, ring(7)), Node::new(2, ring(7)), Node::new(3, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
+    let mut c = Node::new(3, ring(7));
     exchange(NOW, &mut a, &mut b, b"hello b");
     exchange(NOW, &mut a, &mut c, b"hello c");
     let redirected = a.send(NOW, &b, b"for b alone");
@@ -215,7 +227,8 @@ fn datagrams_for_another_node_are_rejected() {
 
 #[test]
 fn restarted_peers_exchange_payloads_after_one_challenge() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     exchange(NOW, &mut a, &mut b, b"ping");
     exchange(NOW, &mut b, &mut a, b"ack");
     let mut b = Node::boot(2, 9, ring(7));
@@ -230,7 +243,8 @@ fn restarted_peers_exchange_payloads_after_one_challenge() {
 
 #[test]
 fn expired_tickets_are_rejected() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     let hello = a.send(NOW, &b, b"a ping of 16 B..");
     let challenge = b.take(NOW, &hello).expect("a challenge");
     let answer = a.take(NOW, &challenge).expect("the payload");
@@ -240,7 +254,8 @@ fn expired_tickets_are_rejected() {
 
 #[test]
 fn no_datagram_is_lost_during_key_rotation() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     exchange(NOW, &mut a, &mut b, b"ping");
     exchange(NOW, &mut b, &mut a, b"ack");
     let steps: [fn(&mut Keyring); 3] = [
@@ -248,7 +263,8 @@ fn no_datagram_is_lost_during_key_rotation() {
         |ring| ring.use_key(key(8).id()).expect("it is installed"),
         |ring| ring.remove(key(7).id()).expect("it is not in use"),
     ];
-    let (mut expected, mut rings) = (1, [ring(7), ring(7)]);
+    let mut expected = 1;
+    let mut rings = [ring(7), ring(7)];
     for step in steps {
         for turn in [true, false] {
             let (node, ring) = if turn { (&mut a, &mut rings[0]) } else { (&mut b, &mut rings[1]) };
@@ -267,7 +283,8 @@ fn no_datagram_is_lost_during_key_rotation() {
 
 #[test]
 fn datagrams_encrypted_with_a_removed_key_are_rejected() {
-    let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+    let mut a = Node::new(1, ring(7));
+    let mut b = Node::new(2, ring(7));
     exchange(NOW, &mut a, &mut b, b"ping");
     let captured = a.send(NOW, &b, b"late");
     let mut ring = ring(7);
@@ -281,7 +298,8 @@ fn datagrams_encrypted_with_a_removed_key_are_rejected() {
 
 #[test]
 fn senders_are_limited_and_evicted_ones_are_challenged_again() {
-    let (mut b, mut peers) = (Node::new(200, ring(7)), Vec::new());
+    let mut b = Node::new(200, ring(7));
+    let mut peers = Vec::new();
     b.authenticator = Authenticator::new(ring(7), BootId::from_bytes([200; 8]), &[200; 32], 3);
     for id in 1..=4 {
         let mut peer = Node::new(id, ring(7));
@@ -304,7 +322,8 @@ fn senders_are_limited_and_evicted_ones_are_challenged_again() {
 fn without_a_key_only_loopback_datagrams_are_accepted() {
     let here: SocketAddr = "127.0.0.1:7001".parse().expect("an address");
     let also_here: SocketAddr = "[::ffff:127.0.0.1]:7001".parse().expect("an address");
-    let (mut authenticator, mut bytes) = (Authenticator::loopback_only(), Vec::new());
+    let mut authenticator = Authenticator::loopback_only();
+    let mut bytes = Vec::new();
     authenticator.seal(NOW, here, b"ping", &mut bytes).expect("this machine");
     assert_eq!(authenticator.open(NOW, also_here, &mut bytes.clone()), Opened::Payload(b"ping"));
     assert_eq!(authenticator.open(NOW, addr(1), &mut bytes.clone()), Opened::Nothing);
@@ -320,7 +339,8 @@ fn without_a_key_only_loopback_datagrams_are_accepted() {
 proptest! {
     #[test]
     fn arbitrary_datagrams_are_dropped_without_a_reply(bytes in proptest::collection::vec(any::<u8>(), 0..1300), kind in 0_u8..8) {
-        let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+        let mut a = Node::new(1, ring(7));
+        let mut b = Node::new(2, ring(7));
         exchange(NOW, &mut a, &mut b, b"ping");
         let mut bytes = bytes;
         if let Some(first) = bytes.first_mut() {
@@ -334,7 +354,8 @@ proptest! {
 
     #[test]
     fn datagrams_with_a_flipped_bit_are_rejected(byte in 0_usize..200, bit in 0_u32..8, introduced: bool) {
-        let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+        let mut a = Node::new(1, ring(7));
+        let mut b = Node::new(2, ring(7));
         exchange(NOW, &mut a, &mut b, b"ping");
         if introduced {
             exchange(NOW, &mut b, &mut a, b"ack");
@@ -353,7 +374,8 @@ proptest! {
     fn repeated_and_reordered_payloads_arrive_once(
         order in proptest::collection::vec(0_usize..60, 1..300)
     ) {
-        let (mut a, mut b) = (Node::new(1, ring(7)), Node::new(2, ring(7)));
+        let mut a = Node::new(1, ring(7));
+        let mut b = Node::new(2, ring(7));
         exchange(NOW, &mut a, &mut b, b"first");
         let packets: Vec<Packet> = (0..60_u8).map(|i| a.send(NOW, &b, &[i])).collect();
         for index in &order {
@@ -371,7 +393,8 @@ proptest! {
 #[test]
 fn nodes_may_send_from_another_address_than_they_advertise() {
     for has_joined in [true, false] {
-        let (mut node, mut other) = (Node::new(1, ring(1)), Node::new(2, ring(1)));
+        let mut node = Node::new(1, ring(1));
+        let mut other = Node::new(2, ring(1));
         // For example, the published port of a container.
         let advertised = addr(22);
         if has_joined {
@@ -393,7 +416,9 @@ fn nodes_may_send_from_another_address_than_they_advertise() {
 
 #[test]
 fn a_challenge_from_a_forged_address_yields_no_ticket_for_that_address() {
-    let (mut node, mut hostile, victim) = (Node::new(1, ring(7)), Node::new(2, ring(7)), addr(3));
+    let mut node = Node::new(1, ring(7));
+    let mut hostile = Node::new(2, ring(7));
+    let victim = addr(3);
     let hello = node.send(NOW, &hostile, b"ping");
     let challenge = hostile.take(NOW, &hello).expect("a challenge");
     let ping = node.take(NOW, &Packet { from: victim, ..challenge }).expect("the payload");
@@ -406,7 +431,8 @@ fn a_challenge_from_a_forged_address_yields_no_ticket_for_that_address() {
 /// Checks the examples in docs/GOSSIP.md, which a separate implementation has generated.
 #[test]
 fn datagrams_are_encrypted_as_documented() {
-    let (ring, boot) = (ring(7), BootId::from_bytes([1; 8]));
+    let ring = ring(7);
+    let boot = BootId::from_bytes([1; 8]);
     let encrypt = |kind, counter, addressee, body: &[u8]| {
         let head = Head { kind, key: ring.in_use(), boot, counter };
         let mut datagram = [&head.encode(), body].concat();

@@ -91,7 +91,9 @@ mod tests {
         fn recent_counters_are_accepted_once(
             counters in proptest::collection::vec(0_u64..6000, 1..400)
         ) {
-            let (mut window, mut seen, mut highest) = (ReplayWindow::new(), HashSet::new(), 0);
+            let mut window = ReplayWindow::new();
+            let mut seen = HashSet::new();
+            let mut highest = 0;
             for counter in counters {
                 highest = highest.max(counter);
                 let expected = !seen.contains(&counter) && highest - counter < WINDOW;

@@ -39,7 +39,8 @@ fn variants_can_be_matched() {
 
 #[test]
 fn members_are_the_other_nodes() {
-    let (mut local, other) = (node("local", 1), node("other", 2));
+    let mut local = node("local", 1);
+    let other = node("other", 2);
     let id = &other.local().id;
     local.restore(Time::ZERO, [Arc::clone(other.local())]);
     let members: Vec<MemberView<'_>> = local.members().collect();

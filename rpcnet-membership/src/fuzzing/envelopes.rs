@@ -24,7 +24,8 @@ pub fn envelopes(data: &[u8]) {
             1 => network.send(input.below(NODES), input.below(NODES), input.byte()),
             2 | 3 if !network.wire.is_empty() => {
                 let packet = network.wire[input.below(network.wire.len())].clone();
-                let (to, from) = (input.below(NODES), addr(input.below(NODES + 1)));
+                let to = input.below(NODES);
+                let from = addr(input.below(NODES + 1));
                 let (to, from) = if input.byte() < 200 { (packet.to, packet.from) } else { (to, from) };
                 let mut bytes = packet.bytes.clone();
                 let at = usize::from(input.number());
@@ -35,13 +36,17 @@ pub fn envelopes(data: &[u8]) {
             }
             4 => network.change_keys(input.below(SEALED), input.byte()),
             5 => {
-                let (name, to, kind) = (input.below(SEALED), input.below(NODES), 1 + input.byte() % CHALLENGE);
-                let (from, counter) = (addr(input.below(NODES + 1)), (1 << (input.byte() % 41)) - 1);
+                let name = input.below(SEALED);
+                let to = input.below(NODES);
+                let kind = 1 + input.byte() % CHALLENGE;
+                let from = addr(input.below(NODES + 1));
+                let counter = (1 << (input.byte() % 41)) - 1;
                 let body = [input.bytes(), &[0; 40]].concat();
                 network.forge(name, kind, counter, &body, from, to);
             }
             _ => {
-                let (from, to) = (addr(input.below(NODES + 1)), input.below(NODES));
+                let from = addr(input.below(NODES + 1));
+                let to = input.below(NODES);
                 network.deliver(from, to, input.bytes().to_vec());
             }
         }
@@ -101,7 +106,8 @@ impl Network {
 
     fn deliver(&mut self, from: SocketAddr, to: usize, mut bytes: Vec<u8>) {
         let authentic = self.wire.iter().any(|sent| sent.bytes == bytes);
-        let (length, kind) = (bytes.len(), bytes.first().map_or(0, |first| first & 0x0f));
+        let length = bytes.len();
+        let kind = bytes.first().map_or(0, |first| first & 0x0f);
         let before = self.authenticators[to].counters();
         match self.authenticators[to].open(self.now, from, &mut bytes) {
             Opened::Payload(payload) if to < SEALED => {
@@ -142,7 +148,9 @@ impl Network {
         // After this time, the replay windows of silent senders can be evicted.
         self.now = self.now + Duration::from_secs(60);
         let arrives = (0..3).any(|_| {
-            let (mut from, mut to, mut bytes) = (one, other, Vec::new());
+            let mut from = one;
+            let mut to = other;
+            let mut bytes = Vec::new();
             let sealed = self.authenticators[from].seal(self.now, addr(to), &[7; 20], &mut bytes);
             assert!(sealed.is_ok(), "it fits");
             loop {
@@ -181,7 +189,8 @@ pub(crate) fn forge(ring: &Keyring, boot: [u8; 8], kind: u8, counter: u64, body:
     bytes.extend(ring.in_use().to_bits().to_be_bytes());
     bytes.extend(boot);
     bytes.extend(&counter.to_be_bytes()[3..]);
-    let (aad, head) = ([b"rpcnet gossip", &bytes[..], receiver].concat(), bytes.len());
+    let aad = [b"rpcnet gossip", &bytes[..], receiver].concat();
+    let head = bytes.len();
     bytes.extend(body);
     if let Some(key) = ring.boot_key(ring.in_use(), BootId::from_bytes(boot)) {
         key.seal(counter, &aad, head, &mut bytes);

@@ -143,8 +143,10 @@ impl<'a> Fixture<'a> {
     }
 
     fn packet(&mut self, sections: &[Section]) -> Vec<u8> {
-        let (nonce, digest) = (self.input.byte().into(), self.input.byte().into());
-        let (target, number) = (key(self.input.byte()), u64::from(nonce));
+        let nonce = self.input.byte().into();
+        let digest = self.input.byte().into();
+        let target = key(self.input.byte());
+        let number = u64::from(nonce);
         let message = match self.input.below(8) {
             0 => Message::Ping { nonce, digest },
             1 => Message::Ack { nonce, digest },
@@ -158,7 +160,8 @@ impl<'a> Fixture<'a> {
             6 => Message::Gossip,
             _ => Message::Request { number, target, address: address(self.input.byte().into()) },
         };
-        let (sender, generation) = (key(self.input.byte()), GENERATION + u64::from(self.input.byte() % 3));
+        let sender = key(self.input.byte());
+        let generation = GENERATION + u64::from(self.input.byte() % 3);
         let mut writer = PacketWriter::new(sender, generation, message, 65_000);
         sections.iter().for_each(|section| assert!(writer.add(section)));
         writer.finish()

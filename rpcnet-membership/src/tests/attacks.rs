@@ -217,7 +217,8 @@ fn a_forged_counter_does_not_silence_a_node() {
 fn forged_challenges_do_not_replace_tickets() {
     let mut network = Network::new(4);
     network.run_with(Duration::from_secs(10), |network| {
-        let (victim, hostile) = (network.captured[&host(2)].bytes.clone(), network.captured[&host(4)].bytes.clone());
+        let victim = network.captured[&host(2)].bytes.clone();
+        let hostile = network.captured[&host(4)].bytes.clone();
         let body = [&[9; 12], &victim[11..16]].concat();
         let bytes = in_the_name_of(&hostile, CHALLENGE, 1 << 30, &body, &victim[3..11]);
         network.wire.push_back(Datagram { from: host(4), to: host(2), bytes });
@@ -314,7 +315,8 @@ fn one_host_cannot_fill_the_member_table() {
 
 #[test]
 fn invented_nodes_cannot_be_used_to_flood_an_address() {
-    let (mut node, victim) = (node("a", 1, GENERATION), node("victim", 666, GENERATION));
+    let mut node = node("a", 1, GENERATION);
+    let victim = node("victim", 666, GENERATION);
     for number in 0..1000 {
         let id = NodeId::new(&format!("invented-{number}")).expect("short");
         node.introduce_soon(Time::ZERO, &Record { id, ..Record::clone(victim.local()) }, true);
@@ -330,7 +332,8 @@ fn invented_nodes_cannot_be_used_to_flood_an_address() {
 #[test]
 fn a_member_that_mentions_many_nodes_does_not_keep_this_node_from_asking_others() {
     let mut network = Network::new(3);
-    let (mut now, node) = (network.now, &mut network.peers[0].core);
+    let mut now = network.now;
+    let node = &mut network.peers[0].core;
     let mut mention = |by: u8, numbers: std::ops::Range<u32>| {
         let claims = numbers.map(|number| claim(&format!("x{number}"), GENERATION, 0, MemberState::Alive));
         let sections: Vec<_> = claims.map(Section::Claim).collect();
@@ -354,7 +357,8 @@ fn a_member_that_mentions_many_nodes_does_not_keep_this_node_from_asking_others(
 #[test]
 fn a_member_that_does_not_answer_requests_cannot_stop_repair() {
     let mut network = Network::new(4);
-    let (mut now, node) = (network.now, &mut network.peers[0].core);
+    let mut now = network.now;
+    let node = &mut network.peers[0].core;
     let invented = Section::Claim(claim("x", GENERATION, 0, MemberState::Alive));
     node.handle_packet(now, host(4), &payload(4, Message::Gossip, &[invented]));
     now = now + Duration::from_millis(400);
@@ -394,7 +398,8 @@ fn a_joining_node_queries_its_seed_despite_a_hostile_member() {
 fn a_node_contacts_its_seeds_even_if_a_hostile_member_has_joined_it_before() {
     let now = Time::ZERO;
     for is_unresolved in [false, true] {
-        let (mut joining, mut hostile) = (node("new", 1, GENERATION), node("h", 2, GENERATION));
+        let mut joining = node("new", 1, GENERATION);
+        let mut hostile = node("h", 2, GENERATION);
         if is_unresolved {
             // The names of the seeds had no addresses at first.
             joining.join(now, Vec::new());
@@ -412,7 +417,8 @@ fn a_node_contacts_its_seeds_even_if_a_hostile_member_has_joined_it_before() {
 #[test]
 fn a_hostile_node_cannot_keep_the_name_of_a_seed() {
     let now = Time::ZERO;
-    let (mut seed, mut joining) = (node("seed", 1, GENERATION), node("new", 2, GENERATION));
+    let mut seed = node("seed", 1, GENERATION);
+    let mut joining = node("new", 2, GENERATION);
     joining.join(now, vec![address(1)]);
     introduce(now, &node("seed", 3, GENERATION + 1), &mut joining);
     deliver(now, &mut joining, &mut seed);
@@ -423,7 +429,8 @@ fn a_hostile_node_cannot_keep_the_name_of_a_seed() {
 /// A member that can forge reports of closed ports could otherwise take the name of a node that pauses for a moment.
 #[test]
 fn the_port_of_a_node_is_checked_only_for_namesakes_on_its_host() {
-    let (near, far) = (address(3), SocketAddr::from(([10, 0, 0, 4], 3)));
+    let near = address(3);
+    let far = SocketAddr::from(([10, 0, 0, 4], 3));
     for addresses in [[near, far], [far, near]] {
         let (now, mut nodes) = pair();
         for from in addresses {
@@ -466,7 +473,8 @@ fn a_namesake_that_a_member_mentions_is_contacted() {
 
 /// Delivers the packets from one node to another, and drops its packets to other nodes.
 fn deliver(now: Time, from: &mut Membership, to: &mut Membership) {
-    let (source, destination) = (from.local().gossip_address, to.local().gossip_address);
+    let source = from.local().gossip_address;
+    let destination = to.local().gossip_address;
     while let Some(transmit) = from.poll_transmit() {
         if transmit.to == destination {
             to.handle_packet(now, source, &transmit.plaintext);
@@ -477,7 +485,8 @@ fn deliver(now: Time, from: &mut Membership, to: &mut Membership) {
 #[test]
 fn only_one_member_is_asked_for_the_record_of_a_crashed_node() {
     let mut network = Network::new(5);
-    let (mut now, node) = (network.now, &mut network.peers[0].core);
+    let mut now = network.now;
+    let node = &mut network.peers[0].core;
     let crashed = super::node("x", 9, GENERATION);
     for by in 2..=5 {
         let mention = Section::Claim(crashed.own_claim(false));
@@ -574,7 +583,8 @@ fn a_host_causes_few_signature_checks_even_if_others_forward_its_claims() {
     let mut network = Network::new(3);
     let refutation = rising_claims(&mut network.peers[1].core, 1).remove(0);
     let claims = rising_claims(&mut network.peers[2].core, 3000);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     let before = node.out.checked;
     for (claim, by) in claims.into_iter().zip([2, 3].into_iter().cycle()) {
         node.handle_packet(now, host(by), &payload(by, Message::Gossip, &[Section::Claim(claim)]));
@@ -591,7 +601,8 @@ fn a_host_causes_few_signature_checks_even_if_others_forward_its_claims() {
 #[test]
 fn invalid_signatures_count_for_the_host_that_sends_them() {
     let mut network = Network::new(3);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     let forged = Claim { proof: Some(signing::Signature([7; 64])), ..claim("n2", GENERATION, 1, MemberState::Alive) };
     let forged = payload(3, Message::Gossip, &[Section::Claim(forged)]);
     let before = node.out.checked;
@@ -703,7 +714,8 @@ fn a_node_with_two_keys_cannot_keep_others_from_answering_each_other() {
 #[test]
 fn a_hostile_member_cannot_use_up_the_signature_checks_of_others_on_its_host() {
     let mut network = Network::new(2);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     let at = |port: u16| SocketAddr::from(([10, 0, 0, 9], port));
     let [mut honest, hostile] = [3_u8, 4].map(|number| peer(number, at(number.into()), now).core);
     introduce(now, &honest, node);
@@ -719,7 +731,8 @@ fn a_hostile_member_cannot_use_up_the_signature_checks_of_others_on_its_host() {
 #[test]
 fn a_hostile_member_cannot_keep_new_nodes_of_its_ipv6_network_from_joining() {
     let mut network = Network::new(2);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     let at = |host: u16| SocketAddr::from(([0x2001, 0xdb8, 0, 0, 0, 0, 0, host], 7947));
     let [new, hostile] = [3_u8, 4].map(|number| peer(number, at(number.into()), now).core);
     introduce(now, &hostile, node);
@@ -734,7 +747,8 @@ fn a_hostile_member_cannot_keep_new_nodes_of_its_ipv6_network_from_joining() {
 fn a_node_that_forwards_invalid_signatures_can_still_refute() {
     let mut network = Network::new(3);
     let refutation = rising_claims(&mut network.peers[1].core, 1).remove(0);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     // A hostile node with two keys can make an honest one forward signatures that are invalid for the receiver.
     let invalid = Claim { proof: Some(signing::Signature([7; 64])), ..claim("n3", GENERATION, 1, MemberState::Alive) };
     let sections = [invalid, refutation].map(Section::Claim);
@@ -746,7 +760,8 @@ fn a_node_that_forwards_invalid_signatures_can_still_refute() {
 #[test]
 fn requests_for_indirect_probes_do_not_use_up_updates() {
     let mut network = Network::new(3);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     node.spread(now, id(2).to_hash(), false);
     for number in 0..100 {
         let request = Message::Request { number, target: id(3).to_hash(), address: host(3) };
@@ -759,7 +774,8 @@ fn requests_for_indirect_probes_do_not_use_up_updates() {
 fn accusations_do_not_use_up_updates() {
     let mut network = Network::new(3);
     let refutations = rising_claims(&mut network.peers[2].core, 100);
-    let (now, node) = (network.now, &mut network.peers[0].core);
+    let now = network.now;
+    let node = &mut network.peers[0].core;
     node.spread(now, id(2).to_hash(), false);
     // The hostile member accuses itself, which causes a probe, and refutes the suspicion.
     for refutation in refutations {
@@ -773,13 +789,15 @@ fn accusations_do_not_use_up_updates() {
 #[test]
 fn forged_former_runs_of_the_receiver_cause_few_signature_checks() {
     let with_key = |run| node_with_secret("n1", 1, GENERATION, NodeSecrets::new([run; 32]).with_identity_key([9; 32]));
-    let (mut now, mut nodes) = (Time::ZERO, [with_key(1), node("n2", 2, GENERATION)]);
+    let mut now = Time::ZERO;
+    let mut nodes = [with_key(1), node("n2", 2, GENERATION)];
     nodes[0].join(now, vec![address(2)]);
     run(&mut now, 2, &mut nodes);
     let mut former = with_key(2).own_claim(true);
     former.status.state = MemberState::Failed;
     former.record.as_mut().expect("a record").rpc_address = host(3);
-    let (forged, node) = (payload(3, Message::Gossip, &[Section::Claim(former)]), &mut nodes[0]);
+    let forged = payload(3, Message::Gossip, &[Section::Claim(former)]);
+    let node = &mut nodes[0];
     let before = node.out.checked;
     (0..3000).for_each(|_| node.handle_packet(now, host(3), &forged));
     let checked = node.out.checked - before;

@@ -198,7 +198,8 @@ fn a_name_is_released_if_another_node_uses_its_owners_address() {
 fn joining_nodes_remember_the_identity_key_of_a_node_that_does_not_answer() {
     let mut joining = node_with_snapshot(vec![run_of_a(1, GENERATION, 7).own_claim(true)]);
     (0..40).for_each(|step| joining.handle_timeout(Time::ZERO + Duration::from_millis(50) * step));
-    let (now, later) = (Time::ZERO + Duration::from_secs(2), GENERATION + 1000);
+    let now = Time::ZERO + Duration::from_secs(2);
+    let later = GENERATION + 1000;
     introduce(now, &node("a", 4, later), &mut joining);
     assert_eq!(state_of_a(&joining), None);
     introduce(now, &run_of_a(5, later, 7), &mut joining);

@@ -40,6 +40,7 @@ fn put_version(writer: &mut Writer) {
 
 fn read_version(reader: &mut Reader<'_>) -> Result<(), Malformed> {
     let byte = reader.u8()?;
-    let (readable_since, written_by) = (byte >> 4, byte & 0xf);
+    let readable_since = byte >> 4;
+    let written_by = byte & 0xf;
     if readable_since <= VERSION && written_by >= READABLE_SINCE { Ok(()) } else { Err(Malformed) }
 }

@@ -101,7 +101,8 @@ impl Binder<'_> {
 
     fn report_unbound(&mut self, scope: &Scope, owner: &str) {
         for field in &scope.unbound {
-            let (name, ty) = (field.full_name(), declared_type(field));
+            let name = field.full_name();
+            let ty = declared_type(field);
             self.report(format!("`{name}` ({ty}) has no partner in `{owner}`: add it there, {}", or_exclude(name)));
         }
         let is_excluded = |name: &str| self.proto.exclusions.contains(name);

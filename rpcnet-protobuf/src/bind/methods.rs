@@ -20,7 +20,8 @@ impl Binder<'_> {
         let service = &self.types.0;
         let full_name = descriptor.full_name();
         let Some(method) = names::find(&service.methods, |method| &method.name, descriptor.name()) else {
-            let (wanted, remedy) = (names::snake(descriptor.name()), or_exclude(full_name));
+            let wanted = names::snake(descriptor.name());
+            let remedy = or_exclude(full_name);
             self.report(format!(
                 "the method `{full_name}` has no partner: add `{wanted}` to `{}`, {remedy}",
                 service.name

@@ -205,7 +205,8 @@ impl Binder<'_> {
     /// Uses the first of the readings that matches. If neither does, reports the mismatches of the `likely` one.
     fn either<T>(&mut self, readings: [Reading; 2], likely: Reading, bind: impl Fn(&mut Self, Reading) -> T) -> T {
         let messages = self.plan.len();
-        let (problems, exclusions) = (self.findings.problems.len(), self.findings.rust_exclusions.len());
+        let problems = self.findings.problems.len();
+        let exclusions = self.findings.rust_exclusions.len();
         for reading in readings {
             let bound = bind(self, reading);
             if self.findings.problems.len() == problems {

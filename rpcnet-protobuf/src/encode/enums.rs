@@ -83,7 +83,8 @@ impl Encoder<'_> {
     }
 
     fn first_accepting(&mut self, plan: &Oneof, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
-        let (start, written) = (*reader, self.out.len());
+        let start = *reader;
+        let written = self.out.len();
         // An empty map is a unit only if it is flattened, so the variants with data come first for it.
         let is_early = |has_data: bool| has_data || token != Token::Map(0);
         let early = plan.variants.iter().filter(|variant| is_early(variant.has_data));

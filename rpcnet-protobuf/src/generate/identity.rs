@@ -94,7 +94,8 @@ impl Generator<'_> {
     }
 
     fn previous_declaration(&self, name: &str) -> Option<Kind> {
-        let (pool, name) = (self.previous?.parent_pool(), format!("{}.{name}", self.package));
+        let pool = self.previous?.parent_pool();
+        let name = format!("{}.{name}", self.package);
         pool.get_message_by_name(&name).map(Kind::Message).or_else(|| pool.get_enum_by_name(&name).map(Kind::Enum))
     }
 

@@ -26,7 +26,8 @@ impl Importer {
     }
 
     fn enum_accessors(&self, field: &FieldDescriptor, values: &EnumDescriptor, module: &[String]) -> Vec<String> {
-        let (name, ty) = (names::snake(field.name()), path_to(values.full_name(), values.name(), module));
+        let name = names::snake(field.name());
+        let ty = path_to(values.full_name(), values.name(), module);
         let number = field.default_value().as_enum_number();
         let default = values.values().find(|value| Some(value.number()) == number).map(|value| names::variant(&value));
         let default =
@@ -60,7 +61,8 @@ impl Importer {
     }
 
     fn scalar_getter(&self, field: &FieldDescriptor, module: &[String]) -> String {
-        let (name, ty) = (names::snake(field.name()), self.value_type(&field.kind(), module));
+        let name = names::snake(field.name());
+        let ty = self.value_type(&field.kind(), module);
         let (returned, value) = match field.default_value() {
             Value::String(text) => ("&str".to_owned(), format!("as_deref().unwrap_or({text:?})")),
             Value::Bytes(bytes) => ("&[u8]".to_owned(), format!("as_deref().unwrap_or(b\"{}\")", bytes.escape_ascii())),

@@ -8,7 +8,8 @@ use super::{Importer, enums::distinct_values, messages, names};
 
 impl Importer {
     pub(super) fn clashes(&self, files: &[FileDescriptor]) -> Vec<String> {
-        let (mut owners, mut problems) = (BTreeMap::new(), Vec::new());
+        let mut owners = BTreeMap::new();
+        let mut problems = Vec::new();
         let mut declare = |scope: &str, rust: String, full_name: &str| {
             if let Some(other) = owners.insert((scope.to_owned(), rust.clone()), full_name.to_owned()) {
                 problems.push(format!("`{other}` and `{full_name}` are both `{rust}` in Rust: rename one"));

@@ -54,7 +54,8 @@ pub(super) fn descriptors(proto: &Proto) -> String {
 /// Removes the source information from an encoded file. Decoding it would lose its custom options.
 fn without_comments(file: &[u8]) -> Vec<u8> {
     const SOURCE_CODE_INFO: u32 = 9;
-    let (mut kept, mut records) = (Vec::new(), Records(file));
+    let mut kept = Vec::new();
+    let mut records = Records(file);
     let mut before = records.0;
     while let Ok(Some(record)) = records.read() {
         if record.field != SOURCE_CODE_INFO {

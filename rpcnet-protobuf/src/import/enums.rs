@@ -12,8 +12,10 @@ const DERIVE: &str = "#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash,
 
 impl Importer {
     pub(super) fn enumeration(&self, declared: &EnumDescriptor, root: &mut Module) {
-        let (file, module) = (declared.parent_file(), names::module_of(declared.full_name()));
-        let (name, values) = (names::pascal(declared.name()), distinct_values(declared));
+        let file = declared.parent_file();
+        let module = names::module_of(declared.full_name());
+        let name = names::pascal(declared.name());
+        let values = distinct_values(declared);
         let mut variants = String::new();
         for (index, value) in values.iter().enumerate() {
             variants += &self.comments.documentation(&file, value.path());

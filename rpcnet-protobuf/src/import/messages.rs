@@ -11,7 +11,8 @@ use crate::descriptors::{TIMESTAMP, oneof_of};
 
 impl Importer {
     pub(super) fn message(&self, message: &MessageDescriptor, root: &mut Module) {
-        let (file, module) = (message.parent_file(), names::module_of(message.full_name()));
+        let file = message.parent_file();
+        let module = names::module_of(message.full_name());
         let mut members = String::new();
         for field in declared_fields(message).iter().filter(|field| oneof_of(field).is_none()) {
             members += &self.comments.documentation(&file, field.path());
@@ -43,7 +44,8 @@ impl Importer {
     }
 
     fn oneof(&self, oneof: &OneofDescriptor, root: &mut Module) {
-        let (file, module) = (oneof.parent_file(), names::module_of(oneof.full_name()));
+        let file = oneof.parent_file();
+        let module = names::module_of(oneof.full_name());
         let fields: Vec<_> = oneof.fields().filter(|field| !field.is_group()).collect();
         let variant = |field: &FieldDescriptor| {
             let documentation = self.comments.documentation(&file, field.path());

@@ -72,7 +72,8 @@ impl Importer {
         unvisited.extend(proto.pool.all_messages().filter(|it| is_own(it.parent_file())).map(Kind::Message));
         unvisited.extend(proto.pool.all_enums().filter(|it| is_own(it.parent_file())).map(Kind::Enum));
 
-        let (mut messages, mut enums) = (BTreeMap::new(), BTreeMap::new());
+        let mut messages = BTreeMap::new();
+        let mut enums = BTreeMap::new();
         while let Some(kind) = unvisited.pop() {
             match kind {
                 Kind::Message(entry) if entry.is_map_entry() => unvisited.push(entry.map_entry_value_field().kind()),

@@ -23,7 +23,8 @@ pub(super) fn module_of(full_name: &str) -> ModulePath {
 
 /// Returns the name of the enum for a oneof, which shares its module with the nested types of the message.
 pub(super) fn oneof(oneof: &OneofDescriptor) -> String {
-    let (name, message) = (pascal(oneof.name()), oneof.parent_message());
+    let name = pascal(oneof.name());
+    let message = oneof.parent_message();
     let is_taken = message.child_messages().any(|nested| pascal(nested.name()) == name)
         || message.child_enums().any(|nested| pascal(nested.name()) == name);
     if is_taken { format!("{name}OneOf") } else { name }

@@ -96,7 +96,8 @@ fn is_boxed(field: &FieldDescriptor) -> bool {
 /// Returns the fields that `is_followed` accepts, also inside their messages at any depth.
 fn reachable(fields: &[FieldDescriptor], is_followed: impl Fn(&FieldDescriptor) -> bool) -> Vec<FieldDescriptor> {
     let mut all: Vec<_> = fields.iter().filter(|field| is_followed(field)).cloned().collect();
-    let (mut entered, mut next) = (BTreeSet::new(), 0);
+    let mut entered = BTreeSet::new();
+    let mut next = 0;
     while let Some(kind) = all.get(next).map(FieldDescriptor::kind) {
         next += 1;
         if let Some(message) = kind.as_message().filter(|message| entered.insert(message.full_name().to_owned())) {

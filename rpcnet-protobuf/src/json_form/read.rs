@@ -89,7 +89,8 @@ impl Reader<'_> {
         ignored: Option<&str>,
         depth: Depth,
     ) -> Transcoded {
-        let (mut numbers, mut oneofs) = (Vec::new(), Vec::new());
+        let mut numbers = Vec::new();
+        let mut oneofs = Vec::new();
         json.object(|json, key| {
             let Some(field) = Declared::by_json_key(message, key) else {
                 if Some(key) != ignored && self.refuses_unknown_fields(message) {
@@ -121,7 +122,8 @@ impl Reader<'_> {
             Kind::Message(entry) if entry.is_map_entry() => return self.map(field.number, entry, json, depth),
             _ if field.is_packed => {
                 wire::write_key(&mut self.out, field.number, WireType::LengthDelimited);
-                let (payload, length) = (self.out.len(), PendingLength::start(&mut self.out));
+                let payload = self.out.len();
+                let length = PendingLength::start(&mut self.out);
                 json.array(|json| self.value(&field.kind, json, depth))?;
                 length.finish(&mut self.out);
                 payload
@@ -244,7 +246,8 @@ impl Reader<'_> {
     }
 
     fn type_url(&mut self, mut json: Cursor<'_>) -> Transcoded<Option<String>> {
-        let (mut url, bytes_before) = (None, json.bytes_left());
+        let mut url = None;
+        let bytes_before = json.bytes_left();
         json.object(|json, key| {
             match key {
                 TYPE_KEY => url = Some(json.string()?.into_owned()),

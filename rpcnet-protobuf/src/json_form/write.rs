@@ -167,7 +167,8 @@ impl Writer {
             let field = fields.get(&well_known::field(message, name)?.number());
             Ok(field.map(|(_, records)| last(records).bytes).unwrap_or_default())
         };
-        let (url, value) = (str::from_utf8(bytes_of("type_url")?).map_err(|_| malformed())?, bytes_of("value")?);
+        let url = str::from_utf8(bytes_of("type_url")?).map_err(|_| malformed())?;
+        let value = bytes_of("value")?;
         if url.is_empty() && value.is_empty() {
             return Ok(());
         }

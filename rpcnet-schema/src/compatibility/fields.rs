@@ -98,14 +98,17 @@ impl<'a> Comparison<'a, '_> {
 
     /// Returns whether two types differ at most in their names and in `Option`, up to a depth.
     fn is_alike(&mut self, writer: &Type, reader: &Type, depth: u8) -> bool {
-        let (writers, readers) = (self.writer, self.reader);
-        let (writer, reader) = (value(writers, writer), value(readers, reader));
+        let writers = self.writer;
+        let readers = self.reader;
+        let writer = value(writers, writer);
+        let reader = value(readers, reader);
         if writer == reader || depth == 0 {
             return true;
         }
         let parts: Vec<_> = match (writers.definition(writer), readers.definition(reader)) {
             (Some(writer), Some(reader)) => {
-                let (written, read) = (members(writer), members(reader));
+                let written = members(writer);
+                let read = members(reader);
                 self.found.spend(written.len() + read.len());
                 // A type that has gained or lost some members is still the same one.
                 let shared = written.iter().filter(|name| read.binary_search(name).is_ok()).count();
@@ -132,7 +135,8 @@ impl<'a> Comparison<'a, '_> {
 
     /// Reports two written fields that are the same one for the reader: one has its name, and the other an alias.
     fn duplicate_field(&mut self, first: &Field, second: &Field, read: &Field, place: &str) {
-        let (name, other) = (&first.name, &second.name);
+        let name = &first.name;
+        let other = &second.name;
         let problem = format!("`{place}`: `{name}` and `{other}` are the same field for the receiver");
         let summary = || format!("`{place}.{}`: the server sends this field twice, with different names", read.name);
         self.breaks_with(&[first, second], problem, self.is_response.then(summary));

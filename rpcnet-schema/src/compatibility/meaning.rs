@@ -10,8 +10,10 @@ impl Comparison<'_, '_> {
         if self.found.doubts == Doubts::Ignored || written == read {
             return;
         }
-        let (old, new) = (self.known(written, read), self.known(read, written));
-        let (old_service, new_service) = (self.known(self.writer, self.reader), self.known(self.reader, self.writer));
+        let old = self.known(written, read);
+        let new = self.known(read, written);
+        let old_service = self.known(self.writer, self.reader);
+        let new_service = self.known(self.reader, self.writer);
         if !new_service.types.contains_key(old) {
             return;
         }

@@ -86,7 +86,8 @@ fn reports_changes_that_either_side_cannot_decode() {
 }
 
 fn field(name: &str, ty: Type) -> Field {
-    let (name, aliases) = (name.to_owned(), Vec::new());
+    let name = name.to_owned();
+    let aliases = Vec::new();
     Field { optional: true, aliases, ..Field::new(&name, ty) }
 }
 
@@ -131,7 +132,8 @@ struct WithPriority {
 #[test]
 fn reports_a_field_that_may_have_been_renamed() {
     check::<WithNote, WithPriority>(&[]);
-    let (old, new) = (service::<WithNote>(), service::<WithRemark>());
+    let old = service::<WithNote>();
+    let new = service::<WithRemark>();
     let differences = old.differences(&new);
     let [request, response] = &*differences else { panic!("{differences:?}") };
     assert_eq!([request.effect, response.effect], [Effect::AllCalls; 2]);
@@ -156,7 +158,8 @@ fn calls_are_prevented_if_the_response_can_never_be_decoded() {
 
 #[track_caller]
 fn check_calls_are_possible<A: DeserializeOwned, B: DeserializeOwned>() {
-    let (a, b) = (service::<A>(), service::<B>());
+    let a = service::<A>();
+    let b = service::<B>();
     for differences in [a.differences(&b), b.differences(&a)] {
         let prevents = differences.iter().find(|difference| difference.effect == Effect::AllCalls);
         assert_eq!(prevents, None);
@@ -502,7 +505,8 @@ fn finds_changes_at_any_depth_and_says_that_the_list_is_cut() {
 
 #[test]
 fn compares_linked_types_once_for_all_methods() {
-    let (service, budget) = (chain(Primitive::U8), usize::MAX);
+    let service = chain(Primitive::U8);
+    let budget = usize::MAX;
     let spent = budget - service.differences_within(budget, super::Doubts::All, &service.clone()).budget;
     assert!(spent < 1_000 * (service.types.len() + service.methods.len()), "{spent}");
 }
@@ -525,7 +529,8 @@ fn change_in_a_known_variant_of_a_partly_described_enum_is_visible() {
     let mut old = service::<Event>();
     let Some(TypeDefinition::Enum { variants, .. }) = old.types.get_mut("Event") else { panic!("{old}") };
     let mut hidden = variants[0].clone();
-    (hidden.name, hidden.fields) = (crate::OTHER_VARIANTS.into(), Fields::Opaque);
+    hidden.name = crate::OTHER_VARIANTS.into();
+    hidden.fields = Fields::Opaque;
     variants.push(hidden);
     assert_eq!(old.visible_uncertain_changes(&old), [""; 0]);
 

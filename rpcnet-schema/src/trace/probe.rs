@@ -153,7 +153,8 @@ impl<'a> Probe<'a> {
     }
 
     fn visit<'de, V: Visitor<'de>>(self, shape: Shape, visitor: V) -> Result<V::Value, Stop> {
-        let (sample, part) = (self.search.samples.sample(), Source::Part(self));
+        let sample = self.search.samples.sample();
+        let part = Source::Part(self);
         match self.step() {
             Some(Step::Some) => visitor.visit_some(self.next()),
             Some(Step::Newtype) => visitor.visit_newtype_struct(self.next()),

@@ -701,8 +701,9 @@ mod tests {
         let served = Origin { server: Some(Arc::clone(&life)), ..Origin::default() };
         let [served, in_process] =
             [served, Origin::default()].map(|origin| Context::new("", None, true, origin, Metadata::default()));
-        let (mut first, mut second, mut never) =
-            (pin!(served.draining()), pin!(served.draining()), pin!(in_process.draining()));
+        let mut first = pin!(served.draining());
+        let mut second = pin!(served.draining());
+        let mut never = pin!(in_process.draining());
         assert!(!served.is_draining() && poll!(&mut first).is_pending() && poll!(&mut second).is_pending());
         life.drain(None);
         assert!(served.is_draining() && poll!(&mut first).is_ready() && poll!(&mut second).is_ready());

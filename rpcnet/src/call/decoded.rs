@@ -36,7 +36,8 @@ pub(crate) fn decode_counted<T>(
     decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>,
 ) -> Result<(T, ReservedMemory), RpcError> {
     let client = || client.cloned().or_else(Context::client_memory).and_then(|client| client.upgrade());
-    let (reserved, refused_bytes) = (RefCell::new(None), Cell::new(0));
+    let reserved = RefCell::new(None);
+    let refused_bytes = Cell::new(0);
     let resize = |bytes| {
         let mut reserved = reserved.borrow_mut();
         if reserved.is_none() {

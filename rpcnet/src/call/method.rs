@@ -40,8 +40,13 @@ impl Method {
     /// Describes a unary method. `name` is its name on the wire, `Service.method`.
     #[doc(hidden)]
     pub const fn new(name: &'static str, arguments: &'static [&'static str]) -> Self {
-        let (id, kind, idempotent, cancellable) = (method_id(name), MethodKind::Unary, false, true);
-        let (timeout, resume, cursor) = (None, None, None);
+        let id = method_id(name);
+        let kind = MethodKind::Unary;
+        let idempotent = false;
+        let cancellable = true;
+        let timeout = None;
+        let resume = None;
+        let cursor = None;
         Self { name, arguments, id, idempotent, cancellable, timeout, allowed_peers: &[], kind, resume, cursor }
     }
 

@@ -267,8 +267,11 @@ impl Queue {
         let mut state = self.state.lock();
         state.closed = true;
         let messages = std::mem::take(&mut state.messages);
-        (state.bytes, state.in_transit, state.held) = (0, 0, 0);
-        let (budget, kept) = (state.budget.take(), state.kept.take());
+        state.bytes = 0;
+        state.in_transit = 0;
+        state.held = 0;
+        let budget = state.budget.take();
+        let kept = state.kept.take();
         wake(state.writer.take(), state);
         drop((messages, budget, kept));
     }

@@ -79,13 +79,17 @@ pub struct Streaming<T> {
 impl<T> Streaming<T> {
     /// Creates the stream of requests for the current handler.
     pub(crate) fn new(streams: &CallStreams, decode: DecodeItem<T>) -> Self {
-        let (queue, messages) = (Arc::clone(&streams.requests), streams.messages.clone());
-        let (lists, client) = (ReceivedLists::default(), Context::client_memory());
+        let queue = Arc::clone(&streams.requests);
+        let messages = streams.messages.clone();
+        let lists = ReceivedLists::default();
+        let client = Context::client_memory();
         Self { queue, decode, lists, messages, client, reserved: None, reserved_for_lists: None, ended: false }
     }
 
     fn decode(&mut self, message: Bytes) -> Result<T, RpcError> {
-        let (client, list_bytes, bytes) = (self.client.as_ref(), self.lists.bytes(), message.len());
+        let client = self.client.as_ref();
+        let list_bytes = self.lists.bytes();
+        let bytes = message.len();
         let (item, reserved) =
             decode_counted(client, || bytes, |memory| (self.decode)(message, &mut self.lists, memory))?;
         if self.lists.bytes() != list_bytes {

@@ -146,7 +146,8 @@ impl FrameReceiver {
         mut count: impl FnMut(usize) -> Result<(), RpcError>,
     ) -> Result<Option<Body>, RpcError> {
         let mut whole = BodyBuilder::default();
-        let (mut arrived, mut counted) = (0, 0);
+        let mut arrived = 0;
+        let mut counted = 0;
         loop {
             self.end_turn_if_long().await;
             let Some(piece) = self.next_piece()? else {

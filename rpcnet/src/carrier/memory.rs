@@ -26,7 +26,8 @@ pub(crate) fn pair() -> [Connected; 2] {
     let wire = Arc::new(Wire::default());
     [0, 1].map(|side| {
         let end = End { wire: Arc::clone(&wire), side };
-        let (peer_addr, path) = (([0; 4], 0).into(), Arc::clone(&wire.paths[side]));
+        let peer_addr = ([0; 4], 0).into();
+        let path = Arc::clone(&wire.paths[side]);
         let connection = Connection { end: end.clone(), peer_addr, path, carrier: Carrier::Quic };
         (Arc::new(super::Connection::Memory(connection)), super::Acceptor::Memory(Acceptor(end)))
     })
@@ -81,7 +82,8 @@ struct End {
 impl End {
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.wire.state.lock();
-        let (result, wakers) = (change(&mut state), mem::take(&mut state.wakers));
+        let result = change(&mut state);
+        let wakers = mem::take(&mut state.wakers);
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
         result

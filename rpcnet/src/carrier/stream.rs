@@ -171,7 +171,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn data_that_is_never_acknowledged_is_dropped_after_a_timeout() {
-        let (permits, start) = (Arc::new(Semaphore::new(1)), Instant::now());
+        let permits = Arc::new(Semaphore::new(1));
+        let start = Instant::now();
         never_delivered(&permits).await.await;
         assert_eq!((start.elapsed(), permits.available_permits()), (DELIVERY_TIMEOUT, 1));
     }
@@ -179,7 +180,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stream_without_a_permit_is_dropped_immediately() {
         let permits = Arc::new(Semaphore::new(1));
-        let (first, second) = (never_delivered(&permits).await, never_delivered(&permits).await);
+        let first = never_delivered(&permits).await;
+        let second = never_delivered(&permits).await;
         assert!(first.now_or_never().is_none());
         assert!(second.now_or_never().is_some());
     }

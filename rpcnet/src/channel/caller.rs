@@ -209,7 +209,8 @@ impl<C: Channel> Caller<C> {
             let start = |call| client_streaming(&caller.channel, call, Some(first), requests, codec::encode_item);
             let response = intercept_response(&caller.channel, call, start).await;
             let response = waiting.end_with(response).await.and_then(|response| {
-                let (lists, bytes_max) = (&mut ReceivedLists::default(), caller.channel.response_bytes_max());
+                let lists = &mut ReceivedLists::default();
+                let bytes_max = caller.channel.response_bytes_max();
                 OutputOf::<S, METHOD>::decode_value((&*response).into(), lists, bytes_max)
             });
             response.map_err(|error| caller.errors.converter::<S, METHOD>()(error.in_call(S::DESCRIPTOR.full_name())))
@@ -260,7 +261,8 @@ impl<C: Channel> Caller<C> {
         &self,
         arguments: &ArgumentsOf<S, METHOD>,
     ) -> Result<(StreamingCall, Vec<u8>), RpcError> {
-        let (call, mut message) = (self.streaming_call(Callee::typed::<S, METHOD>()), Vec::new());
+        let call = self.streaming_call(Callee::typed::<S, METHOD>());
+        let mut message = Vec::new();
         // The server is not known yet, and may not accept rows.
         let encoded = arguments.encode(S::DESCRIPTOR.arguments(), Encoding::MessagePack, &mut message);
         encoded.map_err(|error| error.in_call(call.method()))?;
@@ -272,7 +274,8 @@ impl<C: Channel> Caller<C> {
         &self,
         responses: Result<RawResponseStream, RpcError>,
     ) -> StreamingCallResult<OutputOf<S, METHOD>> {
-        let (decode, bytes_max) = (OutputOf::<S, METHOD>::decode_value, self.channel.response_bytes_max());
+        let decode = OutputOf::<S, METHOD>::decode_value;
+        let bytes_max = self.channel.response_bytes_max();
         ResponseStream::new(responses, decode, bytes_max, self.errors.converter::<S, METHOD>())
     }
 }

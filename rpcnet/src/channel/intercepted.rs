@@ -37,7 +37,8 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
         let mut seen = Call::unary(call).with_server_address(self.server_address());
         let mut end = UnaryEnd { executed: Executed::No, metadata: None };
-        let (progress, changed) = (Progress::default(), OnceLock::new());
+        let progress = Progress::default();
+        let changed = OnceLock::new();
         // The call is pinned here, so that the futures of the interceptors do not contain it. Otherwise, those futures
         // would be large and costly to move.
         let sent = pin!(Some(async { self.channel.unary(changed.get().unwrap_or(call), request).await }));
@@ -119,7 +120,8 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
     }
 
     fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception> {
-        let (channel, deadline) = (self.clone(), call.deadline);
+        let channel = self.clone();
+        let deadline = call.deadline;
         let mut call = Call::streaming(call).with_server_address(self.server_address());
         Some(Interception::new(deadline, |next| async move { channel.intercept(&mut call, next).await }))
     }

@@ -207,7 +207,8 @@ impl RawResponseStream {
         }
         let result = ready!(interception.poll(cx));
         // If the interceptors have finished before the call has ended, this cancels the call.
-        (self.active, self.interception) = (None, None);
+        self.active = None;
+        self.interception = None;
         Poll::Ready(result.err().map(|error| Err(self.in_call(error))))
     }
 
@@ -398,7 +399,8 @@ impl<T, E> ResponseStream<T, E> {
 
     /// Cancels the call because an item can't be decoded.
     fn fail(&mut self, error: RpcError) -> CallError<E> {
-        (self.raw.active, self.resume) = (None, None);
+        self.raw.active = None;
+        self.resume = None;
         let error = self.raw.in_call(error);
         if let Some(mut interception) = self.raw.interception.take() {
             interception.set_end(Err(error.clone()));

@@ -182,7 +182,8 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
     let started = async {
         let (mut sink, receiver) = channel.streaming(&mut call, first.as_deref()).await?;
         let request_error = RequestError::default();
-        let (shared_error, messages) = (Arc::clone(&request_error), call.messages.clone());
+        let shared_error = Arc::clone(&request_error);
+        let messages = call.messages.clone();
         let task = spawn(async move {
             let Err(error) = pump(&mut sink, requests, encode, &messages).await else {
                 return Some(sink);

@@ -84,7 +84,8 @@ impl Client {
     /// Creates a client for the peer that has opened `carrier`. Its calls wait for [`Client::use_reverse`].
     pub(crate) fn reverse(carrier: &carrier::Connection, message_bytes_max: usize, load: Arc<LateListener>) -> Self {
         let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), false));
-        let (server_address, upkeep) = (carrier.peer_addr().ip().to_string().into(), Upkeep::Reverse(load));
+        let server_address = carrier.peer_addr().ip().to_string().into();
+        let upkeep = Upkeep::Reverse(load);
         let shared = Shared { managed, timeout: None, message_bytes_max, server_address, upkeep };
         Self { shared: Arc::new(shared) }
     }

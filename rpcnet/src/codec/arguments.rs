@@ -170,7 +170,8 @@ impl Names {
         if position.is_some() || self.accepts_unknown {
             return Ok(position);
         }
-        let (name, known) = (String::from_utf8_lossy(name), self.known);
+        let name = String::from_utf8_lossy(name);
+        let known = self.known;
         Err(de::Error::custom(format_args!("unknown argument `{name}`: the method has the arguments {known:?}")))
     }
 }

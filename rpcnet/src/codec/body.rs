@@ -119,7 +119,8 @@ mod tests {
     proptest! {
         #[test]
         fn pieces_of_any_size_are_joined_in_order(sizes in prop::collection::vec(0_usize..3000, 0..20)) {
-            let (mut builder, mut expected) = (BodyBuilder::default(), Vec::new());
+            let mut builder = BodyBuilder::default();
+            let mut expected = Vec::new();
             for (index, size) in sizes.into_iter().enumerate() {
                 let piece = vec![index as u8; size];
                 expected.extend_from_slice(&piece);

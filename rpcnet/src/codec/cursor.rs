@@ -194,7 +194,8 @@ impl<'de> Cursor<'de> {
     fn next_piece(&mut self) -> Result<(), DecodeError> {
         while self.current.is_empty() {
             let (first, rest) = self.rest.split_first().ok_or(DecodeError::Truncated)?;
-            (self.current, self.rest) = (first, rest);
+            self.current = first;
+            self.rest = rest;
         }
         Ok(())
     }

@@ -85,7 +85,8 @@ impl Encoder<'_> {
         write_bytes_header(self.out, length)?;
         let content = self.out.len();
         self.out.resize(content + length, first);
-        let (mut read, mut other) = (1, None);
+        let mut read = 1;
+        let mut other = None;
         // `zip` advances the buffer first, so that no item is taken from the iterator when the buffer is full.
         for (place, item) in self.out[content..].iter_mut().skip(1).zip(&mut *items) {
             match item.serialize(ByteSerializer) {
@@ -325,7 +326,8 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
         let Some(first) = items.next() else {
             return Kind::Array.write_header(self.out, 0);
         };
-        let (mut bytes, mut other) = (Vec::new(), Some(first));
+        let mut bytes = Vec::new();
+        let mut other = Some(first);
         if length > 0
             && most == Some(length)
             && let Some(Ok(byte)) = other.as_ref().map(|first| first.serialize(ByteSerializer))

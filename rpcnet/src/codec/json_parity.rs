@@ -22,7 +22,8 @@ fn round_trips<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T) -
         Ok(received) => assert_eq!(received, value, "decoded a different value from {message:02x?}"),
         Err(error) => assert_ne!(json.as_ref(), Some(value), "only serde_json round-trips it: {error}, {message:02x?}"),
     }
-    let (mut lists, mut row) = (super::SentLists::new(crate::proto::Encoding::Rows), Vec::new());
+    let mut lists = super::SentLists::new(crate::proto::Encoding::Rows);
+    let mut row = Vec::new();
     let sent_as_row = super::encode_item(value, &mut lists, &mut row).and_then(|()| super::decode::<T>(&*row));
     assert_eq!(sent_as_row.as_ref().map_err(ToString::to_string), sent.as_ref().map_err(ToString::to_string));
     sent.is_ok()

@@ -332,7 +332,8 @@ fn names_count_towards_the_memory_limit_for_each_row() {
         let message = encoded(&vec![different_structs(1, name_bytes).remove(0); 100_000], Encoding::Rows);
         let reserved = std::cell::Cell::new(0);
         let has_room = |bytes| reserved.replace(bytes) < bytes;
-        let (mut lists, memory) = (ReceivedLists::default(), ValueMemory::new(&has_room));
+        let mut lists = ReceivedLists::default();
+        let memory = ValueMemory::new(&has_room);
         decode_within::<Vec<BTreeMap<String, u16>>>((&*message).into(), &mut lists, &memory).expect("valid");
         reserved.get()
     };
@@ -348,7 +349,8 @@ fn a_derived_struct_with_the_same_fields_does_not_read_the_names() {
     }
     let list: Vec<_> = (0..100).map(|_| Generic { a_name_of_thirty_bytes_or_less: 1_u8 }).collect();
     // With its names, the list would need a reservation.
-    let (mut lists, memory) = (ReceivedLists::default(), ValueMemory::new(&|_| false));
+    let mut lists = ReceivedLists::default();
+    let memory = ValueMemory::new(&|_| false);
     let decoded = decode_within::<Vec<Generic<u8>>>((&*encoded(&list, Encoding::Rows)).into(), &mut lists, &memory);
     assert_eq!(decoded.expect("the names are not counted"), list);
 }

@@ -244,7 +244,8 @@ mod tests {
     fn decoding_fails_when_no_memory_is_left() {
         let resize = |bytes: usize| bytes < 100_000;
         let decode = |length| {
-            let (message, memory) = (encoded(&vec![[0_u8; 0]; length]), ValueMemory::new(&resize));
+            let message = encoded(&vec![[0_u8; 0]; length]);
+            let memory = ValueMemory::new(&resize);
             codec::decode_within::<Vec<Vec<u8>>>((&*message).into(), &mut Default::default(), &memory)
         };
         assert!(decode(1_000).is_ok());

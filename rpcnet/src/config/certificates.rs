@@ -109,7 +109,8 @@ impl Sources {
                 _ => identity.key_pair().check_for_client()?,
             }
         }
-        let (trust, mut authorities) = (self.load_trust()?, Vec::new());
+        let trust = self.load_trust()?;
+        let mut authorities = Vec::new();
         if let Trust::Certificates(trusted) = &trust {
             authorities.extend(trusted.validities());
             authorities.sort();
@@ -246,7 +247,8 @@ impl CurrentCertificates {
     /// after which it should ask again. Connections with the same configuration share the checks, so only one of them
     /// gets `None` for each check.
     pub(crate) fn wait_for_turn(&self) -> Option<Duration> {
-        let (mut checks, now) = (self.checks.lock(), Instant::now());
+        let mut checks = self.checks.lock();
+        let now = Instant::now();
         if now < checks.next {
             return Some(checks.next - now);
         }
@@ -330,7 +332,9 @@ impl CurrentCertificates {
             }
         }
         for (validity, what) in due {
-            let (left, subject, identity) = (validity.left(), &validity.subject, &current.identity);
+            let left = validity.left();
+            let subject = &validity.subject;
+            let identity = &current.identity;
             if left.is_zero() {
                 tracing::error!(subject, ?identity, "{what} has expired and handshakes that need it fail: replace it");
             } else {

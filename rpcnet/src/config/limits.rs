@@ -18,7 +18,8 @@ impl ServerLimits {
         in_range("with_stall_timeout", self.stall_timeout, TIMEOUT)?;
         in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
         // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
-        let (least, most) = (2 * self.message_bytes_max, self.buffer_bytes_max());
+        let least = 2 * self.message_bytes_max;
+        let most = self.buffer_bytes_max();
         in_range("with_max_memory_for_messages", most, least..=usize::MAX)?;
         in_range("with_max_memory_per_connection", self.buffer_bytes_per_connection_max(), least..=most)
     }

@@ -33,7 +33,8 @@ pub(super) fn restore(text: &str) -> Result<String, String> {
                 }
                 (None, Marker::Begin(label)) => {
                     restored.extend([BEGIN, label, DASHES, "\n"]);
-                    (open, is_commented_out) = (Some(label), false);
+                    open = Some(label);
+                    is_commented_out = false;
                 }
                 (Some(begun), Marker::End(label)) if begun == label => {
                     push_line(&mut restored, before);

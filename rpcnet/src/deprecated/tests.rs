@@ -72,7 +72,8 @@ async fn deadlines_are_timeouts() -> TestResult {
 
 #[tokio::test]
 async fn answer_metadata_is_response_metadata() -> TestResult {
-    let (client, answered) = (ClockClient::new(InProcess::new(ClockServer::new(Handler))), AnswerMetadata::new());
+    let client = ClockClient::new(InProcess::new(ClockServer::new(Handler)));
+    let answered = AnswerMetadata::new();
     client.with_answer_metadata(&answered).budget().await?;
     assert_eq!(answered.get().text("unit"), Some("seconds"));
     assert_eq!(Metadata::BYTES_MAX, 8 * 1024);
@@ -132,7 +133,8 @@ fn client_settings_are_applied() -> TestResult {
         .with_connection_window_bytes(1 << 22)
         .with_stream_window_bytes(1 << 21);
     let config = builder.clone().build()?;
-    let (settings, connection) = (config.settings(), &config.settings().connection);
+    let settings = config.settings();
+    let connection = &config.settings().connection;
     assert_eq!((config.deadline(), config.waits_for_ready()), (7 * SECOND, true));
     assert_eq!(settings.message_bytes_max, 1000);
     assert_eq!(settings.probing, crate::carrier::probing::Probing::Strict { interval: Some(3 * SECOND) });
@@ -155,7 +157,8 @@ fn server_settings_are_applied() -> TestResult {
         .with_connection_window_bytes(1 << 22)
         .with_stream_window_bytes(1 << 21)
         .build()?;
-    let (limits, connection) = (&config.settings().limits, &config.settings().connection);
+    let limits = &config.settings().limits;
+    let connection = &config.settings().connection;
     assert_eq!((config.settings().bind_addr.port(), limits.message_bytes_max), (7443, 1000));
     assert_eq!((limits.calls_per_connection_max, limits.max_calls, limits.max_connections), (11, 12, 13));
     assert_eq!((limits.buffer_bytes_per_connection_max(), limits.buffer_bytes_max()), (4000, 5000));

@@ -360,7 +360,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn later_polls_of_a_call_do_not_excuse_a_slow_first_poll() {
-        let (route, context) = (route(), Context::new("", None, true, Origin::default(), Metadata::default()));
+        let route = route();
+        let context = Context::new("", None, true, Origin::default(), Metadata::default());
         route.offload.record(Duration::from_millis(2));
         let handler = Box::pin(async {
             for _ in 0..1000 {

@@ -143,7 +143,8 @@ impl Router {
         H: Fn(Bytes) -> F + Send + Sync + 'static,
         F: Future<Output = Result<Bytes, RpcError>> + Send + 'static,
     {
-        let (handler, method) = (Arc::new(handler), leaked(Method::new(name.leak(), &[])));
+        let handler = Arc::new(handler);
+        let method = leaked(Method::new(name.leak(), &[]));
         let make = move || raw_dispatcher(Arc::clone(&handler), method, Arc::clone(&interceptor));
         self.add_raw_route(method, Box::new(make))
     }
@@ -165,7 +166,8 @@ impl Router {
         F: Future<Output = Result<St, RpcError>> + Send + 'static,
         St: Stream<Item = Result<Bytes, RpcError>> + Send + 'static,
     {
-        let (handler, method) = (Arc::new(handler), leaked(Method::new(name.leak(), &[]).bidirectional()));
+        let handler = Arc::new(handler);
+        let method = leaked(Method::new(name.leak(), &[]).bidirectional());
         let make = move || raw_streaming_dispatcher(Arc::clone(&handler), method, Arc::clone(&interceptor));
         self.add_raw_route(method, Box::new(make))
     }

@@ -124,7 +124,8 @@ impl<'a> Starter<'a> {
 impl Gate {
     /// Makes a call wait for a slot, if its method has any. With `is_checking`, it joins the queue after its login.
     fn add_slot(&self, call: ReplyFuture, priority: Option<i16>, is_checking: bool) -> ReplyFuture {
-        let (route, context) = (call.route(), call.context());
+        let route = call.route();
+        let context = call.context();
         let Some(pool) = route.pool.get() else { return call };
         let priority = priority.or_else(|| context.metadata().priority().map(i16::from)).unwrap_or(0);
         if !route.has_tickets {

@@ -140,7 +140,8 @@ impl Call {
     /// Copies the call for a `tower` layer, which needs to own it.
     #[cfg(feature = "tower")]
     pub(crate) fn copy(&self) -> Self {
-        let (context, server_address) = (self.context.clone(), self.server_address.clone());
+        let context = self.context.clone();
+        let server_address = self.server_address.clone();
         Self { context, server_address, ..self.for_attempt(self.metadata.clone(), self.server) }
     }
 

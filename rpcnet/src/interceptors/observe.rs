@@ -51,7 +51,9 @@ impl<F: Fn(&CallEnd<'_>) + Send + Sync + 'static> ObserveCalls<F> {
 
 impl<F: Fn(&CallEnd<'_>) + Send + Sync + 'static> Interceptor for ObserveCalls<F> {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
-        let (method, peer_addr, messages) = (call.method(), call.peer_addr(), call.messages());
+        let method = call.method();
+        let peer_addr = call.peer_addr();
+        let messages = call.messages();
         let timer = CallTimer::start(call, Instant::now(), |duration, error| {
             let messages = messages.as_deref();
             let (stream_messages_sent, stream_messages_received) =

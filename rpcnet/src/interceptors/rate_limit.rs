@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn permits_a_burst_and_then_the_rate() {
-        let (limits, start) = (Limits::new(INTERVAL, 3), Instant::now());
+        let limits = Limits::new(INTERVAL, 3);
+        let start = Instant::now();
         for _ in 0..3 {
             assert_eq!(limits.take(1, start), Ok(()));
         }
@@ -165,7 +166,8 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_for_any_number_of_keys() {
-        let (limits, start) = (Limits::new(INTERVAL, 1), Instant::now());
+        let limits = Limits::new(INTERVAL, 1);
+        let start = Instant::now();
         let keys = KEYS_MAX as u64;
         assert!((1..=keys).all(|key| limits.take(key, start).is_ok()));
         assert_eq!(limits.take(keys + 1, start), Ok(()));

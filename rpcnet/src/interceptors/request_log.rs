@@ -34,7 +34,8 @@ impl Interceptor for RequestLog {
 }
 
 fn log(end: &CallEnd<'_>) {
-    let (method, duration) = (end.method.full_name(), end.duration);
+    let method = end.method.full_name();
+    let duration = end.duration;
     let peer = end.peer_addr.map(tracing::field::display);
     let has_streams = end.method.kind() != MethodKind::Unary;
     let [sent, received] =
@@ -42,8 +43,8 @@ fn log(end: &CallEnd<'_>) {
     match end.error {
         None => tracing::info!(target: TARGET, method, peer, ?duration, sent, received, "call completed"),
         Some(error) => {
-            let (class, is_fault) =
-                (error.class().map(ErrorClass::as_str), error.class().is_some_and(ErrorClass::is_server_fault));
+            let class = error.class().map(ErrorClass::as_str);
+            let is_fault = error.class().is_some_and(ErrorClass::is_server_fault);
             if matches!(error.kind(), ErrorKind::Application | ErrorKind::Cancelled) && !is_fault {
                 tracing::info!(target: TARGET, method, peer, ?duration, sent, received, class, %error, "call failed");
             } else {

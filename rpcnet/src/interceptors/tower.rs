@@ -86,7 +86,8 @@ where
     S::Future: Send,
 {
     async fn intercept(&self, call: &mut Call, next: impl Next) -> Result<Success, RpcError> {
-        let (mut service, seen) = (self.service.clone(), call.copy());
+        let mut service = self.service.clone();
+        let seen = call.copy();
         let mut interception = Interception::new(None, |next| async move {
             let result = async {
                 poll_fn(|cx| service.poll_ready(cx)).await?;

@@ -86,7 +86,10 @@ impl FromStr for TraceContext {
             let field = fields.next().filter(|field| field.len() == digits && field.bytes().all(is_digit));
             u128::from_str_radix(field.ok_or(InvalidTraceContext)?, 16).map_err(|_| InvalidTraceContext)
         };
-        let (version, trace_id, span_id, flags) = (field(2)?, field(32)?, field(16)?, field(2)?);
+        let version = field(2)?;
+        let trace_id = field(32)?;
+        let span_id = field(16)?;
+        let flags = field(2)?;
         // Later versions may have more fields. Version 255 is forbidden.
         if version == 0xff || version == 0 && fields.next().is_some() {
             return Err(InvalidTraceContext);

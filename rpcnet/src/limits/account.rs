@@ -210,7 +210,8 @@ impl Accounts {
         if self.life.is_draining() {
             return false;
         }
-        let (all, own) = (self.total(Resource::Connections), self.connections_of(key));
+        let all = self.total(Resource::Connections);
+        let own = self.connections_of(key);
         let usage = Usage { server: all + 1, connection: 0, peer: own + 1 };
         if !usage.is_fair(self.limits.max_connections, CONNECTIONS_GUARANTEED, Purpose::New) {
             self.refuse_connection(addr);

@@ -65,7 +65,9 @@ impl State {
             return Some((largest, search.as_ref()?));
         }
         self.all.retain(|share| share.strong_count() > 0);
-        let (mut open, mut sites, mut closing) = (Vec::new(), HashMap::new(), 0);
+        let mut open = Vec::new();
+        let mut sites = HashMap::new();
+        let mut closing = 0;
         for share in self.all.iter().filter_map(Weak::upgrade) {
             match share.evicted_at.get() {
                 Some(at) if at.elapsed() < CLOSING_TIMEOUT => closing += share.used.charged(resource),

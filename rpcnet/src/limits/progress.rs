@@ -165,7 +165,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_one_of_many_waiting_responses_checks_for_memory() {
         let memory = Progress::default();
-        let (checks, free) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let checks = AtomicUsize::new(0);
+        let free = AtomicUsize::new(0);
         let reserve = || {
             checks.fetch_add(1, Ordering::Relaxed);
             free.load(Ordering::Relaxed) > 0

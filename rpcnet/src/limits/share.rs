@@ -135,7 +135,8 @@ impl Share {
     /// Logs why the client was refused or disconnected, with a rate limit for each `reason`.
     pub(crate) fn log(&self, reason: &'static str, details: impl fmt::Display) {
         if let Some(suppressed) = self.accounts.log_limit.next_line(reason) {
-            let (peer, carrier) = (self.link.peer_addr(), self.link.carrier());
+            let peer = self.link.peer_addr();
+            let carrier = self.link.carrier();
             tracing::warn!(%peer, %carrier, suppressed, "{reason}{details}");
         }
     }
@@ -225,8 +226,10 @@ impl Share {
             return true;
         }
         let usage = || {
-            let (held, queued) = (self.memory(), self.usage(Resource::Queued));
-            let (server, connection) = (held.server.max(2 * queued.server), held.connection.max(2 * queued.connection));
+            let held = self.memory();
+            let queued = self.usage(Resource::Queued);
+            let server = held.server.max(2 * queued.server);
+            let connection = held.connection.max(2 * queued.connection);
             Usage { server, connection, ..held }.with(bytes)
         };
         self.is_within_share(usage(), Purpose::New) || {

@@ -97,7 +97,8 @@ impl ByteBudget for StreamBudget {
     /// unknown, and for new calls. A small message that does not fit would end its stream.
     fn has_room(&self) -> bool {
         let share = self.reservation.share();
-        let (limits, usage) = (share.limits(), share.memory());
+        let limits = share.limits();
+        let usage = share.memory();
         let free = limits.buffer_bytes_max().saturating_sub(usage.server);
         // If others use most of the memory, this client can still use a small part of the rest.
         let leaves_room = free >= limits.buffer_bytes_max() / 4 || usage.peer <= free / 8;

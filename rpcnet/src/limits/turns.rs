@@ -92,11 +92,12 @@ mod tests {
 
     #[tokio::test]
     async fn peer_with_many_connections_does_not_delay_another_one() {
-        let (accounts, order) = (Arc::new(Accounts::new(ServerLimits::default(), 1)), Arc::new(Mutex::new(Vec::new())));
+        let accounts = Arc::new(Accounts::new(ServerLimits::default(), 1));
+        let order = Arc::new(Mutex::new(Vec::new()));
         let mut tasks = JoinSet::new();
         for host in [1; 100].into_iter().chain([2]) {
-            let (counted, order) =
-                (accounts.count_connection(SocketAddr::from(([10, 0, 0, host], 1)).into()), Arc::clone(&order));
+            let counted = accounts.count_connection(SocketAddr::from(([10, 0, 0, host], 1)).into());
+            let order = Arc::clone(&order);
             tasks.spawn(async move { counted.in_turns(async { order.lock().push(host) }).await });
         }
         tasks.join_all().await;

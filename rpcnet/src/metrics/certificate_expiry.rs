@@ -43,7 +43,8 @@ impl CertificateExpiry {
     fn update(&self, name: &str, change: impl FnOnce(&mut Vec<SystemTime>)) {
         // The lock is held, so that values are reported in order.
         let mut in_use = IN_USE.lock();
-        let (key, labels) = ((self.metric.name(), name.to_owned()), [name.to_owned().into()]);
+        let key = (self.metric.name(), name.to_owned());
+        let labels = [name.to_owned().into()];
         let all = in_use.entry(key.clone()).or_default();
         change(all);
         match all.iter().min() {
@@ -97,14 +98,16 @@ mod tests {
 
     #[tokio::test]
     async fn reports_the_first_expiry_in_the_chain_and_among_the_authorities() {
-        let (own, mut params) = (testing::self_signed(&testing::localhost()), testing::until_2100());
+        let own = testing::self_signed(&testing::localhost());
+        let mut params = testing::until_2100();
         params.distinguished_name.push(rcgen::DnType::CommonName, "Issuer");
         let issuer = testing::self_signed(&params).certificate;
         let identity = Identity::from_pem(own.certificate + &issuer, own.key).expect("valid");
         let client = ClientConfig::builder().with_identity(identity.clone()).with_ca_cert(&issuer).build();
         let server = ServerConfig::builder().with_identity(identity).with_client_ca_cert(&issuer).build();
         let server = Server::builder(server.expect("valid")).start().await.expect("a free port");
-        let (client, recorder) = (client.expect("valid"), PrometheusBuilder::new().build_recorder());
+        let client = client.expect("valid");
+        let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
             client.settings().certificates.check_expiry();
             server.monitor().record_metrics();

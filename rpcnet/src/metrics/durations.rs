@@ -132,7 +132,8 @@ impl MethodDurations {
 impl ByResult {
     fn new(key: u64, Labels { method, kind, server_address }: Labels<'_>) -> Self {
         let histograms = [const { OnceLock::new() }; RESULTS_MAX];
-        let (method, server_address) = (method.to_owned().into(), server_address.to_owned().into());
+        let method = method.to_owned().into();
+        let server_address = server_address.to_owned().into();
         Self { key, method, kind, server_address, histograms, next: OnceLock::new() }
     }
 }

@@ -88,7 +88,8 @@ impl MetricDefinition {
     /// Passes the description to the recorder.
     #[doc(hidden)]
     pub fn describe(&self) {
-        let (name, description) = (KeyName::from_const_str(self.name), SharedString::const_str(self.description));
+        let name = KeyName::from_const_str(self.name);
+        let description = SharedString::const_str(self.description);
         with_recorder(|recorder| match self.kind {
             COUNTER => recorder.describe_counter(name, self.unit, description),
             GAUGE => recorder.describe_gauge(name, self.unit, description),

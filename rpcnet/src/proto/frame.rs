@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn begin_and_end_write_the_same_frame_as_put() {
         let payload = vec![5; 300];
-        let (mut whole, mut parts) = (BytesMut::new(), BytesMut::new());
+        let mut whole = BytesMut::new();
+        let mut parts = BytesMut::new();
         put_frame(&mut whole, FrameKind::Message, &payload);
         let start = begin_frame(&mut parts);
         parts.put_slice(&payload);

@@ -68,10 +68,13 @@ impl FrameBuffer {
         if self.void_bytes <= BATCH_BYTES.max(self.len() / 2) {
             return;
         }
-        let (mut from, mut to, mut last) = (self.first_void, self.first_void, 0);
+        let mut from = self.first_void;
+        let mut to = self.first_void;
+        let mut last = 0;
         while from < self.frames.len() {
             let frame = &self.frames[from..];
-            let (kind, bytes) = (frame[0], frame_bytes(frame));
+            let kind = frame[0];
+            let bytes = frame_bytes(frame);
             if kind != FrameKind::Void.byte() {
                 if kind == FrameKind::Request.byte() {
                     moved(request_id(frame), self.taken + to as u64);
@@ -192,7 +195,8 @@ mod tests {
 
     #[test]
     fn a_new_buffer_has_the_capacity_of_recent_batches() {
-        let (mut buffer, mut sent) = (FrameBuffer::default(), Vec::new());
+        let mut buffer = FrameBuffer::default();
+        let mut sent = Vec::new();
         initial_capacity(&mut buffer, 60_000, &mut sent);
         assert!(initial_capacity(&mut buffer, 60_000, &mut sent) >= 60_000);
         assert!(initial_capacity(&mut buffer, 60_000, &mut sent) >= 60_000);
@@ -201,7 +205,8 @@ mod tests {
 
     #[test]
     fn the_capacity_shrinks_after_a_large_batch() {
-        let (mut buffer, mut sent) = (FrameBuffer::default(), Vec::new());
+        let mut buffer = FrameBuffer::default();
+        let mut sent = Vec::new();
         initial_capacity(&mut buffer, 4_000_000, &mut sent);
         assert!(buffer.recent_size <= RESERVED_BYTES_MAX);
         for _ in 0..20 {
@@ -212,7 +217,8 @@ mod tests {
 
     #[test]
     fn an_idle_buffer_can_be_freed() {
-        let (mut buffer, mut sent) = (FrameBuffer::default(), Vec::new());
+        let mut buffer = FrameBuffer::default();
+        let mut sent = Vec::new();
         initial_capacity(&mut buffer, 5000, &mut sent);
         buffer.free(2000);
         assert_eq!(buffer.frames.capacity(), 0);
@@ -267,7 +273,8 @@ mod tests {
             steps in prop::collection::vec(step(), 0..200),
         ) {
             let mut buffer = FrameBuffer::default();
-            let (mut sent, mut expected) = (Vec::new(), Vec::new());
+            let mut sent = Vec::new();
+            let mut expected = Vec::new();
             // The position of each request in the buffer, indexed by the request's id.
             let mut positions = Vec::new();
             for step in steps {

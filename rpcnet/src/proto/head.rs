@@ -293,7 +293,8 @@ mod tests {
     fn rows_are_selected_by_a_flag_with_and_without_fields() {
         for (metadata, flags) in [("", 0x02), ("a", 0x03)] {
             let fields = Fields { metadata: metadata.into(), encoding: Encoding::Rows, ..Fields::default() };
-            let (request, mut out) = (RequestHead::new(1, 2, 3).with_fields(fields), BytesMut::new());
+            let request = RequestHead::new(1, 2, 3).with_fields(fields);
+            let mut out = BytesMut::new();
             request.put(&mut out, b"abc");
             let payload = out.freeze().slice(frame::HEADER_BYTES..);
             assert_eq!(payload[16], flags);

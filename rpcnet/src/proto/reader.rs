@@ -282,7 +282,8 @@ mod tests {
     /// Reads frames like `read_all`, but with `next_piece`.
     fn read_pieces(chunks: impl IntoIterator<Item = Bytes>) -> Result<(Vec<Frame>, bool), ProtocolError> {
         let mut reader = FrameReader::default();
-        let (mut frames, mut whole) = (Vec::new(), BytesMut::new());
+        let mut frames = Vec::new();
+        let mut whole = BytesMut::new();
         for chunk in chunks {
             reader.push(chunk);
             while let Some(Piece { kind, payload, ends_frame }) = reader.next_piece()? {
@@ -301,7 +302,8 @@ mod tests {
         bytes_max: usize,
     ) -> Result<(Vec<Frame>, bool), ProtocolError> {
         let mut reader = FrameReader::default();
-        let (mut frames, mut whole) = (Vec::new(), BytesMut::new());
+        let mut frames = Vec::new();
+        let mut whole = BytesMut::new();
         for chunk in chunks {
             reader.push(chunk);
             loop {

@@ -153,7 +153,8 @@ impl ServerSchemas {
 
 impl Comparison {
     fn new(own: &'static Schema) -> Self {
-        let (refused, next) = (OnceLock::new(), OnceLock::new());
+        let refused = OnceLock::new();
+        let next = OnceLock::new();
         let [unchecked, announced] = Default::default();
         let [is_running, has_failed] = Default::default();
         Self { own, refused, is_running, has_failed, ended: Notify::new(), unchecked, announced, next }

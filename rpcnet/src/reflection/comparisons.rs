@@ -57,8 +57,8 @@ impl Registry {
             return Err(RpcError::application("the description is too large"));
         }
         // A comparison can take some milliseconds, which is too long for the task of a connection.
-        let (application, peer) =
-            (self.application.clone(), Context::current().and_then(|context| context.peer_addr()));
+        let application = self.application.clone();
+        let peer = Context::current().and_then(|context| context.peer_addr());
         // The set aborts the task if the call is cancelled. The description then no longer counts towards the memory of
         // the client, so it must not wait for other comparisons.
         let mut task = JoinSet::new();
@@ -108,7 +108,8 @@ fn compare(registry: &Registry, description: &[u8], peer: Option<SocketAddr>) ->
     // The reflection service never sends the variants that earlier clients do not know.
     let differences = if own.name == REFLECTION_SERVICE { Vec::new() } else { client.differences(own) };
     if !differences.is_empty() && schema.is_first(Peer::Client, fingerprint) {
-        let (service, texts) = (&own.name, differences.iter().map(|difference| &*difference.description));
+        let service = &own.name;
+        let texts = differences.iter().map(|difference| &*difference.description);
         let texts = texts.collect::<Vec<_>>().join("; ");
         tracing::warn!(?peer, "a client has an incompatible version of `{service}`: {}", printable(&texts));
     }
@@ -140,7 +141,8 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_comparison_does_not_keep_its_description() {
-        let (registry, description) = (Arc::new(Registry::new(std::iter::empty())), Bytes::from(vec![0; 1000]));
+        let registry = Arc::new(Registry::new(std::iter::empty()));
+        let description = Bytes::from(vec![0; 1000]);
         let _running = registry.comparisons.state.lock().await;
         let mut waiting = Box::pin(Arc::clone(&registry).compare(description.clone()));
         assert!(poll!(&mut waiting).is_pending());

@@ -62,7 +62,9 @@ impl Describer {
             self.types_before = self.outline.json_schemas.len();
             self.outline.json_schemas.resize(round_trips.len(), None);
         }
-        let (method, types, service) = (S::DESCRIPTOR, &mut self.types, &mut self.outline.traced);
+        let method = S::DESCRIPTOR;
+        let types = &mut self.types;
+        let service = &mut self.outline.traced;
         let name = method.full_name().strip_prefix(&service.name).and_then(|name| name.strip_prefix('.'));
         let (arguments, requests) = S::Types::describe(method.arguments(), types);
         let response = types.describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>();

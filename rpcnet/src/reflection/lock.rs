@@ -201,7 +201,8 @@ pub fn format(services: &[impl Serialize]) -> Result<String, serde_json::Error> 
 fn compact(pretty: &str) -> String {
     let lines: Vec<&str> = pretty.lines().collect();
     let indentation = |line: &str| line.len() - line.trim_start().len();
-    let (mut text, mut at) = (String::new(), 0);
+    let mut text = String::new();
+    let mut at = 0;
     while let Some(line) = lines.get(at) {
         let indentation_of_line = indentation(line);
         let is_end = |other: &&str| indentation(other) == indentation_of_line;
@@ -247,7 +248,8 @@ mod tests {
 
     #[test]
     fn short_json_values_are_written_on_one_line() {
-        let (short, long) = ("a".repeat(40), "b".repeat(60));
+        let short = "a".repeat(40);
+        let long = "b".repeat(60);
         let value = serde_json::json!([{"x": [1, {"y": "{"}]}, {"y": [short, long, {}]}]);
         let pretty = serde_json::to_string_pretty(&value).expect("valid JSON");
         let expected = format!(

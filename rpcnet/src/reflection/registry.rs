@@ -37,16 +37,19 @@ impl Registry {
     pub(crate) fn new(
         services: impl Iterator<Item = Option<(&'static ServiceDescriptor, Option<&'static Schema>)>>,
     ) -> Self {
-        let (mut methods, mut versions) = (0, Vec::new());
+        let mut methods = 0;
+        let mut versions = Vec::new();
         let mut register = |(descriptor, schema): (&'static ServiceDescriptor, Option<&'static Schema>)| {
-            let (version, first_method) = (schema.and_then(Schema::described).map(|(version, _)| version), methods);
+            let version = schema.and_then(Schema::described).map(|(version, _)| version);
+            let first_method = methods;
             versions.extend(version);
             methods += descriptor.methods().len();
             let versions = ServiceVersions::new(version.map_or(0, |version| version.fingerprint));
             Registered { descriptor, schema, first_method, versions }
         };
         let services = services.map(|service| service.map(&mut register)).collect();
-        let (counts, comparisons) = (PerThread::default(), Comparisons::new());
+        let counts = PerThread::default();
+        let comparisons = Comparisons::new();
         Self {
             services,
             versions,

@@ -131,7 +131,9 @@ impl CallerUsage {
 impl Registry {
     /// Returns how often each method of the typed services was called. Empty if the server does not count calls.
     pub(crate) fn usage(&self) -> Vec<MethodUsage> {
-        let (threads, seconds, mut usage) = (self.counts.all(), self.started_at.elapsed().as_secs(), Vec::new());
+        let threads = self.counts.all();
+        let seconds = self.started_at.elapsed().as_secs();
+        let mut usage = Vec::new();
         for service in self.services.iter().flatten().filter(|_| self.find(REFLECTION_SERVICE).is_some()) {
             for (index, method) in (service.first_method..).zip(service.descriptor.methods()) {
                 let schemas = [CallerSchema::Matches, CallerSchema::Unknown, CallerSchema::Differs];

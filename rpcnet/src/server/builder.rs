@@ -45,7 +45,8 @@ pub struct ServerBuilder<I = ()> {
 
 impl ServerBuilder {
     pub(super) fn new(config: ServerConfig) -> Self {
-        let (router, started) = (Router::default(), Arc::default());
+        let router = Router::default();
+        let started = Arc::default();
         Self {
             config,
             interceptors: Arc::new(()),
@@ -93,7 +94,8 @@ impl ServerBuilder {
         let local_addr = config.settings().bind_addr;
         let mut host = Host::new(&config, router, registry, node);
         host.login_policy = self.login.is_required().then(|| Arc::new(self.login));
-        let (hooks, handed_over) = (Hooks::default(), watch::Sender::new(false));
+        let hooks = Hooks::default();
+        let handed_over = watch::Sender::new(false);
         let shared = Arc::new(ServerShared {
             config,
             peers: Peers::new(&host.accounts),

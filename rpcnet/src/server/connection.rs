@@ -23,7 +23,8 @@ pub(super) async fn serve(
     request: Option<Arc<HttpRequest>>,
     shared: Arc<ServerShared>,
 ) {
-    let (accounts, counted) = (&shared.host.accounts, shared.life().open_connection());
+    let accounts = &shared.host.accounts;
+    let counted = shared.life().open_connection();
     if counted.number() > accounts.limits.max_connections {
         // Several threads may each have admitted a client when there was room for only one more.
         accounts.refuse_connection(connection.peer_addr());

@@ -191,7 +191,8 @@ impl Drop for Server {
         // Removes all hooks. If a hook refers to the shared state that owns it, neither would be freed otherwise.
         let Some(hooks) = self.shared.hooks.take_stop_hooks() else { return };
         // They run in the background, since `drop` cannot wait for them.
-        let (runtime, stopped) = (self.shared.host.application.clone(), Arc::clone(&self.stopped));
+        let runtime = self.shared.host.application.clone();
+        let stopped = Arc::clone(&self.stopped);
         self.shared.host.application.spawn(async move {
             stopped.wait().await;
             hooks::start(hooks, &runtime).detach_all();

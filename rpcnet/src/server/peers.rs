@@ -145,7 +145,8 @@ impl ServerMonitor {
     #[doc(hidden)]
     pub async fn connect(&self, target: Target, config: ClientConfig) -> Result<Client, RpcError> {
         self.shared.add_open_entrance(DIALED);
-        let ((mut sender, receiver), host) = (oneshot::channel(), Arc::clone(&self.shared.host));
+        let (mut sender, receiver) = oneshot::channel();
+        let host = Arc::clone(&self.shared.host);
         self.spawn_on_io_thread(async move {
             tokio::select! {
                 opened = Client::open(target, config, Some(host)) => drop(sender.send(opened)),
@@ -201,7 +202,8 @@ impl<'a> Reverse<'a> {
 
     /// Opens the calling half if the client serves. Returns when the connection must be closed.
     pub(super) async fn run(mut self, session: &Session, (carrier, mut responses): Connected) -> CloseCode {
-        let (server, addr) = (self.server, carrier.peer_addr());
+        let server = self.server;
+        let addr = carrier.peer_addr();
         let refuse = |code, reason| {
             server.host.accounts.log(addr, "client disconnected: ", reason);
             code

@@ -83,7 +83,8 @@ impl Server {
             () = drained => true,
             () = sleep_until(cut_off) => false,
         };
-        let (calls, connections) = (self.calls_in_flight(), life.connections());
+        let calls = self.calls_in_flight();
+        let connections = life.connections();
         life.stop_within(end.saturating_duration_since(Instant::now()));
         // A handler that blocks an IO thread must not delay the shutdown indefinitely.
         let late = end.max(Instant::now() + STOP_TIME);

@@ -118,7 +118,8 @@ impl Admitted {
     /// Serves the connection until either end closes it. Must run on an IO runtime.
     pub(super) async fn serve(self, socket: Socket) {
         let Self { shared, peer, identity, login, request, streams_max, counted } = self;
-        let (addr, accounts) = (peer.addr, Arc::clone(&shared.host.accounts));
+        let addr = peer.addr;
+        let accounts = Arc::clone(&shared.host.accounts);
         let (connected, io) =
             qmux::start(socket, peer, Role::Server { streams_max }, &shared.config.settings().connection);
         let io = io.run(Some(shared.rescuers.get_or(Rescuer::start)));

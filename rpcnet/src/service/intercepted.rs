@@ -68,7 +68,8 @@ where
     let Some(method) = method else {
         return call.unknown_method();
     };
-    let (encoding, mut seen) = (call.encoding, Call::incoming(method, call.observe_messages()));
+    let encoding = call.encoding;
+    let mut seen = Call::incoming(method, call.observe_messages());
     // The handler's future is pinned here. If the futures of the interceptors contained it, they would be large, and
     // moving them would cost more than running the interceptors.
     let handler = pin!(Some(serve(call)));

@@ -65,7 +65,8 @@ impl<St, R> SendItems<St, R> {
         let batch = Vec::from(started(metadata.map_or_else(Bytes::new, |metadata| metadata.encode())));
         let complete = Complete { frame_bytes: batch.len(), message_bytes: 0 };
         let CallStreams { responses, messages, response_bytes_max, .. } = streams;
-        let (item_bytes_max, lists) = (response_bytes_max, SentLists::new(encoding));
+        let item_bytes_max = response_bytes_max;
+        let lists = SentLists::new(encoding);
         Self { items, encode, lists, responses, messages, item_bytes_max, batch, complete, retry: None, ending: None }
     }
 }

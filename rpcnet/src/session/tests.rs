@@ -50,7 +50,8 @@ impl Served {
     }
 
     fn start_with((carrier, acceptor): Connected, change: impl FnOnce(&mut Host)) -> Self {
-        let (mut router, release) = (Router::default(), Arc::new(Semaphore::new(0)));
+        let mut router = Router::default();
+        let release = Arc::new(Semaphore::new(0));
         let waiting = Arc::clone(&release);
         let wait = move |message| {
             Arc::clone(&waiting).acquire_owned().map(|permit| permit.map(|permit| permit.forget())).map(|_| Ok(message))
@@ -95,7 +96,8 @@ impl Caller {
         message: impl Into<Bytes>,
         timeout: Duration,
     ) -> JoinHandle<Result<Bytes, RpcError>> {
-        let (this, message) = (self.clone(), Raw(message.into()));
+        let this = self.clone();
+        let message = Raw(message.into());
         tokio::spawn(async move { this.unary(&UnaryCall::raw(name, timeout, false), message).await?.into_result() })
     }
 
@@ -167,7 +169,8 @@ async fn either_end_of_a_connection_can_call() {
         let mut ends = memory::pair();
         ends.rotate_left(is_reversed.into());
         let [calling, serving] = ends;
-        let (_served, caller) = (Served::start(serving), Caller::open(calling).await);
+        let _served = Served::start(serving);
+        let caller = Caller::open(calling).await;
         assert_eq!(caller.call("echo", "hello", TIMEOUT).await.expect("no panic").expect("a response"), "hello");
     }
 }
@@ -210,7 +213,8 @@ async fn large_messages_arrive_whole_and_release_their_memory() {
 #[tokio::test(start_paused = true)]
 async fn cancellation_and_deadline_stop_the_handler() {
     let (caller, served) = connect().await;
-    let (cancelled, late) = (caller.call("wait", "", TIMEOUT), caller.call("wait", "", SECOND));
+    let cancelled = caller.call("wait", "", TIMEOUT);
+    let late = caller.call("wait", "", SECOND);
     settle().await;
     assert_eq!(served.used(Resource::Calls), 2);
     cancelled.abort();
@@ -295,7 +299,8 @@ async fn drain_gives_up_on_a_silent_caller() {
 #[tokio::test(start_paused = true)]
 async fn stop_cancels_handlers_and_streams() {
     let (caller, served) = connect().await;
-    let (call, mut items) = (caller.call("wait", "", TIMEOUT), caller.stream("endless", Vec::new()).await);
+    let call = caller.call("wait", "", TIMEOUT);
+    let mut items = caller.stream("endless", Vec::new()).await;
     settle().await;
     served.host.accounts.life.stop();
     assert_eq!(failure(call).await.0, ErrorKind::Connection);
@@ -327,7 +332,8 @@ async fn unread_stream_holds_bounded_memory_until_it_is_dropped() {
 #[tokio::test(start_paused = true)]
 async fn caller_that_never_reads_a_stream_is_disconnected_after_four_stall_timeouts() {
     let (caller, served) = connect().await;
-    let (_items, start) = (caller.stream("endless", Vec::new()).await, Instant::now());
+    let _items = caller.stream("endless", Vec::new()).await;
+    let start = Instant::now();
     served.task.await.expect("no panic");
     assert!((120 * SECOND..=135 * SECOND).contains(&start.elapsed()), "{:?}", start.elapsed());
 }

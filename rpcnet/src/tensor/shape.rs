@@ -28,7 +28,8 @@ pub(super) fn check(shape: &[usize], element_bytes: usize, data_bytes: usize) ->
     }
     let (unit, size) =
         if data_bytes.is_multiple_of(element_bytes) { ("elements", element_bytes) } else { ("bytes", 1) };
-    let (needed, given) = (needed_bytes / size, data_bytes / size);
+    let needed = needed_bytes / size;
+    let given = data_bytes / size;
     Err(ShapeError(Misfit::Length { shape: shape.to_vec(), unit, needed, given }))
 }
 

@@ -248,7 +248,8 @@ pub(super) fn pascal_case(name: &str) -> String {
 /// Turns `NotFound` into `NOT_FOUND`. The result starts with a letter, because `enum.Enum` reserves other names.
 fn member_name(name: &str) -> String {
     let name = identifier(name);
-    let (mut member, mut previous) = (String::from(if name.starts_with('_') { "V" } else { "" }), '_');
+    let mut member = String::from(if name.starts_with('_') { "V" } else { "" });
+    let mut previous = '_';
     for c in name.chars() {
         member.extend((c.is_uppercase() && previous.is_lowercase()).then_some('_').into_iter().chain(c.to_uppercase()));
         previous = c;

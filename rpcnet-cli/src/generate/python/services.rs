@@ -164,7 +164,8 @@ impl<'a> Module<'a> {
             // mypy refuses `return` in a function whose type has no values.
             let definition = self.input.types.resolved_definition(&method.response);
             let is_never = matches!(definition, Some(TypeDefinition::Enum { variants, .. }) if variants.is_empty());
-            let (start, call) = (if is_never { "" } else { "return " }, format!("self._client._call{arguments}"));
+            let start = if is_never { "" } else { "return " };
+            let call = format!("self._client._call{arguments}");
             classes.client += &function(true, client, &item, &format!("{start}await {call}"));
             classes.blocking += &function(false, blocking, &item, &format!("{start}{call}"));
             classes.handler += &function(false, handler, &format!("Awaitable[{sent}] | {sent}"), &missing);

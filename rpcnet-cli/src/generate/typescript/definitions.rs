@@ -141,7 +141,8 @@ impl<'a> Types<'a> {
             },
             Type::Tuple(elements) => self.tuple(elements)?,
             Type::Map(key, value) => {
-                let (key, value) = (self.of(key)?, self.of(value)?);
+                let key = self.of(key)?;
+                let value = self.of(value)?;
                 let codec = format!("codec.map({}, {})", key.codec, value.codec);
                 Typed::new(format!("Map<{}, {}>", key.ty, value.ty), codec)
             }
@@ -162,7 +163,9 @@ impl<'a> Types<'a> {
 
     /// Translates named fields. `unknown` is the second argument of `codec.struct`, if there is one.
     pub(super) fn object(&self, fields: &'a [Field], unknown: Option<&str>) -> Result<Typed, String> {
-        let (mut properties, mut members, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut properties = Vec::new();
+        let mut members = Vec::new();
+        let mut names = BTreeSet::new();
         for field in fields {
             if !names.insert(&field.name) {
                 return Err(format!("two fields have the name `{}`: rename one", field.name));
@@ -276,7 +279,9 @@ impl<'a> Types<'a> {
             }
             _ => return Err(UNSUPPORTED.into()),
         };
-        let (mut alternatives, mut members, mut accepts_other) = (String::new(), Vec::new(), "");
+        let mut alternatives = String::new();
+        let mut members = Vec::new();
+        let mut accepts_other = "";
         for variant in variants {
             let is_other = variant.name == OTHER_VARIANTS;
             let data = match (content, tag) {
@@ -309,7 +314,8 @@ impl<'a> Types<'a> {
             (_, Some(TypeDefinition::Struct(Fields::Named(_)))) => self.fields(fields),
             (Type::Primitive(Primitive::Unit), _) | (_, Some(TypeDefinition::Struct(Fields::Unit))) => Ok(None),
             _ => {
-                let (Typed { ty, codec }, name) = (self.of(ty)?, if tag == "value" { "data" } else { "value" });
+                let Typed { ty, codec } = self.of(ty)?;
+                let name = if tag == "value" { "data" } else { "value" };
                 let member = member(name, None, Some(&codec), ", flattened: true");
                 Ok(Some(Typed::new(format!("{{ {name}: {ty} }}"), format!("codec.struct([{member}])"))))
             }

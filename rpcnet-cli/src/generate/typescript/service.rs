@@ -100,7 +100,8 @@ fn parts<'a>(
         Type::Primitive(Primitive::Unit) if !method.streams_responses => Typed::new("void", "codec.nothing"),
         _ => types.of(&method.response)?,
     };
-    let (error, requests) = (types.of(&method.error)?, method.requests.as_ref().map(|ty| types.of(ty)).transpose()?);
+    let error = types.of(&method.error)?;
+    let requests = method.requests.as_ref().map(|ty| types.of(ty)).transpose()?;
 
     let properties = [
         Some(format!("name: {},", literal(&format!("{}.{}", service.name, method.name)))),
@@ -115,7 +116,9 @@ fn parts<'a>(
         method.resume.as_ref().map(|argument| resume(method, argument, types)).transpose()?,
         schema.map(|schema| format!("schema: {schema},")),
     ];
-    let (arguments, value, request) = (&args.ty, &response.ty, requests.as_ref().map_or("never", |typed| &typed.ty));
+    let arguments = &args.ty;
+    let value = &response.ty;
+    let request = requests.as_ref().map_or("never", |typed| &typed.ty);
     let properties = block("{", properties.into_iter().flatten(), "}");
     let description =
         format!("{name}: new rpcnet.Method<{arguments}, {value}, {}, {request}>({properties}),", error.ty);
@@ -161,7 +164,8 @@ fn parts<'a>(
 /// Returns the property with the function that sets the argument `name` after each item.
 fn resume<'a>(method: &'a MethodDescription, name: &str, types: &Types<'a>) -> Result<String, String> {
     let argument = method.arguments.iter().find(|argument| argument.name == name);
-    let (argument, key) = (argument.ok_or_else(|| format!("it has no argument `{name}`"))?, literal(name));
+    let argument = argument.ok_or_else(|| format!("it has no argument `{name}`"))?;
+    let key = literal(name);
     let Some(cursor) = &method.cursor else {
         let one = if types.of(&argument.ty)?.ty == "bigint" { "1n" } else { "1" };
         return Ok(format!("resume: (args) => ({{ ...args, [{key}]: args[{key}] + {one} }}),"));

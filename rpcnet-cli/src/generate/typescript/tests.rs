@@ -40,8 +40,9 @@ fn methods_get_distinct_names_in_camel_case_and_their_ids() {
 
 #[test]
 fn untagged_variants_that_differ_only_in_a_format_are_refused() {
-    let (address, text, number) =
-        (json!({"text": "IpAddr"}), json!({"primitive": "string"}), json!({"primitive": "u8"}));
+    let address = json!({"text": "IpAddr"});
+    let text = json!({"primitive": "string"});
+    let number = json!({"primitive": "u8"});
     let newtype = |ty: &Value| json!({"newtype": ty});
     let named = |name: &str, ty: &Value| json!({"named": [{"name": name, "type": ty}]});
     for (first, second, is_refused) in [

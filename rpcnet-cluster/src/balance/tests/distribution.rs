@@ -182,7 +182,8 @@ fn worker_cannot_attract_most_calls_by_alternating_load_reports() {
     workers[1].stats().on_load(after(500), 2);
     // The second service does not include the hostile worker.
     for service in [&workers[..], &workers[1..]] {
-        let (candidates, request) = (prepared(service), PickRequest::new(after(500)));
+        let candidates = prepared(service);
+        let request = PickRequest::new(after(500));
         let picked = || &service[pick(&candidates, LoadBalancingStrategy::PeakEwma, &request)];
         let _calls: Vec<_> = (0..100).map(|_| picked().begin_call()).collect();
         // Without the latest reports, each worker would get ten or eleven calls.
@@ -200,7 +201,8 @@ fn client_tries_other_workers_if_only_one_has_reported_its_load() {
     for others in [u32::MAX, 0].repeat(1_000) {
         workers[0].stats().on_load(after(500), others);
     }
-    let (candidates, request) = (prepared(&workers), PickRequest::new(after(500)));
+    let candidates = prepared(&workers);
+    let request = PickRequest::new(after(500));
     let picks = (0..1_000).filter(|_| pick(&candidates, LoadBalancingStrategy::PeakEwma, &request) == 0).count();
     assert!(picks < 200, "{picks}");
 }
@@ -279,7 +281,8 @@ fn affinity_moves_only_the_keys_of_a_removed_worker() {
         let request = |key| PickRequest::new(NOW).with_affinity_key(key);
         keys.map(|key| candidates.pick_or_fallback(&strategy, &request(key)).expect("some").id().clone()).collect()
     };
-    let (all, again) = (assign(&prepared(&workers)), assign(&prepared(&workers)));
+    let all = assign(&prepared(&workers));
+    let again = assign(&prepared(&workers));
     assert_eq!(all, again);
     let fewer = assign(&prepared(&workers[1..]));
     let moved = all.iter().zip(&fewer).filter(|(before, after)| before != after);
@@ -389,7 +392,8 @@ fn zone_aware_uses_other_zones_before_calls_wait_for_seconds() {
     // take 2 s without keeping the worker busy.
     for has_slow_calls in [false, true] {
         let candidates = zones([1, 1]);
-        let (mut free_at, mut longest) = ([NOW; 2], Duration::ZERO);
+        let mut free_at = [NOW; 2];
+        let mut longest = Duration::ZERO;
         let mut running = Vec::<(Time, TimedCall)>::new();
         for call in 0..3_000 {
             let now = NOW + Duration::from_micros(call * 1_000_000 / 150);
@@ -427,7 +431,8 @@ fn affinity_moves_few_calls_at_low_load() {
         pick(&candidates, LoadBalancingStrategy::Affinity, &request)
     };
     let when_idle: Vec<_> = (0..1_000).map(worker_of).collect();
-    let (mut running, mut moved) = (std::collections::VecDeque::new(), 0);
+    let mut running = std::collections::VecDeque::new();
+    let mut moved = 0;
     for (key, expected) in (0..1_000).zip(when_idle) {
         let index = worker_of(key);
         moved += usize::from(index != expected);

@@ -140,7 +140,8 @@ fn workers_that_refuse_a_call_and_reconnect_do_not_attract_calls() {
     let workers = equal(4);
     end(&workers[0], NOW, REFUSAL_TAKES, CallOutcome::Overloaded);
     workers[0].stats().on_reconnect(after(100));
-    let (candidates, request) = (prepared(&workers), PickRequest::new(after(200)));
+    let candidates = prepared(&workers);
+    let request = PickRequest::new(after(200));
     for strategy in STRATEGIES {
         let picks = (0..1_000).filter(|_| pick(&candidates, strategy, &request) == 0).count();
         assert!(picks < 50, "{strategy:?}: {picks} of 1,000 calls");

@@ -164,7 +164,8 @@ fn breaker_opens_after_thirteen_failures_if_every_second_call_fails() {
 
 #[test]
 fn breaker_stays_closed_if_a_tenth_of_the_calls_fail() {
-    let (workers, mut random) = (equal(3), Random::new(7));
+    let workers = equal(3);
+    let mut random = Random::new(7);
     for call in 0..20_000 {
         if random.chance(0.1) {
             fail(&workers[0], 1)
@@ -333,11 +334,13 @@ fn ejects_at_most_a_tenth_of_the_workers_for_30_seconds() {
 
 #[test]
 fn repeated_ejections_last_longer() {
-    let (workers, detector) = (equal(10), OutlierDetector::default());
+    let workers = equal(10);
+    let detector = OutlierDetector::default();
     let until = || Time::from_micros(workers[0].stats().ejection.until_us.load(Ordering::Relaxed));
     let mut ejections = Vec::new();
     for check in 1..=5 {
-        let (began, now) = (after(10_000 * (check - 1)), after(10_000 * check));
+        let began = after(10_000 * (check - 1));
+        let now = after(10_000 * check);
         // The first worker fails all its calls, but gets none while it is ejected.
         if began >= until() {
             (0..100).for_each(|_| end(&workers[0], began, Duration::ZERO, CallOutcome::Failure));
@@ -360,7 +363,8 @@ fn ejected(workers: &[Worker]) -> Vec<&NodeId> {
 #[test]
 fn ejects_no_worker_for_a_common_problem() {
     let count_ejected = |fails: fn(usize, usize) -> bool| {
-        let (workers, detector) = (equal(10), OutlierDetector::default());
+        let workers = equal(10);
+        let detector = OutlierDetector::default();
         for call in 0..150 {
             for (index, worker) in workers.iter().enumerate() {
                 let outcome = if fails(index, call) { CallOutcome::Failure } else { CallOutcome::Success };

@@ -36,7 +36,8 @@ fn record() -> impl Strategy<Value = Record> {
             unknown: unknown.into(),
             public_key: PublicKey(key),
             certificate: has_identity.then(|| {
-                let (identity_key, signature) = (PublicKey([byte; 32]), Signature([byte; 64]));
+                let identity_key = PublicKey([byte; 32]);
+                let signature = Signature([byte; 64]);
                 Box::new(Certificate { identity_key, signature })
             }),
             signature: Signature([byte; 64]),
@@ -221,7 +222,8 @@ fn a_section_that_does_not_fit_leaves_the_packet_unchanged() {
 fn packets_are_encoded_as_documented() {
     let record = signed_record(Tags::default().with("role", "worker").expect("short"));
     let status = Status { generation: 3, incarnation: 0, state: MemberState::Alive };
-    let (key, version) = (record.id.to_hash(), record.version);
+    let key = record.id.to_hash();
+    let version = record.version;
     let claim = Claim { record: Some(record), ..Claim::bare(key, status, version) };
     let sections = vec![Section::Claim(claim), Section::Introduce(5)];
     let packet = Packet { sender: key, generation: 3, message: Message::Join, sections };

@@ -190,9 +190,11 @@ impl<'a> Merger<'a> {
         }
         for field in fields.named_mut() {
             let Some(other) = derived.named().iter().find(|other| other.name == field.name) else { continue };
-            (field.documentation, field.omitted) = (other.documentation.clone(), other.omitted);
+            field.documentation = other.documentation.clone();
+            field.omitted = other.omitted;
             if field.uncertain {
-                (field.optional, field.uncertain) = (other.optional, false);
+                field.optional = other.optional;
+                field.uncertain = false;
             }
         }
     }

@@ -127,7 +127,8 @@ impl<'a> Observer<'a> {
             Some(Type::Named(name)) => name.clone(),
             container => return place.parts(0, container.map_or(0, |container| container.parts().len())),
         };
-        let (mut parts, count_before) = (Vec::new(), self.observed.len());
+        let mut parts = Vec::new();
+        let count_before = self.observed.len();
         for index in 0..self.types.get(&name).map_or(0, |definition| definition.data().len()) {
             if !self.observed.contains(&(name.clone(), index))
                 && let Some(count) = self.observe(place, &name, index)
@@ -235,7 +236,8 @@ impl<'a> Observer<'a> {
             TypeDefinition::Struct(own) => *own = fields,
             TypeDefinition::Enum { variants, .. } => {
                 let variant = variants.get_mut(index)?;
-                (variant.fields, variant.written_as) = (fields, written_as);
+                variant.fields = fields;
+                variant.written_as = written_as;
             }
         }
         Some(has_changed)

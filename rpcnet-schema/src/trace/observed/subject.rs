@@ -63,7 +63,8 @@ impl<'a> Subject<'a> {
         let mut written = &written;
         let mut ty = self.place.ty(self.types)?;
         while let (Type::Optional(value), Written::Present(present)) = (ty, written) {
-            (ty, written) = (value, present);
+            ty = value;
+            written = present;
         }
         match self.variant {
             Some((tagging, name)) => split_variant(tagging, name, written),

@@ -21,7 +21,8 @@ pub(crate) fn records(data: &[u8]) {
     let chunks = bytes.chunks(usize::from(chunk_bytes).max(1));
     assert_eq!(split([bytes]), split(chunks.clone()));
 
-    let (mut mux, mut open) = (Mux::new(choices & 1 == 1, PARAMETERS), Vec::new());
+    let mut mux = Mux::new(choices & 1 == 1, PARAMETERS);
+    let mut open = Vec::new();
     if choices & 2 == 0 {
         let mut first = Vec::new();
         let mut batch = Batch(&mut first);
@@ -62,7 +63,8 @@ pub(crate) fn records(data: &[u8]) {
 
 /// Returns the records in `chunks`, and whether their sizes are valid.
 fn split<'a>(chunks: impl IntoIterator<Item = &'a [u8]>) -> (Vec<Vec<u8>>, bool) {
-    let (mut splitter, mut records) = (Splitter::default(), Vec::new());
+    let mut splitter = Splitter::default();
+    let mut records = Vec::new();
     let mut each = |record: &[u8]| {
         records.push(record.to_vec());
         Ok(())

@@ -67,8 +67,8 @@ pub(super) struct Mux {
 impl Mux {
     pub(super) fn new(is_server: bool, own: Parameters) -> Self {
         // A session expects up to a tenth of these limits to be withheld, as by QUIC.
-        let (received, incoming) =
-            (Window::new(own.connection_window, 10), own.streams_max.map(|max| Window::new(max, 10)));
+        let received = Window::new(own.connection_window, 10);
+        let incoming = own.streams_max.map(|max| Window::new(max, 10));
         Self { is_server, own, received, incoming, has_work: true, ..Self::default() }
     }
 
@@ -174,7 +174,8 @@ impl Mux {
     pub(super) fn drop_receiving(&mut self, id: u64) {
         let Some(receiving) = self.receiving(id) else { return };
         receiving.is_dropped = true;
-        let (has_ended, bytes) = (receiving.end.is_some(), receiving.clear());
+        let has_ended = receiving.end.is_some();
+        let bytes = receiving.clear();
         self.release(bytes);
         if has_ended { self.retire_if_over(id) } else { self.schedule(id) }
     }

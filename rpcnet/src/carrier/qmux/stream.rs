@@ -132,7 +132,9 @@ impl Sending {
     /// Discards the unsent data. Does nothing if the peer has been told about the end.
     pub(super) fn reset(&mut self) {
         if !self.is_end_sent {
-            (self.queue, self.queued, self.end) = (VecDeque::new(), 0, Some(End::Reset));
+            self.queue = VecDeque::new();
+            self.queued = 0;
+            self.end = Some(End::Reset);
         }
     }
 

@@ -146,7 +146,8 @@ impl SharedEndpoint {
             }
         };
         let endpoint = Endpoint::open(bound, config)?;
-        (*latest, *socket) = (Arc::downgrade(&endpoint), endpoint.socket.clone());
+        *latest = Arc::downgrade(&endpoint);
+        *socket = endpoint.socket.clone();
         Ok(endpoint)
     }
 }

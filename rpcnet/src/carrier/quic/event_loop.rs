@@ -138,7 +138,8 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
     /// `busy_polling` at a time. When it is dropped, for example because its runtime ends, it closes `connections` and
     /// sends the remaining packets.
     pub(super) fn on_system(mut self, connections: OpenConnections, busy_polling: Duration) -> Self {
-        (self.open_connections, self.busy_polling) = (Some(connections), BusyPolling::new(busy_polling));
+        self.open_connections = Some(connections);
+        self.busy_polling = BusyPolling::new(busy_polling);
         self
     }
 
@@ -207,7 +208,8 @@ impl<E: Endpoint<PathHandle = Tuple>, R: Receive, T: Transmit> EventLoop<E, R, T
     }
 
     fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), CloseError>> {
-        let (mut has_requested, mut may_poll_busily) = (false, true);
+        let mut has_requested = false;
+        let mut may_poll_busily = true;
         for number in 0..ROUNDS_MAX {
             self.clock.refresh();
             let mut round = self.round(number == 0, cx)?;

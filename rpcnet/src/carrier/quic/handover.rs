@@ -135,7 +135,8 @@ impl SharedPort {
             }
         };
         let addr = sockets.first().map_or(Ok(NO_ADDR), UdpSocket::local_addr).map_err(failed)?;
-        let (mut endpoints, mut to_open) = (Vec::new(), Vec::new());
+        let mut endpoints = Vec::new();
+        let mut to_open = Vec::new();
         for (steering, socket) in Steering::group(sockets.len()).zip(sockets) {
             let (settings, control) = HandoverSettings::new(routes.clone(), predecessor.is_some());
             endpoints.push(Endpoint { tag: steering.tag(), socket: socket.try_clone().map_err(failed)?, control });
@@ -244,7 +245,10 @@ impl SharedPort {
 
 /// Receives the sockets and relays of a running server. Returns `None` if that server ended instead.
 async fn take_over(stream: UnixStream) -> io::Result<Option<Inherited>> {
-    let (mut listener, mut sockets, mut stream_listeners, mut routes) = (None, Vec::new(), Vec::new(), Vec::new());
+    let mut listener = None;
+    let mut sockets = Vec::new();
+    let mut stream_listeners = Vec::new();
+    let mut routes = Vec::new();
     loop {
         match receive(&stream).await {
             Ok((Message::Listener, _, Some(file))) => listener = Some(StdUnixListener::from(file)),
@@ -297,7 +301,8 @@ fn listen(path: &Path) -> io::Result<StdUnixListener> {
 
 /// Rejects processes of other users, because the sockets give access to the server's traffic.
 fn check_user(stream: &UnixStream) -> io::Result<()> {
-    let (peer, own) = (stream.peer_cred()?.uid(), geteuid().as_raw());
+    let peer = stream.peer_cred()?.uid();
+    let own = geteuid().as_raw();
     if peer == own {
         return Ok(());
     }
@@ -338,7 +343,8 @@ mod tests {
     async fn starts_if_the_old_process_ends_after_passing_its_sockets() -> Result<(), Box<dyn std::error::Error>> {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("socket");
-        let (listener, socket) = (listen(&path)?, port::bind(([127, 0, 0, 1], 0).into(), 1)?.remove(0));
+        let listener = listen(&path)?;
+        let socket = port::bind(([127, 0, 0, 1], 0).into(), 1)?.remove(0);
         let addr = socket.local_addr()?;
         let old_process = async move {
             let (stream, _) = UnixListener::from_std(listener.try_clone()?)?.accept().await?;
@@ -350,7 +356,8 @@ mod tests {
         let config = ServerConfig::development().with_bind_addr(addr).with_handover_socket(&path).build()?;
         let start = Server::builder(config).register("echo", |message| async { Ok(message) }).start();
         let (ended, server) = tokio::join!(old_process, start);
-        let ((), _server) = (ended?, server?);
+        let () = ended?;
+        let _server = server?;
         let client = Client::connect(addr, ClientConfig::development().build()?).await?;
         assert_eq!(client.call("echo", "x").await?, "x");
         Ok(())

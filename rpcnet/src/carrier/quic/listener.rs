@@ -43,7 +43,8 @@ pub(crate) struct Listener {
 impl Listener {
     /// Opens an endpoint that shares the limits of `admission`. Its task runs on the current runtime.
     pub(crate) fn open(socket: Socket, config: &ServerConfig, admission: &Admission) -> Result<Self, RpcError> {
-        let (server, connection) = (config.settings(), &config.settings().connection);
+        let server = config.settings();
+        let connection = &config.settings().connection;
         let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
         let ids = socket.connection_ids();
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;

@@ -71,7 +71,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn returns_an_error_if_a_ping_after_a_refusal_is_not_acknowledged() {
-        let (path, pings) = (path(), Cell::new(0));
+        let path = path();
+        let pings = Cell::new(0);
         let start = Instant::now();
         let error = peer_gone(&path, || pings.set(pings.get() + 1), once_a_millisecond).await;
         assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
@@ -88,7 +89,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_earlier_refusal_does_not_count_after_an_acknowledged_ping() {
-        let (path, refusals, answers) = (path(), Cell::new(1), Cell::new(1));
+        let path = path();
+        let refusals = Cell::new(1);
+        let answers = Cell::new(1);
         let ping = || {
             if answers.replace(0) == 1 {
                 path.record_received();

@@ -49,8 +49,8 @@ impl Socket {
             }
             #[cfg(feature = "simulation")]
             Self::Simulated(socket) => {
-                let (max_mtu, handle) =
-                    (settings.max_mtu.unwrap_or(super::settings::MTU_MAX_NETWORK), SocketHandle::default());
+                let max_mtu = settings.max_mtu.unwrap_or(super::settings::MTU_MAX_NETWORK);
+                let handle = SocketHandle::default();
                 // The receive buffer of a simulated socket never overflows.
                 Ok((Io::Simulated { socket, max_mtu, handle: handle.clone() }, handle, controllers(usize::MAX)))
             }

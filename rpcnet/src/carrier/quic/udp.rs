@@ -100,7 +100,8 @@ impl Provider {
     /// Starts the endpoint's task. Returns its address.
     pub(super) fn start<E: Endpoint<PathHandle = Tuple>>(self, mut endpoint: E) -> io::Result<SocketAddress> {
         let Self { socket, role, max_mtu, busy_polling, is_duplex, handle } = self;
-        let (local_addr, connections) = (socket.local_addr(), handle.connections.clone());
+        let local_addr = socket.local_addr();
+        let connections = handle.connections.clone();
         endpoint.set_mtu_config(mtu_config(max_mtu)?);
         let sender = Sender::new(SocketSink::new(Arc::clone(socket.raw())), socket.segments_max(), max_mtu);
         // The constant condition saves compiling the event loops of servers for clients.

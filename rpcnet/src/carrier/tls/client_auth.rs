@@ -39,7 +39,8 @@ impl ClientCertificate {
     /// may have been replaced since the handshake.
     pub(crate) fn rejection(&self, config: &ServerConfig) -> Option<String> {
         let (own, issuers) = self.chain.split_first()?;
-        let (settings, now) = (config.settings(), UnixTime::now());
+        let settings = config.settings();
+        let now = UnixTime::now();
         let provider = super::provider(&settings.connection.cipher_suites);
         let error = verify(config, &provider, own, issuers, now).err()?;
         Some(explain(&error, own, now))
@@ -114,7 +115,8 @@ fn verify(
     intermediates: &[CertificateDer<'_>],
     now: UnixTime,
 ) -> Result<(), Error> {
-    let (certificates, auth) = (config.settings().certificates.load(), &config.settings().client_auth);
+    let certificates = config.settings().certificates.load();
+    let auth = &config.settings().client_auth;
     let Trust::Certificates(trusted) = &certificates.trust else {
         return Err(Error::General("no client CA certificates are configured; use `with_client_ca_cert`".to_owned()));
     };

@@ -102,7 +102,8 @@ async fn accepts_certificate_of_trusted_authority() {
 
 #[tokio::test]
 async fn trusts_every_certificate_of_a_bundle() {
-    let (old, new) = (Authority::new("Old CA"), Authority::new("New CA"));
+    let old = Authority::new("Old CA");
+    let new = Authority::new("New CA");
     let bundle = format!("{}{}", old.certificate(), new.certificate());
     for authority in [&old, &new] {
         let certified = authority.issue(&testing::localhost());

@@ -126,7 +126,8 @@ impl Authorities {
     pub(super) fn add(&mut self, pem: PemText) -> Result<(), ConfigError> {
         let roots = Arc::make_mut(self.roots.get_or_insert_with(|| Arc::new(RootCertStore::empty())));
         let now = UnixTime::now();
-        let (mut outdated, mut added) = (None, false);
+        let mut outdated = None;
+        let mut added = false;
         for (index, certificate) in certificates(&pem)?.into_iter().enumerate() {
             if let Ok(Some(reason)) = check_certificate(&certificate, &pem.origin, now) {
                 let subject = verification_error::subject(&certificate);

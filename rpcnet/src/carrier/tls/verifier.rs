@@ -88,7 +88,8 @@ impl ServerVerifier {
             if authorities.contains(end_entity) {
                 return verify_directly_trusted(end_entity, webpki::KeyUsage::server_auth(), now);
             }
-            let (roots, issuers) = (authorities.roots_at(now)?, first_issuers(intermediates));
+            let roots = authorities.roots_at(now)?;
+            let issuers = first_issuers(intermediates);
             let algorithms = self.provider.signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &issuers, now, algorithms)
         })?;

@@ -177,7 +177,8 @@ mod tests {
     }
 
     async fn run_with(first: Preferred, quic: &[Attempt], tcp: Attempt) -> (u128, Result<&'static str, ErrorKind>) {
-        let (start, next) = (Instant::now(), Cell::new(0));
+        let start = Instant::now();
+        let next = Cell::new(0);
         let quic = || attempt(quic[next.replace(next.get() + 1)]);
         let result = race(first.into(), quic, attempt(tcp), &Mutex::default()).await;
         (start.elapsed().as_millis(), result.map_err(|error| error.kind()))

@@ -21,7 +21,8 @@ pub(super) async fn connect_to_first<T, E, F: Future<Output = Result<T, E>>>(
         let attempt = attempt(addr);
         async move { attempt.await.map_err(|error| (addr, error)) }
     };
-    let (mut attempts, mut untried) = (FuturesUnordered::new(), addrs);
+    let mut attempts = FuturesUnordered::new();
+    let mut untried = addrs;
     loop {
         if let Some((addr, rest)) = untried.split_first() {
             attempts.push(attempt(*addr));
@@ -69,7 +70,8 @@ mod tests {
     }
 
     async fn connect(ports: &[u16]) -> (Option<u16>, Duration, usize) {
-        let (start, mut failures) = (Instant::now(), Vec::new());
+        let start = Instant::now();
+        let mut failures = Vec::new();
         let first = connect_to_first(&addrs(ports.iter().copied()), attempt, &mut failures).await;
         (first, start.elapsed(), failures.len())
     }

@@ -49,7 +49,8 @@ pub(super) async fn connect(
     load_reports: &LoadReports,
     order: Order,
 ) -> Result<Established, RpcError> {
-    let (limit, started) = (config.settings().connect_timeout, Instant::now());
+    let limit = config.settings().connect_timeout;
+    let started = Instant::now();
     let attempt = Attempt { target, config, load_reports, order, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
@@ -147,7 +148,8 @@ impl Attempt<'_> {
     }
 
     async fn connect_to(&self, addr: SocketAddr) -> Result<Arc<Connection>, RpcError> {
-        let (config, settings) = (self.config, self.config.settings());
+        let config = self.config;
+        let settings = self.config.settings();
         let name = &settings.server_name.clone().unwrap_or_else(|| self.target.server_name());
         settings.certificates.check().await;
         let quic = || async { self.open(quic::connect(addr, name, config).await?, name).await };
@@ -190,7 +192,8 @@ impl Attempt<'_> {
     #[cfg(feature = "tcp")]
     fn log_fallback(&self, connection: &Connection) {
         static LOG: crate::log_limit::LogLimit = crate::log_limit::LogLimit::new();
-        let (target, carrier) = (self.target, connection.carrier());
+        let target = self.target;
+        let carrier = connection.carrier();
         if carrier != crate::Carrier::Quic
             && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "connected over TCP")
         {

@@ -30,7 +30,8 @@ mod tests {
 
     #[tokio::test]
     async fn client_follows_the_host_name_to_another_address() {
-        let (old, new) = (serve("old").await, serve("new").await);
+        let old = serve("old").await;
+        let new = serve("new").await;
         TEST_HOSTS.lock().push(("moving.test", old.local_addr()));
         let config = ClientConfig::development().build().expect("valid");
         let client = Client::connect("moving.test:1", config).await.expect("the server runs");
@@ -43,7 +44,8 @@ mod tests {
 
     #[tokio::test]
     async fn calls_wait_while_the_host_name_of_a_restarting_server_has_no_address() {
-        let (old, new) = (serve("old").await, serve("new").await);
+        let old = serve("old").await;
+        let new = serve("new").await;
         TEST_HOSTS.lock().push(("restarting.test", old.local_addr()));
         let config = ClientConfig::development().build().expect("valid");
         let client = Client::connect("restarting.test:1", config).await.expect("the server runs");

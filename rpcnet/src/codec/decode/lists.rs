@@ -58,7 +58,8 @@ impl ReceivedLists {
             marker @ (ARRAY_16 | ARRAY_32) => cursor.length(marker - ARRAY_16 + 1)?,
             marker => return Err(DecodeError::Marker(marker)),
         };
-        let (mut names, mut bytes) = (cursor.clone(), 0);
+        let mut names = cursor.clone();
+        let mut bytes = 0;
         for _ in 0..length {
             let (header, text) = match cursor.byte()? {
                 marker @ 0xa0..=0xbf => (1, u32::from(marker & 0x1f)),

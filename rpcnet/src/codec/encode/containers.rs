@@ -126,7 +126,8 @@ pub(crate) struct CountedContainer<'a, 'b> {
 impl<'a, 'b> CountedContainer<'a, 'b> {
     #[inline]
     pub(super) fn begin(encoder: &'a mut Encoder<'b>, kind: Kind, expected: usize) -> Result<Self, EncodeError> {
-        let (start, repeats_outside) = (encoder.out.len(), encoder.repeats);
+        let start = encoder.out.len();
+        let repeats_outside = encoder.repeats;
         kind.write_header(encoder.out, expected)?;
         encoder.repeats |= expected > 1;
         Ok(Self { encoder, kind, start, expected, written: 0, repeats_outside })

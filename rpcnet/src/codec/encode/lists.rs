@@ -84,12 +84,14 @@ impl SentLists {
     #[cold]
     fn find_or_add(&mut self, parent: usize, name: &'static str) -> Place {
         self.add_root();
-        let (mut last, mut index) = (None, self.nodes[parent].first_child);
+        let mut last = None;
+        let mut index = self.nodes[parent].first_child;
         while let Some(node) = self.nodes.get(index) {
             if node.name == name {
                 return Place { node: index, first_child: node.first_child };
             }
-            (last, index) = (Some(index), node.next_sibling);
+            last = Some(index);
+            index = node.next_sibling;
         }
         let added = self.nodes.len();
         self.nodes.push(Node::new(name, parent));
@@ -154,7 +156,8 @@ impl SentLists {
             *self = Self::new(Encoding::MessagePack);
             return false;
         }
-        let (end, length) = (out.len(), self.unsent.len());
+        let end = out.len();
+        let length = self.unsent.len();
         out.resize(end + length, 0);
         out.copy_within(start..end, start + length);
         out[start..start + length].copy_from_slice(&self.unsent);

@@ -34,7 +34,8 @@ pub(super) fn entries(file: &File, section: &str) -> Result<Vec<Entry>, ConfigEr
             return Err(error(format!("`{name}` is not a table: write `[{name}]`")));
         };
         for (key, value) in table.iter().filter(|_| name == section) {
-            let (place, key) = (place(key.span().start), key.get_ref().to_string());
+            let place = place(key.span().start);
+            let key = key.get_ref().to_string();
             let value = to_value(value.get_ref())
                 .map_err(|reason| ConfigError::setting(&place, format!("`{key}`: {reason}")))?
                 .relative_to(file.path.parent());

@@ -52,7 +52,8 @@ impl Connection {
 
     /// Returns a future that drains the connection, and waits until its last reference is dropped.
     pub(crate) fn release(&self) -> impl Future<Output = ()> + Send + use<> {
-        let (permits, dropped) = (Arc::clone(&self.shared.permits), Arc::clone(&self.dropped));
+        let permits = Arc::clone(&self.shared.permits);
+        let dropped = Arc::clone(&self.dropped);
         async move {
             permits.close();
             dropped.wait().await;

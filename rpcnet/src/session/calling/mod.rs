@@ -153,7 +153,8 @@ impl Connection {
     /// Waits until the connection accepts no more calls, and returns the reason. The future does not keep the
     /// connection open.
     pub fn drained(self: &Arc<Self>) -> impl Future<Output = RpcError> + Send + use<> {
-        let (permits, connection) = (Arc::clone(&self.shared.permits), Arc::downgrade(self));
+        let permits = Arc::clone(&self.shared.permits);
+        let connection = Arc::downgrade(self);
         async move {
             permits.closed().await;
             connection

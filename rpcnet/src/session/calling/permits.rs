@@ -221,7 +221,8 @@ mod tests {
     async fn waiting_callers_get_permits_in_order_of_arrival() {
         let permits = CallPermits::new(1);
         let held = permits.try_acquire().expect("one is free");
-        let (mut first, mut second) = (pin!(permits.acquire()), pin!(permits.acquire()));
+        let mut first = pin!(permits.acquire());
+        let mut second = pin!(permits.acquire());
         assert!(poll!(&mut first).is_pending() && poll!(&mut second).is_pending());
         drop(held);
         assert!(permits.try_acquire().is_none(), "no caller overtakes the queue");

@@ -200,7 +200,8 @@ mod tests {
         lane.exchange(&mut Exchange::default(), &Context::from_waker(Waker::noop())).expect("no responses");
         assert_eq!(lane.begin_stream(0, 100), Some(true));
 
-        let (streams, wakes) = (WaitingStreams::new(), Arc::new(Wakes::default()));
+        let streams = WaitingStreams::new();
+        let wakes = Arc::new(Wakes::default());
         let waker = Waker::from(Arc::clone(&wakes));
         let mut cx = Context::from_waker(&waker);
         let mut waiting: Vec<_> = (0..100).map(|stream| Box::pin(streams.begin(&lane, 0, stream))).collect();

@@ -144,7 +144,9 @@ impl Connection {
         shared.spawn_lane(driver, &runtime);
         let demands =
             borrowing.map(|(pools, send)| Box::pin(pools.run(send, Arc::clone(&dropped), Arc::clone(&shared.health))));
-        let (task, lanes, lane_runtime) = (Arc::clone(&shared), settings.lanes, runtime.clone());
+        let task = Arc::clone(&shared);
+        let lanes = settings.lanes;
+        let lane_runtime = runtime.clone();
         let probing = settings.probing;
         #[cfg(feature = "metrics")]
         let counted = (
@@ -227,7 +229,8 @@ async fn open_lane(
     permits: &Arc<CallPermits>,
     load_reports: &LoadReports,
 ) -> Result<(PooledLane, Driver), RpcError> {
-    let (stream, lane) = (carrier.open().await?, Lane::new(Arc::clone(permits), Arc::clone(carrier.path())));
+    let stream = carrier.open().await?;
+    let lane = Lane::new(Arc::clone(permits), Arc::clone(carrier.path()));
     Ok(((stream.1.id(), Arc::clone(&lane)), Driver::new(lane, stream, load_reports.clone())))
 }
 

@@ -22,7 +22,8 @@ use crate::{
 /// Serves the stream until it fails. It must stay open, because its end would end the connection.
 pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send: SendStream) -> Result<(), RpcError> {
     let hello = Hello::read(&frames.payload_of(FrameKind::Hello).await?)?;
-    let (host, limits) = (&session.host, session.share.limits());
+    let host = &session.host;
+    let limits = session.share.limits();
     let login = session.gate.login_result().await;
     let lends_slots = hello.has_slots() && session.gate.may_use_slots() && !session.gate.is_login_refused();
     let has_outlooks = hello.has_outlooks() && session.gate.may_reach_workers() && !session.gate.is_login_refused();
@@ -54,7 +55,8 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
     }
     let mut announcer = has_outlooks.then(|| Announcer::start(session, &mut out));
     let mut go_away = pin!(go_away_due(session, hello));
-    let (mut told, mut ended) = (false, false);
+    let mut told = false;
+    let mut ended = false;
     let mut pings = RateLimiter::new(PING_INTERVAL, PING_BURST);
     loop {
         if !out.is_empty() {

@@ -139,7 +139,9 @@ impl Session {
         // stream, responses that count as acknowledged may still be on their way, and this end may have calls, too.
         let may_have_calls = path.is_byte_stream || self.duplex().is_some();
         let silence_max = || if self.has_calls() || may_have_calls { GRACE } else { SHORT_GRACE };
-        let (mut heard, mut unanswered, mut limit) = (path.heard(), 0, silence_max());
+        let mut heard = path.heard();
+        let mut unanswered = 0;
+        let mut limit = silence_max();
         // The shortest round-trip time is used, because measurements on a busy machine may be far too high.
         while unanswered * PING_INTERVAL < limit + 2 * path.min_rtt() {
             self.carrier.ping();
@@ -171,7 +173,8 @@ impl Session {
     /// Serves the calls that arrive until the client should have read the go-away frame. Then waits until the calls in
     /// flight have ended and the client has acknowledged their responses.
     async fn end_calls(&self) -> CloseCode {
-        let (share, drain) = (&self.share, &self.drain);
+        let share = &self.share;
+        let drain = &self.drain;
         let step = (GRACE + 2 * self.carrier.path().min_rtt()) / GRACE_STEPS;
         let grace = async {
             for _ in 0..GRACE_STEPS {

@@ -64,7 +64,8 @@ impl Session {
         };
         let calling = async {
             duplex.served.wait().await;
-            let (accounts, life) = (&self.host.accounts, &self.host.accounts.life);
+            let accounts = &self.host.accounts;
+            let life = &self.host.accounts.life;
             let _counted = life.count_outgoing_only();
             if life.is_draining() {
                 // The handlers of other connections may still have to call this peer.

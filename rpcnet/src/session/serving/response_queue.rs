@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn frees_the_id_of_a_call_only_once() {
-        let (queue, mut completed) = (ResponseQueue::default(), CompletedCalls::default());
+        let queue = ResponseQueue::default();
+        let mut completed = CompletedCalls::default();
         queue.free(7);
         queue.push(7, &Reply::status(Status::Internal, "sending the response failed"), None);
         queue.swap(&mut completed);

@@ -53,7 +53,8 @@ pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
         Err(error) = receive_requests(session, &mut frames, handler) => (false, error),
     };
     // A client that cancels resets its half of the stream and stops reading the other one. Either may be noticed first.
-    let (was_reset, in_transit) = (frames.was_reset(), handler.responses.in_transit());
+    let was_reset = frames.was_reset();
+    let in_transit = handler.responses.in_transit();
     drop(frames);
     let was_cancelled = was_reset || was_stopped;
     // After a go-away, a client may cancel a stream in order to move it.

@@ -183,7 +183,8 @@ fn serve_lane(
     frames: FrameReceiver,
     send: SendStream,
 ) -> impl Future<Output = Result<(), RpcError>> {
-    let (share, id) = (&session.share, send.id());
+    let share = &session.share;
+    let id = send.id();
     // The lane is created outside of the future, which would otherwise store the stream twice.
     let mut lane = Lane::new(session, frames, send);
     async move {

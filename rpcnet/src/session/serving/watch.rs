@@ -23,7 +23,8 @@ async fn stalled(Session { share, carrier, .. }: &Session) -> &'static str {
     let interval = stall_timeout / STALL_CHECKS;
     // The minimum progress in bytes that a client must make within the timeout.
     let progress_min = (STALL_BYTES_PER_SECOND * stall_timeout.as_secs() as usize).max(1);
-    let (mut since, mut spinning) = (None, Charge::new(share, Resource::Spinning, 0));
+    let mut since = None;
+    let mut spinning = Charge::new(share, Resource::Spinning, 0);
     loop {
         sleep(interval).await;
         let is_spinning = carrier.take_wasted_time() > interval / 8;

@@ -125,7 +125,9 @@ impl Mux {
     /// Checks a frame about the direction in which this end `sends`, or about the other one. If the stream is new, it
     /// is created together with the peer's streams before it (RFC 9000, section 3.2).
     fn admit(&mut self, id: u64, sends: bool) -> Result<(), Violation> {
-        let (number, kind, is_own) = (id >> 2, kind_of(id), self.is_own(id));
+        let number = id >> 2;
+        let kind = kind_of(id);
+        let is_own = self.is_own(id);
         if kind != BIDIRECTIONAL && sends != is_own || is_own && number >= self.opened[kind].used {
             return Err(Violation::STREAM_STATE);
         }

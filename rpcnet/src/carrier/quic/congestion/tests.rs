@@ -112,7 +112,8 @@ fn sent_at_once(peer: &str, receive_buffer_bytes: usize) -> usize {
     path.max_datagram_size = 100;
     let mut controller = Controllers::new(Choice::Cubic, receive_buffer_bytes).new_congestion_controller(path);
     controller.on_mtu_update(PACKET_BYTES, &mut Silent);
-    let (rtt, now) = (RttEstimator::new(SHORT), NoopClock.get_time());
+    let rtt = RttEstimator::new(SHORT);
+    let now = NoopClock.get_time();
     let mut sent_bytes = 0;
     while !controller.is_congestion_limited() {
         controller.on_packet_sent(now, PACKET_BYTES.into(), Some(false), &rtt, &mut Silent);

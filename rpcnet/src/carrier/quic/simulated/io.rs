@@ -30,7 +30,8 @@ pub(in super::super) fn start<E: Endpoint<PathHandle = Tuple>>(
     handle: &SocketHandle,
 ) -> io::Result<SocketAddress> {
     endpoint.set_mtu_config(mtu_config(max_mtu)?);
-    let (local_addr, socket) = (socket.local_addr()?, Arc::new(socket));
+    let local_addr = socket.local_addr()?;
+    let socket = Arc::new(socket);
     let receiver = Receiver { socket: Arc::clone(&socket), local_addr, packet: vec![0; usize::from(u16::MAX)] };
     // The event loop closes no connections when it is dropped, because its runtime ends only if the host crashes.
     handle.spawn(EventLoop::new(endpoint, receiver, Sender { socket, packet: vec![0; usize::from(max_mtu)] }));

@@ -24,7 +24,8 @@ impl Batch {
         buffer: &mut [u8],
         packet_bytes_max: usize,
     ) -> Result<(Self, bool), Error> {
-        let (path, ecn) = (*message.path_handle(), message.ecn());
+        let path = *message.path_handle();
+        let ecn = message.ecn();
         // Some packets must be sent alone. For example, if an MTU probe were lost, the other packets of its batch would
         // be lost, too.
         let is_open = message.can_gso(packet_bytes_max, 0);

@@ -73,7 +73,8 @@ impl ReadControl {
     ///
     /// If the relay cannot be used, the endpoint continues to read the port.
     pub(crate) async fn read_relay(&self, relay: OwnedFd) -> io::Result<oneshot::Receiver<()>> {
-        let ((done, is_done), (relieved, resumed)) = (oneshot::channel(), oneshot::channel());
+        let (done, is_done) = oneshot::channel();
+        let (relieved, resumed) = oneshot::channel();
         let _ = self.0.send(Command::ReadRelay { relay, done, relieved });
         is_done.await.map_err(|_| io::Error::other("the endpoint cannot stop reading the port"))?;
         Ok(resumed)

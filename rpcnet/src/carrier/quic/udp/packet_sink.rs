@@ -76,7 +76,8 @@ impl PacketSink for SocketSink {
     }
 
     fn stop_waiting(&mut self) {
-        (self.writable, self.pause) = (None, None);
+        self.writable = None;
+        self.pause = None;
     }
 }
 

@@ -72,7 +72,8 @@ impl Receiver {
     /// Calls `on_packet` for each packet of a batch from the socket or the backlog.
     fn receive(&mut self, mut on_packet: impl FnMut(Header<Tuple>, &mut [u8])) {
         let mut buffers = BUFFERS.take().unwrap_or_default();
-        let (end, is_direct) = ((self.socket.local_addr(), self.is_server), mem::take(&mut self.is_direct));
+        let end = (self.socket.local_addr(), self.is_server);
+        let is_direct = mem::take(&mut self.is_direct);
         let (received, mut may_have_more) = self.socket.receive(&mut buffers, self.slots_max, is_direct);
         self.has_received = received > 0 || self.has_backlog();
         match &mut self.backlog {
@@ -187,7 +188,8 @@ impl Buffers {
             if !can_be_answered(meta) {
                 continue;
             }
-            let (mut remote, mut local) = (meta.addr, local_addr);
+            let mut remote = meta.addr;
+            let mut local = local_addr;
             if is_server {
                 system_ports::hide(&mut remote, &mut local);
             }

@@ -41,7 +41,8 @@ impl Socket {
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
-        let (peers, interface) = (Peers::default(), AtomicU32::new(0));
+        let peers = Peers::default();
+        let interface = AtomicU32::new(0);
         Self::register(Arc::new(RawSocket { system: Arc::new(socket), state, local_addr, peers, interface }))
     }
 
@@ -70,7 +71,8 @@ impl Socket {
     /// With `is_direct`, the socket is read regardless of its readiness, which stays unchanged. The watchdog uses this
     /// while the runtime's thread is blocked.
     pub(super) fn receive(&self, buffers: &mut Buffers, slots_max: usize, is_direct: bool) -> (usize, bool) {
-        let (mut slots, metas) = (buffers.slots.chunks_exact_mut(SLOT_BYTES), &mut buffers.metas);
+        let mut slots = buffers.slots.chunks_exact_mut(SLOT_BYTES);
+        let metas = &mut buffers.metas;
         let mut buffers: [_; SLOTS] = std::array::from_fn(|_| IoSliceMut::new(slots.next().unwrap_or_default()));
         let mut received = 0;
         let mut read = || {
@@ -136,8 +138,8 @@ impl RawSocket {
     /// available again.
     pub(super) fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()> {
         let local = SocketAddr::from(*batch.path.local_address);
-        let (local_ip, mut destination) =
-            (local.ip(), system_ports::reveal((*batch.path.remote_address).into(), local));
+        let local_ip = local.ip();
+        let mut destination = system_ports::reveal((*batch.path.remote_address).into(), local);
         if let SocketAddr::V6(destination) = &mut destination
             && destination.ip().is_unicast_link_local()
         {

@@ -79,11 +79,13 @@ fn send(socket: &Socket, from: SocketAddr, to: SocketAddr, segment_bytes: usize,
 #[tokio::test]
 async fn receives_batched_packets_separately_with_ecn() {
     for addr in ["127.0.0.1:0", "[::1]:0"].into_iter().filter(|addr| has(&[addr])) {
-        let (sender, socket) = (open(addr), open(addr));
+        let sender = open(addr);
+        let socket = open(addr);
         if sender.segments_max() == 1 {
             return report_skipped("segmentation offload");
         }
-        let (from, to) = (sender.local_addr(), socket.local_addr());
+        let from = sender.local_addr();
+        let to = socket.local_addr();
         let mut receiver = Receiver::new(socket);
         let bytes: Vec<u8> = (0..2500).map(|at| (at / 1000) as u8).collect();
         send(&sender, from, to, 1000, &bytes).expect("sent");
@@ -96,8 +98,10 @@ async fn receives_batched_packets_separately_with_ecn() {
 #[cfg(linux)]
 #[tokio::test]
 async fn emptied_socket_is_idle_until_the_next_packet() {
-    let (sender, socket) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
-    let (from, to) = (sender.local_addr(), socket.local_addr());
+    let sender = open("127.0.0.1:0");
+    let socket = open("127.0.0.1:0");
+    let from = sender.local_addr();
+    let to = socket.local_addr();
     let mut receiver = Receiver::new(socket);
     for number in 0..100_u8 {
         send(&sender, from, to, 1, &[number]).expect("sent");
@@ -108,8 +112,10 @@ async fn emptied_socket_is_idle_until_the_next_packet() {
 
 #[tokio::test]
 async fn yields_after_max_packets() {
-    let (sender, socket) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
-    let (from, to) = (sender.local_addr(), socket.local_addr());
+    let sender = open("127.0.0.1:0");
+    let socket = open("127.0.0.1:0");
+    let from = sender.local_addr();
+    let to = socket.local_addr();
     let mut receiver = Receiver::new(socket);
     for number in 0..3 * SLOTS {
         send(&sender, from, to, 1, &[number as u8]).expect("sent");
@@ -129,7 +135,8 @@ async fn busy_sender_does_not_delay_others() {
     if !has(&["127.0.0.2:0"]) {
         return;
     }
-    let (busy, socket) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
+    let busy = open("127.0.0.1:0");
+    let socket = open("127.0.0.1:0");
     let to = socket.local_addr();
     let mut receiver = Receiver::of_server(socket, super::Steering::group(1).next().expect("one endpoint"));
     // A random hash selects the queues, so one address in 256 shares the queue of the busy sender.
@@ -150,7 +157,8 @@ async fn busy_sender_does_not_delay_others() {
 
 #[tokio::test]
 async fn ignores_empty_packets() {
-    let (sender, socket) = (UdpSocket::bind("127.0.0.1:0").expect("a free port"), open("127.0.0.1:0"));
+    let sender = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    let socket = open("127.0.0.1:0");
     let to = socket.local_addr();
     let mut receiver = Receiver::new(socket);
     sender.send_to(&[], to).expect("sent");
@@ -198,9 +206,11 @@ async fn reports_refusals_only_to_connections_to_the_refusing_peer() {
     };
     for own in ["127.0.0.1:0", "[::]:0"].into_iter().filter(|own| has(&[own])) {
         let socket = open(own);
-        let ((_first, peer), (_second, other)) = (nobody(), nobody());
+        let (_first, peer) = nobody();
+        let (_second, other) = nobody();
         let (to_peer, to_other) = if own == "[::]:0" { (mapped(peer), mapped(other)) } else { (peer, other) };
-        let (refusals, nowhere) = (Refusals::about(peer, &socket), SocketAddr::from(([0, 0, 0, 0], 0)));
+        let refusals = Refusals::about(peer, &socket);
+        let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
         let mut refused = std::pin::pin!(refusals.refused());
         assert!(futures::poll!(&mut refused).is_pending());
         send(&socket, nowhere, to_other, 1, &[1]).expect("sent");
@@ -216,9 +226,11 @@ async fn reports_refusals_only_to_connections_to_the_refusing_peer() {
 #[cfg(linux)]
 #[tokio::test]
 async fn error_reports_do_not_affect_other_packets() {
-    let (socket, alive) = (open("127.0.0.1:0"), open("127.0.0.1:0"));
+    let socket = open("127.0.0.1:0");
+    let alive = open("127.0.0.1:0");
     let (_kept, nobody) = nobody();
-    let (from, to) = (socket.local_addr(), alive.local_addr());
+    let from = socket.local_addr();
+    let to = alive.local_addr();
     // No task reads the error reports.
     let _refusals = Refusals::about(nobody, &socket);
     let mut receivers = [Receiver::new(alive), Receiver::new(Arc::clone(&socket))];

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn connection_is_spinning_if_consecutive_attempts_to_send_have_no_success() {
-        let (mut paths, mut now) = (Paths::default(), Duration::ZERO);
+        let mut paths = Paths::default();
+        let mut now = Duration::ZERO;
         // Simulates up to one second. One in `attempts_per_packet` attempts sends a packet.
         let mut is_spinning = |attempts: u32, pause_ms: u64, attempts_per_packet: u32| {
             for attempt in 0..attempts {

@@ -176,7 +176,8 @@ impl PacketInterceptor for PacketFilter {
 fn lower_limits(frames: &mut [u8], reserve: u32) {
     let mut end = 0;
     while let Ok((frame, rest)) = DecoderBufferMut::new(&mut frames[end..]).decode::<FrameMut<'_>>() {
-        let (is_limit, rest) = (matches!(frame, FrameMut::MaxStreamData(_)), rest.len());
+        let is_limit = matches!(frame, FrameMut::MaxStreamData(_));
+        let rest = rest.len();
         end = frames.len() - rest;
         // The frame ends with the limit. It takes at least four bytes, because windows have at least 16 KiB. If it
         // takes eight, its lower half may be smaller than the reserve, which is rare.
@@ -310,7 +311,8 @@ impl Received {
         }
         let read = stream.position().map_or(0, |(offset, _)| offset);
         if read > stream.counted_from || stream.end - stream.counted_from > window {
-            (stream.counted_from, stream.out_of_order) = (stream.end, 0);
+            stream.counted_from = stream.end;
+            stream.out_of_order = 0;
         }
         stream.out_of_order += 1;
         let is_stream_refused = stream.out_of_order > OUT_OF_ORDER_MAX;
@@ -322,7 +324,8 @@ impl Received {
         self.small_packets_sent += usize::from(bytes < SMALL_PACKET_BYTES);
         // Both numbers count, because a peer that was only unreachable has sent nothing.
         if self.small_packets_sent.min(self.packets_received) >= GROUP_PACKETS {
-            (self.small_packets_sent, self.packets_received) = (0, 0);
+            self.small_packets_sent = 0;
+            self.packets_received = 0;
             self.unacknowledged.push_back(packet);
             self.is_refused |= self.unacknowledged.len() > SMALL_PACKETS_MAX / GROUP_PACKETS;
         }

@@ -38,7 +38,8 @@ mod tests {
     fn system_ports_are_hidden_reversibly_unless_they_are_blocked() {
         for port in 0..=u16::MAX {
             let real = SocketAddr::from(([10, 0, 0, 1], port));
-            let (mut remote, mut local) = (real, SocketAddr::from(([10, 0, 0, 2], 7443)));
+            let mut remote = real;
+            let mut local = SocketAddr::from(([10, 0, 0, 2], 7443));
             hide(&mut remote, &mut local);
             assert_eq!(reveal(remote, local), real);
             assert_eq!(remote_port_blocked(remote.port()), remote_port_blocked(port));

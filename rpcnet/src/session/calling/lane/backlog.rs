@@ -198,7 +198,8 @@ mod tests {
 
     /// Answers 100 of 1,100 requests of method 1 just after their deadlines. Also returns the time at the end.
     fn after_late(status: Status, interval: Duration) -> (Backlogs, Instant) {
-        let (mut backlogs, mut at) = (Backlogs::default(), Instant::now());
+        let mut backlogs = Backlogs::default();
+        let mut at = Instant::now();
         for _ in 0..100 {
             at += interval;
             backlogs.on_answer(1, &Answer { status: Some(status), timeout: SECOND, deadline: at - MS, at }, || 1099);
@@ -252,7 +253,8 @@ mod tests {
     #[test]
     fn slow_tail_and_one_stuck_worker_set_no_limit() {
         for (late_of_ten, time_of_others) in [(3, 800 * MS), (9, MS)] {
-            let (mut backlogs, mut now) = (Backlogs::default(), Instant::now());
+            let mut backlogs = Backlogs::default();
+            let mut now = Instant::now();
             for call in 0..500 {
                 now += 10 * MS;
                 let time = if call % 10 < late_of_ten { SECOND + MS } else { time_of_others };

@@ -40,7 +40,8 @@ impl Driver {
         (receive, send): (ReceiveStream, SendStream),
         load_reports: LoadReports,
     ) -> Self {
-        let (reader, exchange) = (FrameReader::default(), Exchange::default());
+        let reader = FrameReader::default();
+        let exchange = Exchange::default();
         let unsent = Bytes::copy_from_slice(&[StreamKind::Lane.byte()]);
         Self { lane, receive, send, reader, exchange, load_reports, unsent, timer: None }
     }

@@ -293,7 +293,8 @@ impl Lane {
     #[inline]
     fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock();
-        let (result, freed) = (change(&mut state), state.pending.take_freed());
+        let result = change(&mut state);
+        let freed = state.pending.take_freed();
         drop(state);
         self.permits.release(freed);
         result
@@ -308,7 +309,8 @@ impl State {
 
     /// Ends expired calls: withdraws requests that were not sent, and cancels the others on the server.
     fn expire(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
-        let (taken, out) = (self.out.taken(), &mut self.out);
+        let taken = self.out.taken();
+        let out = &mut self.out;
         self.pending.expire(now, taken, wakers, |id, left| left.apply(id, out));
         self.compact();
     }
@@ -434,10 +436,12 @@ mod tests {
     #[test]
     fn a_small_remainder_after_a_full_batch_is_deferred_briefly() {
         let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
-        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let mut exchange = Exchange::default();
+        let message = vec![0; 1000];
         let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
         let all = next_batch(&lane, &mut exchange).expect("a batch") + lane.state.lock().out.len();
-        let (frame, left) = (all / 64, lane.state.lock().out.len());
+        let frame = all / 64;
+        let left = lane.state.lock().out.len();
         assert!(left > 0 && left < 10 * frame);
         assert_eq!(next_batch(&lane, &mut exchange), None);
         calls.push(call(&lane, &message));
@@ -466,7 +470,8 @@ mod tests {
     fn requests_that_wait_for_the_next_batch_count_as_not_sent() {
         let permits = Arc::new(CallPermits::new(100));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
-        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let mut exchange = Exchange::default();
+        let message = vec![0; 1000];
         let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
         next_batch(&lane, &mut exchange).expect("a batch");
         lane.path.send();
@@ -562,12 +567,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn expired_requests_are_not_sent_after_quic_was_blocked() {
         let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
-        let (mut exchange, message) = (Exchange { is_blocked: true, ..Exchange::default() }, vec![0; 50_000]);
+        let mut exchange = Exchange { is_blocked: true, ..Exchange::default() };
+        let message = vec![0; 50_000];
         let mut calls: Vec<_> = (0..10).map(|_| call(&lane, &message)).collect();
         assert_eq!(next_batch(&lane, &mut exchange), Some(0), "the requests stay in the lane");
         tokio::time::advance(Duration::from_secs(61)).await;
         let in_time = call(&lane, &message);
-        (exchange.is_blocked, exchange.now) = (false, Some(Instant::now()));
+        exchange.is_blocked = false;
+        exchange.now = Some(Instant::now());
         let sent = next_batch(&lane, &mut exchange).expect("a batch");
         assert!((50_000..100_000).contains(&sent), "{sent}");
         for call in &mut calls {
@@ -596,7 +603,8 @@ mod tests {
         let permits = Arc::new(CallPermits::new(1));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
         let call = call(&lane, &[]);
-        let (watched, id) = (Arc::clone(&lane), call.id);
+        let watched = Arc::clone(&lane);
+        let id = call.id;
         let look = Box::new(move || matches!(watched.state.lock().pending.response(id), Some(Err(_))));
         let looks = Arc::new(Looks { permits: Arc::clone(&permits), look, seen: Mutex::default() });
         let waker = Waker::from(Arc::clone(&looks));
@@ -624,7 +632,8 @@ mod tests {
     #[test]
     fn a_second_full_batch_is_not_deferred() {
         let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
-        let (mut exchange, message) = (Exchange::default(), vec![0; 1000]);
+        let mut exchange = Exchange::default();
+        let message = vec![0; 1000];
         let _calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
         let first = next_batch(&lane, &mut exchange).expect("a batch");
         let _others: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
@@ -635,7 +644,8 @@ mod tests {
     fn large_buffers_and_large_requests_are_sent_in_one_batch() {
         for (calls, bytes) in [(20, 10_000), (1, 62_000), (2, 33_000)] {
             let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
-            let (mut exchange, message) = (Exchange::default(), vec![0; bytes]);
+            let mut exchange = Exchange::default();
+            let message = vec![0; bytes];
             let _calls: Vec<_> = (0..calls).map(|_| call(&lane, &message)).collect();
             assert!(next_batch(&lane, &mut exchange).expect("a batch") > calls * bytes);
             assert!(lane.state.lock().out.is_empty());

@@ -422,7 +422,8 @@ mod tests {
         let mut pending = Pending::default();
         let now = Instant::now();
         let id = insert(&mut pending, Some(now));
-        let (mut wakers, mut expired) = (Vec::new(), Vec::new());
+        let mut wakers = Vec::new();
+        let mut expired = Vec::new();
         pending.expire(now, LATER, &mut wakers, |id, left| expired.push((id, left)));
         assert_eq!((wakers.len(), expired), (1, vec![(id, CancelAction::Cancel)]));
         assert!(pending.complete(id, ok()).expect("a response is expected").is_none());

@@ -35,7 +35,8 @@ pub(crate) type PooledLane = (u64, Arc<Lane>);
 
 impl LanePool {
     pub(crate) fn new(first: PooledLane) -> Self {
-        let (others, next) = (OnceLock::new(), AtomicUsize::new(0));
+        let others = OnceLock::new();
+        let next = AtomicUsize::new(0);
         Self { first, others, next, overlapped: AtomicBool::new(false), overlap: Notify::new() }
     }
 
@@ -137,7 +138,8 @@ mod tests {
     #[test]
     fn only_connections_with_a_long_round_trip_time_get_several_lanes() {
         for (rtt_us, expected) in [(0, 1), (300, 1), (1_999, 1), (2_000, 4), (200_000, 4)] {
-            let (path, rtt) = (Path::default(), Duration::from_micros(rtt_us));
+            let path = Path::default();
+            let rtt = Duration::from_micros(rtt_us);
             path.record(0, rtt, rtt);
             assert_eq!(lane_count(&path), expected, "{rtt_us} us");
         }

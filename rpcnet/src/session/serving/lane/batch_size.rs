@@ -57,7 +57,8 @@ mod tests {
 
     #[test]
     fn batch_ends_in_time_without_further_requests() {
-        let (mut size, start) = (BatchSize::default(), Instant::now());
+        let mut size = BatchSize::default();
+        let start = Instant::now();
         size.add(63);
         let turn_ends = [start, start + DELAY_MAX / 2, start + DELAY_MAX];
         assert_eq!(turn_ends.map(|now| size.continues(now)), [true, true, false]);

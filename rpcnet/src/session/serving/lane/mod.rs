@@ -142,7 +142,8 @@ impl<'a> Lane<'a> {
 
     /// Accounts for a partially received request, so that a client that stops sending counts as stalled.
     fn hold_partial(&mut self) {
-        let (before, bytes) = (self.partial.bytes(), self.reader.partial_bytes());
+        let before = self.partial.bytes();
+        let bytes = self.reader.partial_bytes();
         if bytes >= self.session.uncounted_bytes_max() {
             self.session.share.progress.record(bytes.saturating_sub(before));
             self.partial.force(bytes);

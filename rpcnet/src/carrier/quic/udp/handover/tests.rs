@@ -25,7 +25,8 @@ async fn receive(receiver: &mut SharedReceiver) -> Vec<(SocketAddr, SocketAddr, 
     while packets.is_empty() {
         poll_fn(|cx| receiver.poll_ready(cx)).await.expect("a runtime");
         receiver.for_each(|header, packet| {
-            let (from, to) = (*header.path.remote_address, *header.path.local_address);
+            let from = *header.path.remote_address;
+            let to = *header.path.local_address;
             packets.push((from.into(), to.into(), *packet.last().expect("no empty packet")));
         });
     }
@@ -41,7 +42,8 @@ async fn hands_port_over_and_back_without_packet_loss() {
     let port = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     port.set_nonblocking(true).expect("a socket");
     let client = UdpSocket::bind("127.0.0.1:0").expect("a free port");
-    let (to, from) = (port.local_addr().expect("bound"), client.local_addr().expect("bound"));
+    let to = port.local_addr().expect("bound");
+    let from = client.local_addr().expect("bound");
     let send = |tag, number| client.send_to(&packet(tag, number), to).expect("sent");
     let (mut old, control) = open(&port, Vec::new(), false);
     send(TAGS[0], 1);

@@ -131,7 +131,8 @@ struct Peers {
 impl Peers {
     async fn connect() -> Self {
         let identity = self_signed(&localhost());
-        let ((connector, client_frames), mut listener) = (start_client(&identity), start_server(&identity));
+        let (connector, client_frames) = start_client(&identity);
+        let mut listener = start_server(&identity);
         let attempt = connector.connect(target(listener.local_addr().expect("an address")));
         let client = in_time(attempt).await.expect("a connection");
         let server = in_time(listener.accept()).await.expect("a connection");
@@ -294,11 +295,13 @@ impl Publisher for Silent {
 #[test]
 fn smoothed_round_trip_time_decides_on_pacing() {
     let is_paced = |round_trips: &[Duration]| {
-        let (now, mut rtt) = (NoopClock.get_time(), RttEstimator::default());
+        let now = NoopClock.get_time();
+        let mut rtt = RttEstimator::default();
         for &round_trip in round_trips {
             rtt.update_rtt(Duration::ZERO, round_trip, now, true, PacketNumberSpace::ApplicationData);
         }
-        let (mtu, peer) = (mtu::Config::default(), address("127.0.0.1:7443"));
+        let mtu = mtu::Config::default();
+        let peer = address("127.0.0.1:7443");
         let mut cubic = Cubic::default().new_congestion_controller(PathInfo::new(&mtu, &peer));
         cubic.on_packet_sent(now, 1200, Some(false), &rtt, &mut Silent);
         cubic.earliest_departure_time().is_some()
