@@ -1,34 +1,48 @@
-# Settings and functions of `run` and `release`.
+# Settings and functions of the scripts in this folder.
 # shellcheck shell=bash
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
-export CARGO_TERM_COLOR=never
+
+tools=${RPCNET_TOOLS:-${XDG_CACHE_HOME:-~/.cache}/rpcnet/tools}
+export PATH=$PATH:$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
 
 step() { printf '\n== %s (%ss)\n' "$*" "$SECONDS"; }
 
-programs=$(mktemp -d)
-trap 'rm -rf "$programs"' EXIT
-export PATH=$PATH:$programs/usr/bin:$programs/usr/sbin:$programs/conda/bin
-
-# Runs a function that installs programs in the background, so that the build goes on.
-start_installation() {
-  cargo --version
-  df -h . # On a full disk, the linker only says "bus error".
-  "$1" >"$programs/log" 2>&1 &
-  installation=$!
+fail() {
+  echo "error: $*" >&2
+  exit 1
 }
 
-# Waits for the installation, and fails if one of the given programs is missing.
-require() {
-  wait "$installation" || true
+# Prints the first of the given programs that is not installed.
+missing() {
+  local program
   for program; do
-    command -v "$program" >/dev/null && continue
-    cat "$programs/log"
-    echo "error: $program is not installed; the log of the installation is above" >&2
-    exit 1
+    command -v "$program" >/dev/null || { echo "$program" && return; }
   done
 }
 
-# Unpacks Debian packages instead of installing them, which would start their services.
-unpack() {
-  (cd "$programs" && apt-get download "$@" && for file in *.deb; do dpkg --extract "$file" .; done)
+# Runs `.ci/install` with these arguments in the background, so that the build goes on.
+start_installation() {
+  .ci/install "$@" >"$scratch/installation" 2>&1 &
+  installation=$!
+}
+
+# Waits for an installation, and fails if one of the given programs is missing.
+require() {
+  if [ -n "${installation:-}" ]; then
+    wait "$installation" || { cat "$scratch/installation" && fail "the installation has failed: its log is above"; }
+    installation=
+  fi
+  local program
+  program=$(missing "$@")
+  [ -z "$program" ] || fail "$program is not installed: run .ci/install, or '.ci/install release' for .ci/release"
+}
+
+# Builds all programs, and names their folder in $BINARIES. With `--tests`, the dependencies have the same features as
+# in `cargo test --workspace`, and are not built again.
+build_programs() {
+  cargo build --workspace --bins --tests --locked
+  export BINARIES=${CARGO_TARGET_DIR:-$PWD/target}/debug
 }
