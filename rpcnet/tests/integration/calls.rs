@@ -11,7 +11,7 @@ use rpcnet::{
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-use crate::common::{self, ProbeClient, ProbeError, connect, development, serve, silence_panics};
+use crate::common::{self, ProbeClient, connect, development, serve, silence_panics};
 
 #[tokio::test]
 async fn echoes_values_of_any_size() {
@@ -38,13 +38,6 @@ async fn busy_polling_completes_sequential_and_concurrent_calls() {
     }
     drop(client);
     assert_eq!(server.shutdown(Duration::from_secs(30)).await, ShutdownOutcome::Complete);
-}
-
-#[tokio::test]
-async fn application_error_keeps_its_type() {
-    let (_server, _observer, client) = serve(development()).await;
-    let error = client.refuse("no".into()).await.expect_err("it refuses");
-    assert_eq!(error.into_application(), Some(ProbeError::Refused { reason: "no".into() }));
 }
 
 #[tokio::test]

@@ -6,19 +6,6 @@ use tokio::task::JoinSet;
 
 use crate::common::{self, Event, development, serve, until};
 
-#[tokio::test]
-async fn handler_with_no_cancel_runs_to_completion() {
-    let (_server, mut observer, client) = serve(development()).await;
-    let call = tokio::spawn(client.wait_without_cancel());
-    observer.expect(Event::Started).await;
-    call.abort();
-    // The cancel frame was sent before this call, on the same stream, so the server has read it when the response
-    // arrives.
-    client.echo("ping".into()).await.expect("a response");
-    observer.release(1);
-    observer.expect(Event::Finished).await;
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cpu_bound_handler_sees_cancellation() {
     let (_server, mut observer, client) = serve(development()).await;

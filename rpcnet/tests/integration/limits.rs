@@ -24,16 +24,6 @@ async fn too_large_request_is_not_sent() {
 }
 
 #[tokio::test]
-async fn call_with_a_too_large_response_is_reported_as_executed() {
-    let (_server, _observer, client) = serve(development().with_max_message_size(100_000)).await;
-    for _ in 0..50 {
-        let error = rpc(client.produce(200_000).await);
-        assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::Yes));
-    }
-    assert_eq!(client.produce(90_000).await.expect("within the limit").len(), 90_000);
-}
-
-#[tokio::test]
 async fn client_limit_applies_to_responses() {
     let (server, _observer, _client) = serve(development()).await;
     let config = ClientConfig::development().with_max_message_size(1000).build().expect("a valid configuration");

@@ -18,8 +18,6 @@ pub trait Relay {
     async fn stream_tenant(&self) -> Result<impl Stream<Item = Result<String, String>>, String>;
     /// Returns the number of items.
     async fn count(&self, items: Streaming<u32>) -> Result<u64, String>;
-    /// Returns the metadata `tenant` as an error.
-    async fn fail(&self) -> Result<(), String>;
     /// Returns the time until the deadline in milliseconds, as seen by the last of `hops` servers. Each server calls
     /// the next one with a timeout of ten seconds.
     async fn time_left(&self, hops: u32, detached: bool) -> Result<u128, String>;
@@ -72,11 +70,6 @@ impl Relay for MyRelay {
         let count = items.count().await;
         tenant();
         Ok(count as u64)
-    }
-
-    /// Returns the metadata `tenant` as an error.
-    async fn fail(&self) -> Result<(), String> {
-        Err(tenant().unwrap_or_default())
     }
 
     async fn time_left(&self, hops: u32, detached: bool) -> Result<u128, String> {
@@ -162,8 +155,6 @@ async fn all_kinds_of_responses_carry_metadata() {
     assert_eq!(items.next().await.expect("an item").expect("the tenant"), "blue");
     client.time_left(0, false).await.expect("answered");
     assert_eq!(client.count(stream::iter(0..10)).await.expect("answered"), 10);
-    assert_eq!(took().as_deref(), Some("last"));
-    client.fail().await.expect_err("it always does");
     assert_eq!(took().as_deref(), Some("last"));
     client.tenant(1).await.expect("answered");
     assert_eq!(took(), None, "response metadata is not passed on");

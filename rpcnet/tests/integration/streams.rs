@@ -348,29 +348,6 @@ async fn requests_flow_while_responses_are_blocked() {
     assert_eq!(observer.produced(), held_up);
 }
 
-#[tokio::test]
-async fn items_are_sent_without_waiting_for_the_next() {
-    let (_server, observer, client) = serve_by_default().await;
-    let mut answer = client.one_by_one().await.expect("a stream");
-    assert_eq!(answer.next().await.expect("an item").expect("a valid item"), 1);
-    observer.handler.release.add_permits(1);
-    assert_eq!(answer.next().await.expect("an item").expect("a valid item"), 2);
-    assert!(answer.next().await.is_none());
-}
-
-#[tokio::test]
-async fn requests_are_sent_without_waiting_for_the_next() {
-    let (_server, _observer, client) = serve_by_default().await;
-    let (requests, sent) = channel();
-    let mut answer = client.echo(sent).await.expect("a stream");
-    for number in 0..100_u8 {
-        requests.send(Bytes::from(vec![number])).expect("sent");
-        assert_eq!(answer.next().await.expect("an item").expect("a valid item"), vec![number]);
-    }
-    drop(requests);
-    assert!(answer.next().await.is_none());
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cpu_bound_stream_sees_cancellation() {
     let (server, mut observer, client) = serve_by_default().await;

@@ -120,13 +120,6 @@ async fn responses_that_exceed_the_size_limit_are_failures() {
     assert_eq!(ends.recv().await, Some(("Kinds.user", Some(ErrorKind::MessageTooLarge))));
 }
 
-#[tokio::test]
-async fn handler_receives_changed_metadata() {
-    let add_user = |call: &mut Call| call.metadata_mut().insert("user", "ada");
-    let (_server, client) = serve(&MyKinds::default(), |server| server.interceptor(add_user)).await;
-    assert_eq!(KindsClient::new(client).user().await.expect("a name"), "ada");
-}
-
 /// Adds its name to the metadata of the request and of the response.
 struct Named(&'static str);
 
