@@ -72,8 +72,9 @@ pub mod encoding {
 pub mod input {
     use crate::{ConfigError, Pem};
     pub use crate::{
-        config::{PemRole, PemText, Places, in_range},
-        input_file::{read_bytes, read_text, secret_file_name, text_of},
+        certificates::{PemRole, PemText},
+        config::{Places, in_range},
+        input::files::{read_bytes, read_text, secret_file_name, text_of},
         target::split_host_and_port,
     };
 
@@ -86,12 +87,14 @@ pub mod input {
 /// Waits, pauses and rates.
 pub mod timing {
     pub use crate::{
-        backoff::{Backoff, Pause},
         limits::RateLimiter,
-        log_limit::LogLimit,
         sys::{
             Latch,
             any_executor::{timeout, timeout_at},
+        },
+        timing::{
+            backoff::{Backoff, Pause},
+            log_limit::LogLimit,
         },
     };
 }

@@ -25,7 +25,6 @@ pub use crate::{
     CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult, PlainBlockingResponses,
     PlainResponseStream, Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor, StreamingCallResult,
     Target,
-    blocking::Blocking,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         returned::{Classified, Declared, NoError, NotResult, Plain, ReturnType},
@@ -33,11 +32,12 @@ pub use crate::{
     },
     channel::{
         Caller, Channel,
+        blocking::Blocking,
+        plain::received,
         resume::{ResumeCursor, ResumePosition},
     },
     codec::{Wire, advice},
     forward::{Forward, ForwardedCall, ForwardedReply, Route, forward_to, forward_with},
-    plain::received,
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service},
 };

@@ -45,16 +45,14 @@ pub use config::loader as __config;
 pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
-mod backoff;
 mod batcher;
-mod blocking;
 mod call;
 mod carrier;
+mod certificates;
 mod channel;
 mod client;
 mod codec;
 mod config;
-mod conversions;
 mod deprecated;
 mod dispatch;
 mod error;
@@ -63,19 +61,13 @@ mod forward;
 mod gateway;
 pub mod health;
 mod in_process;
-mod input_file;
+mod input;
 pub mod interceptors;
-mod invalid_argument;
 mod lifecycle;
-#[cfg(test)]
-mod lifecycle_cases;
 mod limits;
-mod log_limit;
 mod login;
 #[cfg(feature = "metrics")]
 pub mod metrics;
-mod peer_text;
-mod plain;
 pub mod prelude;
 mod proto;
 #[cfg(feature = "reflection")]
@@ -93,15 +85,18 @@ mod slots;
 mod sys;
 mod target;
 mod tensor;
+mod timing;
 
 pub use batcher::{BatchError, Batcher};
-pub use blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
 pub use call::error_traits::ClassifiedError;
 pub use call::{
     CallError, CallResult, CapturedMetadata, Context, Credentials, FallibleRequests, HandlerError, Metadata, Method,
     MethodKind, MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User,
     fallible_requests,
 };
+pub use certificates::{Identity, Pem};
+pub use channel::blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
+pub use channel::plain::{PlainBlockingResponses, PlainResponseStream};
 pub use channel::{
     AnyChannel, Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
     StreamingCallResult,
@@ -116,16 +111,13 @@ pub use codec::advice::{
     ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, RemoteObject, Wrapper,
 };
 pub use config::{
-    CipherSuite, ClientConfig, ClientConfigBuilder, ConfigError, CongestionController, Identity, IpAndPort, Pem,
-    ServerConfig, ServerConfigBuilder,
+    CipherSuite, ClientConfig, ClientConfigBuilder, CongestionController, IpAndPort, ServerConfig, ServerConfigBuilder,
 };
 #[doc(hidden)]
 pub use deprecated::*;
-pub use error::{ErrorKind, Executed, RpcError};
+pub use error::{ConfigError, ErrorKind, Executed, InvalidArgument, RpcError};
 pub use forward::RoutedCall;
 pub use in_process::InProcess;
-pub use invalid_argument::InvalidArgument;
-pub use plain::{PlainBlockingResponses, PlainResponseStream};
 pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
 ///

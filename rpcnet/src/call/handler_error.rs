@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tracing::Level;
 
 use super::{Context, error_traits::ClassifiedError};
-use crate::{ErrorKind, RpcError, log_limit::LogLimit, peer_text::printable, proto::ErrorClass};
+use crate::{ErrorKind, RpcError, input::peer_text::printable, proto::ErrorClass, timing::log_limit::LogLimit};
 
 /// An error of a handler with a [class](ErrorClass) and a message, to which `?` converts any other error.
 ///

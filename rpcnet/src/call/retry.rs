@@ -91,7 +91,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::lifecycle_cases::cases;
+    use crate::timing::shared_cases::cases;
 
     fn error_of(case: &Value) -> RpcError {
         let kind = match case["kind"].as_str().expect("a name") {

@@ -8,7 +8,8 @@
 //! | Is the peer alive? | [`Path::heard`] changes after [`Connection::ping`] |
 //!
 //! Each type is an enum with a variant for each carrier, so that a call passes no virtual function. Programs use
-//! `quic`, or `qmux` on a socket of `tcp`, and unit tests use `memory`. No other module uses s2n-quic or rustls.
+//! `quic`, or `qmux` on a socket of `tcp`, and unit tests use `memory`. No other module uses s2n-quic, and only
+//! `certificates` also uses rustls.
 
 /// Evaluates `$body` with `$inner` bound to the value of the enum's carrier.
 macro_rules! by_carrier {

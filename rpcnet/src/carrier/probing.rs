@@ -3,15 +3,7 @@
 use std::time::Duration;
 
 use super::path::PING_INTERVAL;
-
-/// How a connection probes its peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Probing {
-    /// Probes become rarer while the connection is quiet. An idle one is probed only if it has `keep_alive`.
-    Adaptive { keep_alive: Option<Duration> },
-    /// The user has set the interval for calls in flight, which fail as soon as the peer is silent.
-    Strict { interval: Option<Duration> },
-}
+use crate::config::{KEEP_ALIVE_INTERVAL, Probing};
 
 /// The current use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,16 +44,13 @@ impl Probing {
     }
 }
 
-/// The default interval of keep-alive packets. Firewalls and NAT devices often forget a flow after 30 s.
-pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-
 /// Longer than most delays caused by schedulers and route changes.
 pub(crate) const GRACE: Duration = Duration::from_millis(200);
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lifecycle_cases::{cases, milliseconds};
+    use crate::timing::shared_cases::{cases, milliseconds};
 
     const DEFAULT: Probing = Probing::Adaptive { keep_alive: Some(KEEP_ALIVE_INTERVAL) };
 

@@ -3,24 +3,20 @@
 use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::ServerName;
 
-use crate::config::{CipherSuite, ClientConfig, ConfigError, ServerConfig};
+use crate::{
+    ConfigError,
+    config::{CipherSuite, ClientConfig, ServerConfig},
+};
 
-mod certificate;
 mod client_auth;
-mod names;
-pub(crate) mod spiffe;
-mod trusted;
-mod utc;
+mod resolver;
 mod verification_error;
 mod verifier;
 
-use certificate::CurrentIdentity;
-pub(crate) use certificate::{KeyPair, Validity};
 use client_auth::ClientVerifier;
 pub(crate) use client_auth::{ClientCertificate, Rejection, explain_alert};
-pub(crate) use trusted::TrustedCertificates;
+use resolver::CurrentIdentity;
 pub(crate) use verification_error::VerificationLog;
 pub(crate) use verifier::ServerCertificate;
 
@@ -105,19 +101,6 @@ pub(crate) fn client_tls_with(
     tls.resumption = rustls::client::Resumption::disabled();
     tls.enable_early_data = false;
     Ok((Arc::new(tls), log))
-}
-
-/// Checks that `name` is a DNS name or an IP address. s2n-quic would panic for others.
-pub(crate) fn check_server_name(name: &str) -> Result<(), ConfigError> {
-    server_name(name).map(drop)
-}
-
-pub(super) fn server_name(name: &str) -> Result<ServerName<'_>, ConfigError> {
-    let advice = "use a DNS name such as `api.example.com` or an IP address, without scheme or port, or a SPIFFE ID \
-                  such as `spiffe://prod/ledger`";
-    let invalid =
-        |_| ConfigError::setting("with_server_name", format!("`{name}` is not a valid server name: {advice}"));
-    ServerName::try_from(name).map_err(invalid)
 }
 
 fn provider_for(

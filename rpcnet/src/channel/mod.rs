@@ -5,6 +5,7 @@
 
 mod any;
 mod attempts;
+pub(crate) mod blocking;
 mod caller;
 mod dynamic;
 mod intercepted;
@@ -14,6 +15,7 @@ mod json;
 mod json_position;
 mod local_server;
 mod local_stream;
+pub(crate) mod plain;
 mod pump;
 mod receiver;
 mod remote_caller;

@@ -21,7 +21,6 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    backoff::Backoff,
     call::{
         StreamingCall, deadline_exceeded,
         retry::resumes,
@@ -30,6 +29,7 @@ use crate::{
     codec::Arguments,
     proto::Encoding,
     sys::any_executor::{sleep, sleep_until},
+    timing::backoff::Backoff,
 };
 
 /// An argument that counts the items of a stream.

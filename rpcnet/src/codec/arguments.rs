@@ -18,7 +18,7 @@ use super::{
     encode::{self, EncodeError},
     validation::Undecodable,
 };
-use crate::{ErrorKind, Executed, RpcError, peer_text::printable, proto::Encoding};
+use crate::{ErrorKind, Executed, RpcError, input::peer_text::printable, proto::Encoding};
 
 /// The arguments of a call. Implemented for tuples of up to 16 elements.
 #[diagnostic::on_unimplemented(

@@ -3,7 +3,7 @@
 //! The caller's user can correct the first. The second means that the programs have different versions.
 
 use super::decode::DecodeError;
-use crate::{InvalidArgument, peer_text::printable};
+use crate::{InvalidArgument, input::peer_text::printable};
 
 /// The error of a decoder.
 pub(super) trait Undecodable: std::error::Error + Send + Sync + 'static {

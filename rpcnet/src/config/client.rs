@@ -6,16 +6,16 @@ use std::time::Duration;
 
 use super::DEFAULT_TIMEOUT;
 use super::bind::{IpAndPort, is_loopback};
-use super::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, TrustSources};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
-use super::error::ConfigError;
-use super::identity::Identity;
+use super::fixed_port::FixedPort;
 use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
-use super::pem::Pem;
 use super::places::Places;
-use crate::carrier::probing::{KEEP_ALIVE_INTERVAL, Probing};
-use crate::carrier::{quic::SharedEndpoint, tls};
+use crate::ConfigError;
+use crate::certificates::Identity;
+use crate::certificates::Pem;
+use crate::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, TrustSources};
+use crate::certificates::{check_server_name, spiffe};
 
 /// A validated client configuration.
 ///
@@ -52,8 +52,20 @@ pub(crate) struct ClientSettings {
     pub(crate) probing: Probing,
     pub(crate) connection: ConnectionSettings,
     /// The socket that connections share if the bind address has a fixed port.
-    pub(crate) endpoint: Arc<SharedEndpoint>,
+    pub(crate) fixed_port: Arc<FixedPort>,
 }
+
+/// How a connection probes its peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Probing {
+    /// Probes become rarer while the connection is quiet. An idle one is probed only if it has `keep_alive`.
+    Adaptive { keep_alive: Option<Duration> },
+    /// The user has set the interval for calls in flight, which fail as soon as the peer is silent.
+    Strict { interval: Option<Duration> },
+}
+
+/// The default interval of keep-alive packets. Firewalls and NAT devices often forget a flow after 30 s.
+pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The limits that the user has set for waiting calls.
 #[derive(Clone, Copy, Debug, Default)]
@@ -419,9 +431,9 @@ impl ClientConfigBuilder {
     }
 
     fn validate(mut self) -> Result<ClientConfig, ConfigError> {
-        let server_spiffe_id = self.server_name.take_if(|name| tls::spiffe::is_id(name));
+        let server_spiffe_id = self.server_name.take_if(|name| spiffe::is_id(name));
         if let Some(name) = &self.server_name {
-            tls::check_server_name(name)?;
+            check_server_name(name)?;
         }
         let bind_addr = self.bind_addr.as_ref().map(IpAndPort::check).transpose()?;
         in_range("with_timeout", self.timeout.unwrap_or(DEFAULT_TIMEOUT), limits::CALL_TIMEOUT)?;
@@ -470,7 +482,7 @@ impl ClientConfigBuilder {
             },
             lanes: self.lanes,
             connection,
-            endpoint: Arc::default(),
+            fixed_port: Arc::default(),
         })))
     }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::error::ConfigError;
 use super::limits::{self, in_range, optional_in_range};
+use crate::ConfigError;
 use crate::proto::{Compression, LANES_MAX, RESERVED_STREAMS};
 
 /// The congestion control algorithm of a connection.

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::error::ConfigError;
+use crate::ConfigError;
 pub(crate) use crate::limits::{MESSAGE_BYTES_DEFAULT, ServerLimits};
 use crate::{call::TIMEOUT_MAX, proto::LANES_MAX};
 

@@ -4,8 +4,9 @@
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use super::{ConfigError, ServerConfigBuilder};
-use crate::input_file::find_mistake;
+use super::ServerConfigBuilder;
+use crate::ConfigError;
+use crate::input::files::find_mistake;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listeners {

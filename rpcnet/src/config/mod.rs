@@ -1,15 +1,12 @@
-//! The configuration of servers and clients: identities, addresses, limits and timeouts.
+//! The configuration of servers and clients: addresses, limits and timeouts.
 //!
 //! The setters of the builders accept any value, and `build()` validates all of them. The rest of the crate can rely on
 //! valid settings.
 
 mod bind;
-mod certificates;
 mod client;
 mod connection;
-mod error;
-mod expiry;
-mod identity;
+mod fixed_port;
 mod limits;
 mod listeners;
 #[cfg(feature = "config")]
@@ -17,14 +14,10 @@ pub mod loader;
 mod macros;
 #[cfg(any(feature = "reflection", feature = "websocket"))]
 pub(crate) mod origin;
-mod pem;
-mod pem_layout;
 mod places;
 #[cfg(feature = "websocket")]
 mod proxy;
 mod server;
-#[cfg(all(test, feature = "development"))]
-pub(crate) mod testing;
 #[cfg(feature = "websocket")]
 mod web;
 #[cfg(feature = "websocket")]
@@ -35,15 +28,11 @@ use std::time::Duration;
 pub use bind::IpAndPort;
 pub use client::{ClientConfig, ClientConfigBuilder};
 pub use connection::{CipherSuite, CongestionController};
-pub use error::ConfigError;
-pub use identity::Identity;
 pub use limits::in_range;
-pub use pem::{Pem, PemRole, PemText};
 pub use places::Places;
 pub use server::{ServerConfig, ServerConfigBuilder};
 
-pub(crate) use certificates::{CurrentCertificates, Trust};
-pub(crate) use client::{ClientSettings, QueueLimits};
+pub(crate) use client::{ClientSettings, KEEP_ALIVE_INTERVAL, Probing, QueueLimits};
 pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
 pub(crate) use listeners::ListenAddr;

@@ -1,6 +1,6 @@
 //! Records where settings were loaded from, for error messages.
 
-use super::ConfigError;
+use crate::ConfigError;
 
 /// The settings that a builder has loaded, each with the file and line or the environment variable that sets it.
 #[derive(Debug, Clone, Default)]

@@ -6,7 +6,7 @@ use hyper::{Uri, header::HeaderValue};
 use hyper_util::client::proxy::matcher::Matcher;
 
 use super::bind::is_loopback;
-use crate::{Target, log_limit::LogLimit};
+use crate::{Target, timing::log_limit::LogLimit};
 
 /// An HTTP proxy that opens tunnels with the method `CONNECT`.
 #[derive(Clone, Debug)]

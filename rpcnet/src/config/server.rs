@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::bind::{IpAndPort, is_loopback};
-use super::certificates::{
-    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources,
-};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
-use super::error::ConfigError;
-use super::identity::Identity;
 use super::limits::{self, ServerLimits, in_range};
 use super::listeners::Listeners;
 use super::macros::setters;
-use super::pem::Pem;
 use super::places::Places;
+use crate::ConfigError;
 use crate::call::is_pattern;
-use crate::carrier::tls::spiffe;
+use crate::certificates::Identity;
+use crate::certificates::Pem;
+use crate::certificates::spiffe;
+use crate::certificates::{
+    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources,
+};
 
 /// A validated server configuration.
 ///

@@ -4,7 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 
-use super::{ConfigError, IpAndPort, ServerConfigBuilder, bind::is_loopback, macros::setters, origin};
+use super::{IpAndPort, ServerConfigBuilder, bind::is_loopback, macros::setters, origin};
+use crate::ConfigError;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct WebDraft {

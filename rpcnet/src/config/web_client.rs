@@ -9,10 +9,11 @@ use hyper::{
 };
 
 use super::{
-    ClientConfig, ClientConfigBuilder, ConfigError,
+    ClientConfig, ClientConfigBuilder,
     macros::setters,
     proxy::{Proxies, Proxy, is_this_machine},
 };
+use crate::ConfigError;
 use crate::target::Route;
 
 /// The settings as given. They are parsed at once, so that the builder's `Debug` output has no secret.

@@ -137,7 +137,7 @@ fn client_settings_are_applied() -> TestResult {
     let connection = &config.settings().connection;
     assert_eq!((config.deadline(), config.waits_for_ready()), (7 * SECOND, true));
     assert_eq!(settings.message_bytes_max, 1000);
-    assert_eq!(settings.probing, crate::carrier::probing::Probing::Strict { interval: Some(3 * SECOND) });
+    assert_eq!(settings.probing, crate::config::Probing::Strict { interval: Some(3 * SECOND) });
     assert_eq!((connection.connection_window_bytes, connection.stream_window_bytes), (Some(1 << 22), Some(1 << 21)));
     assert_eq!(settings.lanes, Some(5));
     assert_eq!(builder.with_lanes(None).build()?.settings().lanes, None);

@@ -28,11 +28,11 @@ use crate::{
     Context, MethodKind,
     call::time_spent,
     limits::{MemoryReservation, ResponseSizes, Share},
-    log_limit::LogLimit,
     proto::{SUPERSEDED, Status},
     service::Reply,
     slots::{SlotUse, StreamCall},
     sys::detect_block_in_place,
+    timing::log_limit::LogLimit,
 };
 
 /// The future of a call's reply. It completes when the handler completes or panics, the caller cancels, or the deadline

@@ -1,8 +1,8 @@
 //! Chooses the status with which a director reports the failure of a worker's call.
 
 use crate::{
-    Context, ErrorKind, Executed, Reply, RpcError, error::ABANDONED, interceptors::TraceContext, log_limit::LogLimit,
-    proto::Status,
+    Context, ErrorKind, Executed, Reply, RpcError, error::ABANDONED, interceptors::TraceContext, proto::Status,
+    timing::log_limit::LogLimit,
 };
 
 /// Returns the reply for `error`. The error's text is only logged, because it can contain internal addresses.

@@ -20,8 +20,8 @@ use super::{
 };
 use crate::{
     lifecycle::Lifecycle,
-    log_limit::LogLimit,
     sys::{PerRuntime, SCHEDULING_DELAY_MAX},
+    timing::log_limit::LogLimit,
 };
 
 /// A quantity that is counted for the server, for each peer and for each connection.

@@ -12,7 +12,7 @@ pub(crate) use registry::{Login, Logins, Logout};
 use crate::{
     Credentials, ErrorKind, Executed, PeerIdentity, RpcError, User,
     call::is_pattern,
-    peer_text::printable,
+    input::peer_text::printable,
     proto::{USER_ID_BYTES_MAX, read_user_id},
 };
 

@@ -19,7 +19,7 @@ use super::{
     registry::Registry,
     version::{DESCRIPTION_BYTES_MAX, Differences, Peer, version},
 };
-use crate::{Context, ErrorKind, Executed, RpcError, codec, peer_text::printable};
+use crate::{Context, ErrorKind, Executed, RpcError, codec, input::peer_text::printable};
 
 /// Compares schemas, one at a time and with a limited share of a core. The share is limited because every client may
 /// request comparisons. A client can make calls even if its comparison is refused.

@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{ServiceDescription, version::Described};
-use crate::input_file::text_of;
+use crate::input::files::text_of;
 
 /// The reason why a service does not match its lock file.
 pub struct LockError(String);

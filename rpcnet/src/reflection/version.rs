@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     call::{MethodMap, method_id},
-    peer_text::printable,
+    input::peer_text::printable,
     proto::SchemaVersion,
 };
 

@@ -33,8 +33,8 @@ use crate::{
             websocket::{self, InvalidUpgrade},
         },
     },
+    input::peer_text::printable,
     limits::Refusal,
-    peer_text::printable,
     target::NO_ADDR,
 };
 

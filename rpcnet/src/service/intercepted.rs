@@ -12,8 +12,8 @@ use crate::{
     Context, ErrorKind, Method, RpcError, ServiceDescriptor,
     call::debug_fields,
     interceptors::{Call, Interceptor, Next, Success},
-    log_limit::LogLimit,
     proto::Status,
+    timing::log_limit::LogLimit,
 };
 
 /// A service whose calls pass through an interceptor. Created by [`Service::with_interceptor`].

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::WeakSlot;
-use crate::{Context, log_limit::LogLimit, proto::SlotLookup};
+use crate::{Context, proto::SlotLookup, timing::log_limit::LogLimit};
 
 /// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
 pub(crate) const STUCK_AFTER: Duration = Duration::from_secs(5);

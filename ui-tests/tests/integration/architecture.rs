@@ -55,16 +55,26 @@ fn halves_of_a_session_do_not_import_each_other() -> io::Result<()> {
 }
 
 #[test]
-fn only_carriers_use_the_libraries_of_quic_and_tls() -> io::Result<()> {
+fn only_carriers_use_the_libraries_of_quic() -> io::Result<()> {
+    check_users(&["s2n_quic", "quinn_udp"], &["carrier"])
+}
+
+#[test]
+fn only_carriers_and_certificates_use_the_libraries_of_tls() -> io::Result<()> {
+    check_users(&["rustls", "webpki"], &["carrier", "certificates"])
+}
+
+/// Checks that only the modules in `allowed` use the `libraries`.
+fn check_users(libraries: &[&str], allowed: &[&str]) -> io::Result<()> {
     let mut users = Vec::new();
     for (file, path) in files(&workspace().join("rpcnet/src"), Vec::new())? {
         let code = read_code(&file)?;
-        if ["s2n_quic", "rustls", "webpki", "quinn_udp"].iter().any(|library| code.contains(library)) {
+        if libraries.iter().any(|library| code.contains(library)) {
             users.push((path[0].clone(), file));
         }
     }
     assert!(users.len() > 10, "only {} files were found", users.len());
-    users.retain(|(module, _)| module != "carrier");
+    users.retain(|(module, _)| !allowed.contains(&module.as_str()));
     assert_eq!(users, []);
     Ok(())
 }

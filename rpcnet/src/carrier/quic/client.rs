@@ -32,6 +32,7 @@ use crate::{
         tls::{self, VerificationLog},
         windows::{CONNECTION_WINDOW_BYTES, windows},
     },
+    certificates::check_server_name,
     config::ClientSettings,
     proto::ALPN,
     sys::port,
@@ -40,10 +41,10 @@ use crate::{
 /// Connects to a server. Fails at once if the system reports that nothing listens there, or that there is no route.
 pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientConfig) -> Result<Connected, RpcError> {
     let settings = config.settings();
-    tls::check_server_name(server_name)?;
+    check_server_name(server_name)?;
     let has_fixed_port = has_fixed_port(settings);
     let endpoint = match has_fixed_port {
-        true => settings.endpoint.get(to, config).await?,
+        true => settings.fixed_port.state::<SharedEndpoint>().get(to, config).await?,
         false => Endpoint::open(bind(to, settings).await?, config)?,
     };
     let refusals = endpoint.socket.refusals(to);
@@ -125,7 +126,7 @@ impl Endpoint {
 
 /// The endpoint that all connections of a configuration with a fixed local port share. It closes with the last of them.
 #[derive(Debug, Default)]
-pub(crate) struct SharedEndpoint(Mutex<(Weak<Endpoint>, SocketHandle)>);
+struct SharedEndpoint(Mutex<(Weak<Endpoint>, SocketHandle)>);
 
 impl SharedEndpoint {
     async fn get(&self, to: SocketAddr, config: &ClientConfig) -> Result<Arc<Endpoint>, RpcError> {

@@ -37,7 +37,7 @@ use s2n_quic::{
 use tokio::sync::Notify;
 
 pub(crate) use admission::Admission;
-pub(crate) use client::{SharedEndpoint, connect};
+pub(crate) use client::connect;
 #[cfg(feature = "tcp")]
 pub(crate) use errors::is_other_program;
 #[cfg(all(test, feature = "tcp"))]
@@ -45,7 +45,6 @@ pub(crate) use errors::other_program;
 pub(crate) use handover::SharedPort;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;
-pub(crate) use reset::ResetSecret;
 pub(crate) use socket::Socket;
 pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers, streams_withheld};
 

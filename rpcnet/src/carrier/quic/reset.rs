@@ -6,29 +6,10 @@
 
 use std::convert::Infallible;
 
-use aws_lc_rs::hmac;
 use s2n_quic::provider::stateless_reset_token::{Generator, Provider};
 use s2n_quic_core::stateless_reset::token::{LEN, Token};
 
-/// The secret for reset tokens, which is the same after a restart of the server.
-///
-/// All endpoints share it, because a client reaches any of them after a restart. No endpoint reveals the token of
-/// another's connection (RFC 9000, section 21.11), because it passes on every packet with another's tag.
-#[derive(Clone)]
-pub(crate) struct ResetSecret(hmac::Key);
-
-impl ResetSecret {
-    /// Derives the secret from the server's private key, so that it needs no configuration.
-    pub(crate) fn of_private_key(private_key: &[u8]) -> Self {
-        let key = derived(&hmac::Key::new(hmac::HMAC_SHA256, private_key), b"rpcnet/1 stateless reset");
-        // This step gives the secret that earlier releases use for their first endpoint.
-        Self(derived(&key, &0_usize.to_le_bytes()))
-    }
-}
-
-fn derived(key: &hmac::Key, purpose: &[u8]) -> hmac::Key {
-    hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(key, purpose).as_ref())
-}
+use crate::certificates::ResetSecret;
 
 impl Provider for ResetSecret {
     type Generator = Self;
@@ -42,7 +23,7 @@ impl Provider for ResetSecret {
 impl Generator for ResetSecret {
     fn generate(&mut self, connection_id: &[u8]) -> Token {
         let mut token = [0; LEN];
-        token.copy_from_slice(&hmac::sign(&self.0, connection_id).as_ref()[..LEN]);
+        token.copy_from_slice(&self.sign(connection_id).as_ref()[..LEN]);
         token.into()
     }
 }

@@ -35,7 +35,8 @@ pub(crate) fn bind(
     }
     let socket = match addr {
         ListenAddr::Unix(path) => unix::listen(path).map_err(|error| {
-            let message = format!("cannot listen on the Unix socket {}: {error}", crate::input_file::socket_name(path));
+            let message =
+                format!("cannot listen on the Unix socket {}: {error}", crate::input::files::socket_name(path));
             RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
         }),
         _ => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),

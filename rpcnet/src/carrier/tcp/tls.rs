@@ -13,8 +13,9 @@ use crate::{
         qmux::{PROTOCOL, Peer},
         tls::{self, Versions},
     },
+    certificates::parse_server_name,
+    input::peer_text::printable,
     limits::{Accounts, Refusal},
-    peer_text::printable,
 };
 
 /// Makes a client's handshake for `protocol`, and stores the server's certificates in `peer`.
@@ -26,7 +27,7 @@ pub(super) async fn connect(
     config: &ClientConfig,
     peer: &mut Peer,
 ) -> Result<Socket, RpcError> {
-    let name = tls::server_name(server_name)?.to_owned();
+    let name = parse_server_name(server_name)?.to_owned();
     let (settings, log) = tls::client_tls_with(config, protocol.as_bytes(), versions)?;
     let explain = |error| match log.reason(server_name) {
         Some(reason) => RpcError::new(ErrorKind::Tls, Executed::No, reason),

@@ -10,13 +10,14 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{AlertDescription, CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::certificate::first_issuers;
-use super::spiffe::{self, InvalidSvid};
-use super::trusted::TrustedCertificates;
 use super::verifier::{signature_methods, verify_directly_trusted};
-use super::{names, utc, verification_error};
 use crate::call::PeerIdentity;
-use crate::config::{ServerConfig, Trust};
+use crate::certificates::TrustedCertificates;
+use crate::certificates::describe;
+use crate::certificates::first_issuers;
+use crate::certificates::spiffe::{self, InvalidSvid};
+use crate::certificates::{names, utc};
+use crate::{certificates::Trust, config::ServerConfig};
 
 /// The certificate chain of a connected client, and the names in it.
 #[derive(Debug)]
@@ -146,7 +147,7 @@ pub(super) fn identity(trusted: &TrustedCertificates, certificate: &CertificateD
 
 /// Describes the problem, the certificate and the solution, for the server's log.
 fn explain(error: &Error, end_entity: &CertificateDer<'_>, now: UnixTime) -> String {
-    let certificate = verification_error::describe(end_entity);
+    let certificate = describe::names_and_issuer(end_entity);
     let reason = match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "its issuer is not trusted; pass the certificate of the issuing authority to `with_client_ca_cert` if the \

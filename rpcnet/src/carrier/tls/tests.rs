@@ -3,14 +3,13 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{ServerName, UnixTime};
 use s2n_quic::provider::limits::Limits;
 use s2n_quic::provider::tls::rustls::{Client as TlsClient, Server as TlsServer};
 use s2n_quic::{Client, Server, client::Connect};
 
 use super::*;
-use crate::config::testing::{self, Authority, CertifiedKey, self_signed};
-use crate::config::{PemRole, PemText};
+use crate::certificates::testing::{self, Authority, CertifiedKey, self_signed};
 use crate::proto::ALPN;
 use crate::{ClientConfigBuilder, Identity};
 
@@ -195,18 +194,6 @@ fn loading_fails_if_all_trusted_certificates_have_expired() {
     assert!(error.to_string().contains("expired on 2020-02-29 00:00:00 UTC"), "{error}");
     let bundle = format!("{expired}{}", Authority::new("Example CA").certificate());
     trusting(bundle.as_str()).build().expect("one is valid");
-}
-
-#[test]
-fn stops_trusting_certificates_when_they_expire() {
-    let mut trusted = trusted::Authorities::default();
-    for params in [testing::localhost(), testing::until_2100()] {
-        let bytes = testing::self_signed(&params).certificate.into_bytes();
-        trusted.add(PemText { role: PemRole::CaCertificate, origin: String::new(), bytes }).expect("it is valid");
-    }
-    assert_eq!(trusted.roots_at(UnixTime::now()).map(|roots| roots.len()), Ok(2));
-    let in_2101 = UnixTime::since_unix_epoch(Duration::from_secs(4_133_980_800));
-    assert_eq!(trusted.roots_at(in_2101).map(|roots| roots.len()), Ok(1));
 }
 
 #[tokio::test]

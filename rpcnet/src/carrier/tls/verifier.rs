@@ -9,11 +9,14 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, SignatureScheme};
 
-use super::certificate::{check_usage, first_issuers};
 use super::verification_error::{self, VerificationLog};
-use super::{names, spiffe};
 use crate::call::PeerIdentity;
-use crate::config::{ClientSettings, CurrentCertificates, Trust};
+use crate::certificates::{check_usage, first_issuers};
+use crate::certificates::{names, spiffe};
+use crate::{
+    certificates::{CurrentCertificates, Trust},
+    config::ClientSettings,
+};
 
 /// Implements the verification of handshake signatures for a type with the field `provider`.
 macro_rules! signature_methods {

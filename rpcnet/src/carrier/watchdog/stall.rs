@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use crate::{
-    log_limit::LogLimit,
     sys::{SCHEDULING_DELAY_MAX, SystemThread},
+    timing::log_limit::LogLimit,
 };
 
 static LOG: LogLimit = LogLimit::new();

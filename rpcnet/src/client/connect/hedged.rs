@@ -11,10 +11,10 @@ use tokio::{
 use super::{Order, Overlap, connect};
 use crate::{
     ClientConfig, RpcError, Target,
-    backoff::ATTEMPT_INTERVAL,
     carrier::quic::CLOSING_TIME,
     client::{Established, History},
     session::calling::LoadReports,
+    timing::backoff::ATTEMPT_INTERVAL,
 };
 
 /// How many attempts run beside one that gets no answer. Each needs a socket for QUIC, and one for TCP.

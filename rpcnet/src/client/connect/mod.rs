@@ -191,7 +191,7 @@ impl Attempt<'_> {
 
     #[cfg(feature = "tcp")]
     fn log_fallback(&self, connection: &Connection) {
-        static LOG: crate::log_limit::LogLimit = crate::log_limit::LogLimit::new();
+        static LOG: crate::timing::log_limit::LogLimit = crate::timing::log_limit::LogLimit::new();
         let target = self.target;
         let carrier = connection.carrier();
         if carrier != crate::Carrier::Quic

@@ -7,9 +7,9 @@ use tokio::time::{Instant, timeout};
 use super::machine::{Event, State, StateMachine};
 use crate::{
     Carrier, RpcError,
-    backoff::Pause,
     client::connect::Preferred,
     session::calling::{Connection, silent_error},
+    timing::backoff::Pause,
 };
 
 /// A new connection.

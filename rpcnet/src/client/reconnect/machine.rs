@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::backoff::{Backoff, Pause};
+use crate::timing::backoff::{Backoff, Pause};
 
 /// The state of a client for one server.
 #[doc(hidden)]
@@ -134,7 +134,7 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::lifecycle_cases::{cases, milliseconds, section};
+    use crate::timing::shared_cases::{cases, milliseconds, section};
 
     fn state_of(name: &Value) -> State {
         let states =

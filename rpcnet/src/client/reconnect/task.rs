@@ -10,13 +10,15 @@ use super::{
 };
 use crate::{
     ClientConfig, ErrorKind, RpcError, Target,
-    backoff::{Backoff, Pause},
     client::{
         connect::{Attempts, connect_hedged},
         duplex::Services,
     },
-    log_limit::LogLimit,
     session::calling::{LoadReports, tasks_dropped},
+    timing::{
+        backoff::{Backoff, Pause},
+        log_limit::LogLimit,
+    },
 };
 
 /// When a client gets its first connection.

@@ -7,7 +7,7 @@ use serde::de;
 use super::DEPTH_MAX;
 use crate::{
     codec::{marker::LISTS_MAX, value_memory::OutOfMemory},
-    peer_text::printable,
+    input::peer_text::printable,
 };
 
 /// The error for a message that does not contain a value of the expected type.

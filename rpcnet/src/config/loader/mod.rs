@@ -21,7 +21,8 @@ mod variables;
 
 use std::fmt;
 
-use super::{ConfigError, Places};
+use super::Places;
+use crate::ConfigError;
 pub use input::Input;
 pub use value::Value;
 

@@ -14,8 +14,9 @@ use crate::{
     ErrorKind, Executed, RpcError,
     carrier::{
         path::PING_INTERVAL,
-        probing::{GRACE, KEEP_ALIVE_INTERVAL, Probing, Usage},
+        probing::{GRACE, Usage},
     },
+    config::{KEEP_ALIVE_INTERVAL, Probing},
 };
 
 /// The task that watches one peer.

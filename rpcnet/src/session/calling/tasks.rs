@@ -18,8 +18,8 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::{self, Connected, FrameReceiver, SendStream, probing::Probing},
-    config::{ClientSettings, QueueLimits, ServerConfig},
+    carrier::{self, Connected, FrameReceiver, SendStream},
+    config::{ClientSettings, Probing, QueueLimits, ServerConfig},
     limits::Link,
     proto::{
         CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, Outlooks, ProtocolError, StreamKind,

@@ -5,7 +5,7 @@ use std::mem;
 use tokio::time::Instant;
 
 use super::Waiter;
-use crate::{RpcError, log_limit::LogLimit};
+use crate::{RpcError, timing::log_limit::LogLimit};
 
 static LOG: LogLimit = LogLimit::new();
 

@@ -9,7 +9,7 @@ use crate::call::is_pattern;
 
 /// The reason why a certificate with a SPIFFE ID is invalid.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum InvalidSvid {
+pub(crate) enum InvalidSvid {
     #[error("a certificate with a SPIFFE ID must not have a second URI: issue one for each ID")]
     SeveralUris,
     #[error("a certificate with a SPIFFE ID must not sign certificates: issue one without `keyCertSign` and `cRLSign`")]
@@ -20,7 +20,7 @@ pub(super) enum InvalidSvid {
 
 impl InvalidSvid {
     /// Returns the reason that `error` contains, if it is of this type.
-    pub(super) fn of(error: &Error) -> Option<&Self> {
+    pub(crate) fn of(error: &Error) -> Option<&Self> {
         let Error::InvalidCertificate(CertificateError::Other(other)) = error else { return None };
         other.0.downcast_ref()
     }
@@ -33,7 +33,7 @@ impl From<InvalidSvid> for Error {
 }
 
 /// Returns the SPIFFE ID of a workload's certificate, or `None` if it has none.
-pub(super) fn id(certificate: &CertificateDer<'_>) -> Result<Option<String>, InvalidSvid> {
+pub(crate) fn id(certificate: &CertificateDer<'_>) -> Result<Option<String>, InvalidSvid> {
     let Ok(parsed) = EndEntityCert::try_from(certificate) else { return Ok(None) };
     let Some(id) = parsed.valid_uri_names().find(|uri| trust_domain(uri).is_some()) else { return Ok(None) };
     if parsed.valid_uri_names().count() > 1 {

@@ -4,17 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use rustls::SignatureScheme;
-use rustls::client::ResolvesClientCert;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::{CertifiedKey, SigningKey};
 
-use super::{spiffe, utc, verification_error};
-use crate::carrier::quic::ResetSecret;
-use crate::config::{ConfigError, CurrentCertificates, PemRole, PemText};
+use super::pem::{PemRole, PemText};
+use super::{ResetSecret, describe};
+use super::{spiffe, utc};
+use crate::ConfigError;
 
 /// A certificate chain with its private key. They match, and the certificate was valid when it was loaded.
 pub(crate) struct KeyPair {
@@ -67,6 +65,11 @@ impl KeyPair {
         })
     }
 
+    /// Returns the chain and the key in the form that rustls uses for a handshake.
+    pub(crate) fn certified(&self) -> &Arc<CertifiedKey> {
+        &self.certified
+    }
+
     /// Returns the chain in its original PEM encoding.
     pub(crate) fn chain_pem(&self) -> &str {
         &self.chain_pem
@@ -81,7 +84,7 @@ impl KeyPair {
                 "it is not meant for servers (its extended key usage lacks serverAuth) and every client would refuse \
                  it: issue one with `extendedKeyUsage=serverAuth`, as `rpcnet cert --server` does",
             ),
-            _ if verification_error::has_host_names(own) => Ok(()),
+            _ if describe::has_host_names(own) => Ok(()),
             _ => match spiffe::id(own) {
                 Ok(Some(_)) => Ok(()),
                 Ok(None) => unusable(
@@ -139,7 +142,7 @@ impl KeyPair {
 
 impl fmt::Debug for KeyPair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = self.certified.cert.first().map(verification_error::describe).unwrap_or_default();
+        let names = self.certified.cert.first().map(describe::names_and_issuer).unwrap_or_default();
         f.debug_struct("KeyPair").field("origin", &self.origin).field("certificate", &names).finish_non_exhaustive()
     }
 }
@@ -166,7 +169,7 @@ impl Validity {
         Some(Self {
             expires_at: SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(end))?,
             lifetime: Duration::from_secs(end.saturating_sub(begin)),
-            subject: verification_error::subject(certificate),
+            subject: describe::subject(certificate),
         })
     }
 
@@ -176,39 +179,13 @@ impl Validity {
     }
 }
 
-/// Selects the current identity for each handshake.
-#[derive(Debug)]
-pub(super) struct CurrentIdentity(pub(super) Arc<CurrentCertificates>);
-
-impl CurrentIdentity {
-    fn certified(&self) -> Option<Arc<CertifiedKey>> {
-        self.0.load().identity.as_ref().map(|identity| Arc::clone(&identity.key_pair().certified))
-    }
-}
-
-impl ResolvesServerCert for CurrentIdentity {
-    fn resolve(&self, _client_hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.certified()
-    }
-}
-
-impl ResolvesClientCert for CurrentIdentity {
-    fn resolve(&self, _root_hint_subjects: &[&[u8]], _schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.certified()
-    }
-
-    fn has_certs(&self) -> bool {
-        self.certified().is_some()
-    }
-}
-
 /// Checks the certificate of a server, but not its issuer.
 fn check_end_entity(certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), webpki::Error> {
     check_usage(certificate, webpki::KeyUsage::server_auth(), now)
 }
 
 /// Checks a certificate's encoding, validity and purpose, but not its issuer.
-pub(super) fn check_usage(
+pub(crate) fn check_usage(
     certificate: &CertificateDer<'_>,
     usage: webpki::KeyUsage,
     now: UnixTime,
@@ -226,7 +203,7 @@ pub(super) fn check_usage(
 /// webpki tries all orders of issuers with matching names, so a peer that sends dozens of them would block an IO thread
 /// for seconds. Even with four issuers of the same name, it checks 65 signatures, which takes 7 to 30 ms. So this
 /// returns at most two with the same name, as a cross-signed issuer has two certificates.
-pub(super) fn first_issuers<'a>(issuers: &[CertificateDer<'a>]) -> Vec<CertificateDer<'a>> {
+pub(crate) fn first_issuers<'a>(issuers: &[CertificateDer<'a>]) -> Vec<CertificateDer<'a>> {
     let issuers = issuers.get(..ISSUERS_MAX).unwrap_or(issuers);
     let name = |issuer| webpki::anchor_from_trusted_cert(issuer).map(|issuer| issuer.subject.to_vec()).ok();
     let names: Vec<_> = issuers.iter().map(name).collect();
@@ -262,7 +239,7 @@ fn check_chain(chain: &[CertificateDer<'static>], origin: &str) -> Result<(), Co
     for (index, issuer) in issuers.iter().enumerate() {
         let number = index + 2;
         if let Some(reason) = check_certificate(issuer, &format!("{origin} (number {number} of the chain)"), now)? {
-            let subject = verification_error::subject(issuer);
+            let subject = describe::subject(issuer);
             tracing::warn!(
                 "clients that need certificate number {number} in {origin} ({subject}) to verify this identity will \
                  refuse it: the certificate {reason}"

@@ -1,12 +1,17 @@
-//! The error type for calls, connections and servers.
+//! The error type for calls, connections and servers, and the one for configurations.
+
+mod config;
+mod invalid_argument;
 
 use std::{borrow::Cow, error::Error, fmt, sync::Arc};
 
 use bytes::Bytes;
 
+pub use config::ConfigError;
+pub use invalid_argument::InvalidArgument;
+
 use crate::{
-    InvalidArgument,
-    peer_text::printable,
+    input::peer_text::printable,
     proto::{ErrorClass, Status},
 };
 

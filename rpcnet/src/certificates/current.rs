@@ -8,14 +8,14 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::error::ConfigError;
-use super::expiry::ExpiryWarning;
+use super::expiry::{self, ExpiryWarning};
 use super::identity::Identity;
 use super::pem::{Pem, PemRole};
-use crate::carrier::tls::{TrustedCertificates, Validity};
-use crate::log_limit;
+use super::{key_pair::Validity, trusted::TrustedCertificates};
+use crate::ConfigError;
 #[cfg(feature = "metrics")]
 use crate::metrics::{CLIENT_AUTHORITY_EXPIRY, CLIENT_CERTIFICATE_EXPIRY, CertificateExpiry};
+use crate::timing::log_limit;
 
 /// A validated set of certificates.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub(crate) enum Trust {
 }
 
 impl Trust {
-    pub(super) fn is_for_loopback(&self) -> bool {
+    pub(crate) fn is_for_loopback(&self) -> bool {
         match self {
             Self::AnyClient | Self::Certificates(_) => false,
             #[cfg(feature = "development")]
@@ -52,7 +52,7 @@ impl Trust {
 
 /// The source of an identity.
 #[derive(Debug, Clone)]
-pub(super) enum IdentitySource {
+pub(crate) enum IdentitySource {
     /// A certificate chain and its key.
     Pem(Pem, Pem),
     Loaded(Identity),
@@ -60,35 +60,35 @@ pub(super) enum IdentitySource {
 
 /// The sources of the certificates of a server or client.
 #[derive(Debug, Clone)]
-pub(super) struct Sources {
-    pub(super) peer: Peer,
-    pub(super) identity: Option<IdentitySource>,
-    pub(super) trusted: TrustSources,
+pub(crate) struct Sources {
+    pub(crate) peer: Peer,
+    pub(crate) identity: Option<IdentitySource>,
+    pub(crate) trusted: TrustSources,
 }
 
 /// The sources of the trusted certificates.
 #[derive(Debug, Clone, Default)]
-pub(super) struct TrustSources {
-    pub(super) general: Vec<Pem>,
+pub(crate) struct TrustSources {
+    pub(crate) general: Vec<Pem>,
     /// SPIFFE trust domains, each with its authorities.
-    pub(super) domains: Vec<(String, Pem)>,
-    pub(super) system_roots: bool,
+    pub(crate) domains: Vec<(String, Pem)>,
+    pub(crate) system_roots: bool,
 }
 
 impl TrustSources {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.has_only_domains() && self.domains.is_empty()
     }
 
     /// Returns whether no authority is trusted for DNS names and IP addresses.
-    pub(super) fn has_only_domains(&self) -> bool {
+    pub(crate) fn has_only_domains(&self) -> bool {
         !self.system_roots && self.general.is_empty()
     }
 }
 
 /// The kind of peer: clients in a server's configuration, servers in a client's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Peer {
+pub(crate) enum Peer {
     Client,
     Server,
     #[cfg(feature = "development")]
@@ -97,7 +97,7 @@ pub(super) enum Peer {
 
 impl Sources {
     /// Reads and validates all certificates.
-    pub(super) fn load(self) -> Result<Certificates, ConfigError> {
+    pub(crate) fn load(self) -> Result<Certificates, ConfigError> {
         let identity = match &self.identity {
             Some(IdentitySource::Pem(certificate, key)) => Some(Identity::from_pem(certificate.clone(), key.clone())?),
             Some(IdentitySource::Loaded(identity)) => Some(identity.clone()),
@@ -190,7 +190,7 @@ impl CurrentCertificates {
         }
     }
 
-    pub(super) fn new(certificates: Certificates, check_interval: Option<Duration>) -> Self {
+    pub(crate) fn new(certificates: Certificates, check_interval: Option<Duration>) -> Self {
         let checks = Checks {
             last: Instant::now(),
             failure_logged: None,
@@ -208,7 +208,7 @@ impl CurrentCertificates {
     }
 
     /// Replaces the certificates with the ones in another configuration.
-    pub(super) fn replace(&self, other: &Self) -> Result<(), ConfigError> {
+    pub(crate) fn replace(&self, other: &Self) -> Result<(), ConfigError> {
         let new = other.load();
         // This check prevents a mistake in the new configuration from disabling the authentication of peers.
         if std::mem::discriminant(&self.load().trust) != std::mem::discriminant(&new.trust) {
@@ -223,7 +223,7 @@ impl CurrentCertificates {
 
     /// Reads all files again. Returns whether the certificates have changed. After an error, the current set stays in
     /// use. If [`replace`](Self::replace) is called at the same time, its certificates take precedence.
-    pub(super) fn reload(&self) -> Result<bool, ConfigError> {
+    pub(crate) fn reload(&self) -> Result<bool, ConfigError> {
         let current = self.load();
         let new = current.sources.clone().load()?;
         let has_changed = !current.is_same(&new);
@@ -338,7 +338,7 @@ impl CurrentCertificates {
             if left.is_zero() {
                 tracing::error!(subject, ?identity, "{what} has expired and handshakes that need it fail: replace it");
             } else {
-                tracing::warn!(subject, ?identity, "{what} expires in {}: replace it", super::expiry::text(left));
+                tracing::warn!(subject, ?identity, "{what} expires in {}: replace it", expiry::text(left));
             }
         }
     }
@@ -350,4 +350,4 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 ///
 /// It is also the default maximum age of connections to a server that verifies client certificates, which limits how
 /// long the server trusts clients whose certificate authority was removed.
-pub(super) const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::error::ConfigError;
+use super::key_pair::KeyPair;
 use super::pem::{Pem, PemRole};
-use crate::carrier::tls::KeyPair;
+use crate::ConfigError;
 
 /// A certificate chain and the private key of its first certificate.
 ///
@@ -113,7 +113,7 @@ impl Identity {
     }
 
     /// Returns the identity of a server without TLS.
-    pub(super) fn without_certificate() -> Result<Self, ConfigError> {
+    pub(crate) fn without_certificate() -> Result<Self, ConfigError> {
         KeyPair::without_certificate().map(|pair| Self(Arc::new(pair)))
     }
 

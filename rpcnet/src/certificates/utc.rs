@@ -3,7 +3,7 @@
 use rustls::pki_types::UnixTime;
 
 /// Returns a time such as `2026-11-21 02:45:00 UTC`.
-pub(super) fn text(time: UnixTime) -> String {
+pub(crate) fn text(time: UnixTime) -> String {
     let seconds = time.as_secs();
     let (year, month, day) = civil(seconds / DAY);
     let of_day = seconds % DAY;

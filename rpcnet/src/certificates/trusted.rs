@@ -7,10 +7,11 @@ use std::sync::{Arc, Once};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, Error, RootCertStore};
 
-use super::certificate::{Validity, certificates, check_certificate, expiry, unusable};
+use super::describe;
+use super::key_pair::{Validity, certificates, check_certificate, expiry, unusable};
+use super::pem::PemText;
 use super::spiffe::{self, InvalidSvid};
-use super::verification_error;
-use crate::config::{ConfigError, PemText};
+use crate::ConfigError;
 
 /// The certificates that a client or server trusts. A peer may present one of them, or a certificate that one of them
 /// has issued.
@@ -25,7 +26,7 @@ pub(crate) struct TrustedCertificates {
 
 /// The certificates that are trusted for the same names.
 #[derive(Default)]
-pub(super) struct Authorities {
+pub(crate) struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
     /// The authorities of the operating system, which also renews them.
     of_system: Vec<CertificateDer<'static>>,
@@ -75,7 +76,7 @@ impl TrustedCertificates {
     }
 
     /// Returns the result of `verify` for the authorities that are trusted for a SPIFFE ID, or for other names.
-    pub(super) fn verify(
+    pub(crate) fn verify(
         &self,
         spiffe_id: Option<&str>,
         verify: impl FnOnce(&Authorities) -> Result<(), Error>,
@@ -93,7 +94,7 @@ impl TrustedCertificates {
     }
 
     /// Returns whether only the authorities of its trust domain are trusted for a SPIFFE ID.
-    pub(super) fn is_bound(&self, spiffe_id: &str) -> bool {
+    pub(crate) fn is_bound(&self, spiffe_id: &str) -> bool {
         spiffe::trust_domain(spiffe_id).is_some_and(|domain| self.domains.contains_key(domain))
     }
 
@@ -123,14 +124,14 @@ impl TrustedCertificates {
 }
 
 impl Authorities {
-    pub(super) fn add(&mut self, pem: PemText) -> Result<(), ConfigError> {
+    fn add(&mut self, pem: PemText) -> Result<(), ConfigError> {
         let roots = Arc::make_mut(self.roots.get_or_insert_with(|| Arc::new(RootCertStore::empty())));
         let now = UnixTime::now();
         let mut outdated = None;
         let mut added = false;
         for (index, certificate) in certificates(&pem)?.into_iter().enumerate() {
             if let Ok(Some(reason)) = check_certificate(&certificate, &pem.origin, now) {
-                let subject = verification_error::subject(&certificate);
+                let subject = describe::subject(&certificate);
                 let error = format!("the certificate in {} {reason}", pem.origin);
                 tracing::warn!("ignoring trusted certificate {subject}: {error}");
                 outdated.get_or_insert(error);
@@ -151,7 +152,7 @@ impl Authorities {
     }
 
     /// Returns the certificates that are valid at the time `now`. Fails if there are none.
-    pub(super) fn roots_at(&self, now: UnixTime) -> Result<Arc<RootCertStore>, Error> {
+    pub(crate) fn roots_at(&self, now: UnixTime) -> Result<Arc<RootCertStore>, Error> {
         let all = self.roots.as_ref().ok_or(CertificateError::UnknownIssuer)?;
         if self.first_expiry.is_none_or(|first| now <= first) {
             return Ok(Arc::clone(all));
@@ -166,7 +167,7 @@ impl Authorities {
     }
 
     /// Returns whether this certificate itself was configured.
-    pub(super) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(crate) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         self.certificates.contains(certificate)
     }
 }
@@ -179,6 +180,26 @@ impl PartialEq for Authorities {
 
 impl fmt::Debug for Authorities {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.certificates.iter().map(verification_error::describe)).finish()
+        f.debug_list().entries(self.certificates.iter().map(describe::names_and_issuer)).finish()
+    }
+}
+
+#[cfg(all(test, feature = "development"))]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::certificates::{PemRole, testing};
+
+    #[test]
+    fn stops_trusting_certificates_when_they_expire() {
+        let mut trusted = Authorities::default();
+        for params in [testing::localhost(), testing::until_2100()] {
+            let bytes = testing::self_signed(&params).certificate.into_bytes();
+            trusted.add(PemText { role: PemRole::CaCertificate, origin: String::new(), bytes }).expect("it is valid");
+        }
+        assert_eq!(trusted.roots_at(UnixTime::now()).map(|roots| roots.len()), Ok(2));
+        let in_2101 = UnixTime::since_unix_epoch(Duration::from_secs(4_133_980_800));
+        assert_eq!(trusted.roots_at(in_2101).map(|roots| roots.len()), Ok(1));
     }
 }

@@ -14,7 +14,7 @@ use std::{
 pub use carrier::Carrier;
 pub(crate) use route::Route;
 
-use crate::{ErrorKind, Executed, RpcError, conversions::conversions};
+use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 
 /// The address of a server: an IP address or a host name, and a port. A scheme chooses the [`Carrier`].
 ///

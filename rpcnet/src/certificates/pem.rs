@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::error::ConfigError;
 use super::pem_layout::{self, BEGIN};
-use crate::conversions::conversions;
-use crate::input_file::{self, harmless_path};
+use crate::ConfigError;
+use crate::input::conversions::conversions;
+use crate::input::files::{self, harmless_path};
 
 /// A PEM file or PEM text with certificates or a private key.
 ///
@@ -82,7 +82,7 @@ impl Pem {
     pub(crate) fn read(self, role: PemRole) -> Result<PemText, ConfigError> {
         let (origin, bytes) = match self.0 {
             Source::Memory(bytes) => (FROM_MEMORY.to_owned(), bytes),
-            Source::File(path) => match input_file::read_bytes(&path) {
+            Source::File(path) => match files::read_bytes(&path) {
                 Ok(bytes) => (format!("`{}`", path.display()), bytes),
                 Err(error) => {
                     let path = harmless_path(&path).map(Path::to_owned).unwrap_or_default();
@@ -92,8 +92,8 @@ impl Pem {
         };
         let not_pem =
             |reason: &str| ConfigError::certificate(format!("{origin} is not a PEM {}: {reason}", role.name()));
-        if input_file::is_utf16(&bytes) {
-            return Err(not_pem(input_file::UTF16));
+        if files::is_utf16(&bytes) {
+            return Err(not_pem(files::UTF16));
         }
         let restored = pem_layout::restore(&String::from_utf8_lossy(&bytes)).map_err(|reason| not_pem(&reason))?;
         // Without any section, the caller explains what the file contains instead.
@@ -102,7 +102,7 @@ impl Pem {
     }
 
     /// Returns whether a string is PEM text instead of a path.
-    pub(super) fn is_text(text: &str) -> bool {
+    pub(crate) fn is_text(text: &str) -> bool {
         text.contains(BEGIN)
     }
 }

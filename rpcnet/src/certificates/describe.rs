@@ -1,0 +1,97 @@
+//! Describes certificates for errors and logs.
+
+use std::net::IpAddr;
+
+use rustls::pki_types::{CertificateDer, ServerName};
+
+/// Returns a certificate's names and issuer, such as ``for `localhost`, `127.0.0.1`; issued by `Example CA` ``.
+pub(crate) fn names_and_issuer(certificate: &CertificateDer<'_>) -> String {
+    let Ok(parsed) = webpki::EndEntityCert::try_from(certificate) else {
+        return "which cannot be read".to_owned();
+    };
+    let mut names: Vec<_> = presented(&parsed).iter().map(|name| quoted(&bare(name))).collect();
+    let more = names.len().saturating_sub(NAMES_MAX);
+    names.truncate(NAMES_MAX);
+    let mut text = match names.as_slice() {
+        [] => "without a name in its subjectAltName".to_owned(),
+        names => format!("for {}", names.join(", ")),
+    };
+    if more > 0 {
+        text.push_str(&format!(" and {more} more"));
+    }
+    if parsed.issuer() == parsed.subject() {
+        text.push_str("; self-signed");
+    } else if let Some(issuer) = common_name(parsed.issuer()) {
+        text.push_str(&format!("; issued by {}", quoted(issuer)));
+    }
+    text
+}
+
+/// Describes a certificate by the common names of its subject and issuer. CA certificates usually have no other names.
+pub(super) fn subject(certificate: &CertificateDer<'_>) -> String {
+    let Ok(parsed) = webpki::EndEntityCert::try_from(certificate) else {
+        return "which cannot be read".to_owned();
+    };
+    let name = |name| common_name(name).map_or_else(|| "without a common name".to_owned(), quoted);
+    format!("{}, issued by {}", name(parsed.subject()), name(parsed.issuer()))
+}
+
+/// Returns whether a certificate contains a DNS name or an IP address.
+pub(super) fn has_host_names(certificate: &CertificateDer<'_>) -> bool {
+    let is_host = |name: &String| name.starts_with("DnsName") || name.starts_with("IpAddress");
+    webpki::EndEntityCert::try_from(certificate).is_ok_and(|parsed| presented(&parsed).iter().any(is_host))
+}
+
+/// Returns all names of a certificate with their kinds, such as `DnsName("localhost")`.
+fn presented(certificate: &webpki::EndEntityCert<'_>) -> Vec<String> {
+    // webpki lists all kinds of names only in its error for a name that does not match.
+    let Ok(nobody) = ServerName::try_from("nobody.invalid") else { return Vec::new() };
+    match certificate.verify_is_valid_for_subject_name(&nobody) {
+        Err(webpki::Error::CertNotValidForName(context)) => context.presented,
+        _ => certificate.valid_dns_names().map(|name| format!("DnsName({name:?})")).collect(),
+    }
+}
+
+/// Extracts the name from `DnsName("localhost")` or `IpAddress(0::1)`, and formats addresses as usual.
+fn bare(presented: &str) -> String {
+    let inner = presented.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')'));
+    let name = inner.unwrap_or(presented).trim_matches('"');
+    name.parse::<IpAddr>().map_or_else(|_| name.to_owned(), |address| address.to_string())
+}
+
+/// Returns the last common name in a DER-encoded X.501 name, if it is plain text.
+fn common_name(name: &[u8]) -> Option<&str> {
+    /// The DER encoding of the object identifier of common names, 2.5.4.3.
+    const COMMON_NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
+    let start = name.windows(COMMON_NAME.len()).rposition(|window| window == COMMON_NAME)? + COMMON_NAME.len();
+    let [_tag, length @ 0..0x80, text @ ..] = name.get(start..)? else { return None };
+    std::str::from_utf8(text.get(..usize::from(*length))?).ok()
+}
+
+/// Formats text from a peer for a log line, by shortening it and escaping control characters.
+fn quoted(text: &str) -> String {
+    let short: String = text.chars().take(NAME_CHARS_MAX).collect();
+    format!("`{}`", short.escape_debug())
+}
+
+const NAMES_MAX: usize = 8;
+const NAME_CHARS_MAX: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn escapes_text_from_peers() {
+        assert_eq!(quoted("a\nERROR b"), "`a\\nERROR b`");
+        assert_eq!(quoted(&"x".repeat(1000)).len(), NAME_CHARS_MAX + 2);
+    }
+
+    #[test]
+    fn ignores_truncated_common_name() {
+        assert_eq!(common_name(b"\x06\x03\x55\x04\x03\x0c\x02ab"), Some("ab"));
+        assert_eq!(common_name(b"\x06\x03\x55\x04\x03\x0c\x05ab"), None);
+        assert_eq!(common_name(b"\x06\x03\x55\x04\x03\x0c"), None);
+        assert_eq!(common_name(b"\x06\x03\x55\x04\x03\x0c\x82\x00\x00"), None);
+    }
+}

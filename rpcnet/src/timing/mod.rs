@@ -1,0 +1,6 @@
+//! Decides how often something is repeated: attempts to connect, and log lines.
+
+pub(crate) mod backoff;
+pub(crate) mod log_limit;
+#[cfg(test)]
+pub(crate) mod shared_cases;
