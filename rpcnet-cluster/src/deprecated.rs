@@ -21,7 +21,8 @@ use crate::{
     LoadBalancingStrategy, MembershipSyncService, Node, NodeHealth, NodeId, NodeRegistry, Profile, Quorum, ResyncError,
     Seed, SelectError, StartError, TagError, View, Worker, WorkerInfo, WorkerRegistry, WorkerSink, WorkerSource,
     balance::{
-        CandidateOptions, Candidates, Health, Hedging, OutlierDetector, PickRequest, Subset, TimedCall, WorkerTracker,
+        CandidateOptions, Candidates, HealthLevel, Hedging, OutlierDetector, PickRequest, Subset, TimedCall,
+        WorkerTracker,
     },
     membership::Time,
 };
@@ -87,7 +88,7 @@ impl Candidates {
             self.pick_or_fallback(balancer, request)
         }
         "use `eligible`, which includes unavailable workers if too few others are left"
-        pub fn is_panicking(&self) -> bool { self.pool_health.accepted() == Health::Unavailable }
+        pub fn is_panicking(&self) -> bool { self.pool_health.accepted() == HealthLevel::Unavailable }
     }
 }
 

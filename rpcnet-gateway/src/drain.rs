@@ -12,7 +12,7 @@ use crate::LocalServer;
 
 /// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Phase {
+pub enum DrainPhase {
     /// No shutdown has begun.
     #[default]
     Serving,
@@ -26,15 +26,15 @@ pub enum Phase {
 
 /// Controls the shutdown of a gateway.
 #[derive(Clone, Debug, Default)]
-pub struct Drain(watch::Sender<Phase>);
+pub struct Drain(watch::Sender<DrainPhase>);
 
 /// A connection or a call. A shutdown waits until all of them are dropped.
 #[derive(Clone, Debug)]
-pub struct InFlight(watch::Receiver<Phase>);
+pub struct InFlight(watch::Receiver<DrainPhase>);
 
 impl Drain {
     /// Returns the current phase.
-    pub fn phase(&self) -> Phase {
+    pub fn phase(&self) -> DrainPhase {
         *self.0.borrow()
     }
 
@@ -45,7 +45,7 @@ impl Drain {
 
     /// Makes the gateway report that it is not ready.
     pub fn start(&self) {
-        self.advance(Phase::NotReady);
+        self.advance(DrainPhase::NotReady);
     }
 
     /// Returns whether all work has ended within `limit`.
@@ -55,13 +55,13 @@ impl Drain {
 
     /// Returns whether all work has ended before `cut_off` has completed.
     async fn shutdown_until(&self, cut_off: impl Future<Output = ()>) -> bool {
-        self.advance(Phase::Closing);
+        self.advance(DrainPhase::Closing);
         tokio::select! {
             biased;
             () = self.0.closed() => return true,
             () = cut_off => {}
         }
-        self.advance(Phase::Cancelling);
+        self.advance(DrainPhase::Cancelling);
         let _ = timeout(LAST_WRITES, self.0.closed()).await;
         false
     }
@@ -81,14 +81,14 @@ impl Drain {
     }
 
     /// Enters a phase, unless a later one has begun.
-    pub fn advance(&self, next: Phase) {
+    pub fn advance(&self, next: DrainPhase) {
         self.0.send_modify(|phase| *phase = next.max(*phase));
     }
 }
 
 impl InFlight {
     /// Waits until the shutdown has reached `phase`, or the gateway is gone.
-    pub async fn reached(&mut self, phase: Phase) {
+    pub async fn reached(&mut self, phase: DrainPhase) {
         let _ = self.0.wait_for(|current| *current >= phase).await;
     }
 }

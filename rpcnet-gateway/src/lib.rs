@@ -15,7 +15,7 @@ mod stalled;
 pub use budget::{Account, Budget, Charge, Exhausted};
 pub use connections::{Busy, BusyGuard, ConnectionLimit};
 pub use descriptions::Source;
-pub use drain::{Drain, InFlight, LAST_WRITES, Phase};
+pub use drain::{Drain, DrainPhase, InFlight, LAST_WRITES};
 pub use listener::{Accepted, Listener, Protocol};
 pub use rpcnet::__internal::gateway::{BrowserPolicy, LocalServer};
 pub use security::{Encryption, Security};

@@ -16,7 +16,7 @@ use tokio::{
     time::sleep,
 };
 
-use crate::{Busy, ConnectionLimit, Drain, InFlight, LAST_WRITES, LocalServer, Phase, connections::Connections};
+use crate::{Busy, ConnectionLimit, Drain, DrainPhase, InFlight, LAST_WRITES, LocalServer, connections::Connections};
 
 /// The part of a gateway that speaks HTTP.
 pub trait Protocol: Send + Sync + 'static {
@@ -59,7 +59,7 @@ impl Accepted {
             sleep(age).await;
         };
         tokio::select! {
-            () = self.in_flight.reached(Phase::Closing) => {}
+            () = self.in_flight.reached(DrainPhase::Closing) => {}
             () = old => {}
         }
     }
@@ -99,10 +99,10 @@ impl<P: Protocol> Listener<P> {
         tokio::select! {
             () = self.accept(socket, &mut connections) => {}
             () = check_certificates => {}
-            () = in_flight.reached(Phase::Closing) => {}
+            () = in_flight.reached(DrainPhase::Closing) => {}
         }
         let cut_off = async {
-            in_flight.reached(Phase::Cancelling).await;
+            in_flight.reached(DrainPhase::Cancelling).await;
             sleep(LAST_WRITES).await;
         };
         tokio::select! {
@@ -141,7 +141,7 @@ impl<P: Protocol> Listener<P> {
         };
         let handshake = tokio::select! {
             handshake = tls.accept(stream, addr) => handshake,
-            () = accepted.in_flight.reached(Phase::Closing) => None,
+            () = accepted.in_flight.reached(DrainPhase::Closing) => None,
         };
         let Some((stream, client)) = handshake else { return };
         let accepted = Accepted { caller: client.caller(), age_max: tls.replacement_age(), ..accepted };

@@ -24,7 +24,7 @@ use rpcnet::{
     },
     CallError, CapturedMetadata, Channel, Executed, Requests, RpcError, fallible_requests,
 };
-use rpcnet_gateway::{Charge, Phase};
+use rpcnet_gateway::{Charge, DrainPhase};
 use rpcnet_protobuf::{BoundMethod, Format, TranscodeError};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -302,7 +302,7 @@ fn batched(started: Result<__internal::dynamic::EncodedStream, CallError<Infalli
 /// Returns the body of a stream of responses, which a shutdown cancels.
 fn body(envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
     let in_flight = exchange.state.drain.begin();
-    items::bypass(items::until(Phase::Cancelling, in_flight, envelopes), exchange)
+    items::bypass(items::until(DrainPhase::Cancelling, in_flight, envelopes), exchange)
 }
 
 /// The size from which the ready messages of a stream are written.

@@ -8,7 +8,7 @@ use hyper_util::{
     server::conn::auto,
 };
 use rpcnet::Channel;
-use rpcnet_gateway::{Accepted, LAST_WRITES, Phase, Protocol};
+use rpcnet_gateway::{Accepted, DrainPhase, LAST_WRITES, Protocol};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     time::sleep,
@@ -58,7 +58,7 @@ impl<C: Channel> Protocol for Http<C> {
     async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, mut accepted: Accepted) {
         let caller = accepted.caller.clone();
         // Calls that the client has sent before it got the go-away are served.
-        let service = Arc::new(self.service.for_caller(&caller, Phase::Cancelling));
+        let service = Arc::new(self.service.for_caller(&caller, DrainPhase::Cancelling));
         let activity = Arc::clone(&service.activity);
         let unanswered = Unanswered::default();
         let respond = service_fn(|request: Request<Incoming>| {

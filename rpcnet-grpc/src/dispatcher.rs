@@ -10,7 +10,7 @@ use connectrpc::{
 };
 use futures::{StreamExt, stream};
 use rpcnet::{Channel, Executed};
-use rpcnet_gateway::Phase;
+use rpcnet_gateway::DrainPhase;
 use rpcnet_protobuf::{BoundMethod, Format};
 
 use crate::{call::Call, errors, exchange::Exchange, items, standard};
@@ -112,7 +112,7 @@ impl<C: Channel> Dispatcher for Methods<C> {
         let reflection = self.standard.call_bidi_streaming(path, context, requests, codec);
         Box::pin(async move {
             let in_flight = exchange?.state.drain.begin();
-            Ok(reflection.await?.map_body(|answers| items::until(Phase::Closing, in_flight, answers)))
+            Ok(reflection.await?.map_body(|answers| items::until(DrainPhase::Closing, in_flight, answers)))
         })
     }
 }

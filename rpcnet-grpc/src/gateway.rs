@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, time::Duration};
 
 use rpcnet::Channel;
-use rpcnet_gateway::{Drain, Phase};
+use rpcnet_gateway::{Drain, DrainPhase};
 
 use crate::{GrpcGatewayBuilder, Proto};
 
@@ -52,10 +52,10 @@ impl GrpcGateway {
 
 impl Drop for GrpcGateway {
     fn drop(&mut self) {
-        if self.drain.phase() == Phase::Serving {
+        if self.drain.phase() == DrainPhase::Serving {
             tracing::info!(addr = %self.local_addr, "the gRPC gateway stops: its `GrpcGateway` was dropped");
         }
-        self.drain.advance(Phase::Cancelling);
+        self.drain.advance(DrainPhase::Cancelling);
     }
 }
 

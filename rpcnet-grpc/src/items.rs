@@ -12,7 +12,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use rpcnet::{ErrorKind, Executed, RpcError};
-use rpcnet_gateway::{InFlight, Phase, StalledStreams};
+use rpcnet_gateway::{DrainPhase, InFlight, StalledStreams};
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{batch::Items, errors, exchange::Exchange};
@@ -20,7 +20,7 @@ use crate::{batch::Items, errors, exchange::Exchange};
 pub(crate) type Responses<T> = BoxStream<'static, Result<T, ConnectError>>;
 
 /// Ends a stream with an error when the shutdown reaches `phase`.
-pub(crate) fn until<T: 'static>(phase: Phase, mut in_flight: InFlight, mut items: Responses<T>) -> Responses<T> {
+pub(crate) fn until<T: 'static>(phase: DrainPhase, mut in_flight: InFlight, mut items: Responses<T>) -> Responses<T> {
     let mut reached = Box::pin(async move { in_flight.reached(phase).await }.fuse());
     Box::pin(stream::poll_fn(move |cx| match reached.poll_unpin(cx) {
         Poll::Ready(()) => Poll::Ready(Some(Err(errors::stopped(Executed::Maybe)))),

@@ -19,7 +19,7 @@ use connectrpc::{
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
 use rpcnet::{__internal::channel::HttpRequest, Channel, Executed, RemoteCaller};
-use rpcnet_gateway::{Account, LocalServer, Phase};
+use rpcnet_gateway::{Account, DrainPhase, LocalServer};
 use tokio::time::Instant;
 use tower_service::Service;
 
@@ -99,7 +99,7 @@ impl<C: Channel> GrpcService<C> {
     }
 
     /// Returns the service for one client, which refuses calls from the phase `refuses_from` on.
-    pub(crate) fn for_caller(&self, caller: &RemoteCaller, refuses_from: Phase) -> CallerService<C> {
+    pub(crate) fn for_caller(&self, caller: &RemoteCaller, refuses_from: DrainPhase) -> CallerService<C> {
         let transcoded = caller.clone().with_transcoded_messages(self.state.settings.transcoded_bytes_max());
         CallerService {
             state: Arc::clone(&self.state),
@@ -122,7 +122,8 @@ impl<C: Channel, B: Body<Data = Bytes> + Send + 'static> Service<Request<B>> for
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let service = self.for_caller(request.extensions().get().unwrap_or(&RemoteCaller::default()), Phase::Closing);
+        let service =
+            self.for_caller(request.extensions().get().unwrap_or(&RemoteCaller::default()), DrainPhase::Closing);
         Box::pin(async move { Ok(service.respond(request).await) })
     }
 }
@@ -140,7 +141,7 @@ pub(crate) struct CallerService<C> {
     protocols: ConnectRpcService<Methods<C>>,
     memory: Arc<Account>,
     pub(crate) activity: Arc<Activity>,
-    refuses_from: Phase,
+    refuses_from: DrainPhase,
 }
 
 impl<C: Channel> CallerService<C> {
@@ -189,7 +190,7 @@ impl<C: Channel> CallerService<C> {
         let response = tokio::select! {
             biased;
             response = self.dispatch(head, body, &exchange) => response?,
-            () = async { self.state.drain.begin().reached(Phase::Cancelling).await } => {
+            () = async { self.state.drain.begin().reached(DrainPhase::Cancelling).await } => {
                 return Err(stopped(Executed::Maybe));
             }
         };

@@ -7,7 +7,7 @@ use connectrpc_health::{Checker, HEALTH_SERVICE_NAME, HealthExt, HealthService, 
 use connectrpc_reflection::{Reflector, SERVER_REFLECTION_SERVICE_NAME, SERVER_REFLECTION_V1ALPHA_SERVICE_NAME};
 use futures::{StreamExt, stream};
 use rpcnet::{__internal::channel::StreamingCall, Channel};
-use rpcnet_gateway::{Drain, InFlight, Phase};
+use rpcnet_gateway::{Drain, DrainPhase, InFlight};
 use rpcnet_protobuf::{BoundMethod, Proto};
 use tokio::time::timeout;
 
@@ -55,7 +55,7 @@ fn reflector(proto: &Proto, mut services: Vec<&str>) -> Result<Reflector, StartE
 pub(crate) fn watch_unknown(codec: CodecFormat, mut in_flight: InFlight) -> EncodedStream {
     const BINARY: &[u8] = &[0x08, 3];
     let unknown = if codec == CodecFormat::Json { br#"{"status":"SERVICE_UNKNOWN"}"# } else { BINARY };
-    let closing = async move { in_flight.reached(Phase::Closing).await };
+    let closing = async move { in_flight.reached(DrainPhase::Closing).await };
     Box::pin(stream::iter([Ok(bytes::Bytes::from_static(unknown).into())]).chain(stream::pending().take_until(closing)))
 }
 
@@ -91,7 +91,7 @@ struct Probe<C> {
 
 impl<C: Channel> Probe<C> {
     fn status(&self) -> Status {
-        let is_serving = self.drain.phase() == Phase::Serving && self.channel.is_available(&self.call);
+        let is_serving = self.drain.phase() == DrainPhase::Serving && self.channel.is_available(&self.call);
         if is_serving { Status::Serving } else { Status::NotServing }
     }
 
@@ -104,10 +104,10 @@ impl<C: Channel> Probe<C> {
             if status != last {
                 return Some(status);
             }
-            if phase >= Phase::Closing {
+            if phase >= DrainPhase::Closing {
                 return None;
             }
-            let _ = timeout(WATCH_INTERVAL, in_flight.reached(Phase::Closing)).await;
+            let _ = timeout(WATCH_INTERVAL, in_flight.reached(DrainPhase::Closing)).await;
         }
     }
 }

@@ -9,7 +9,7 @@ use rpcnet::{
     Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},
 };
-use rpcnet_gateway::{Charge, LocalServer, Phase};
+use rpcnet_gateway::{Charge, DrainPhase, LocalServer};
 
 use crate::{
     binary,
@@ -65,13 +65,13 @@ pub(crate) async fn call<C: Channel>(
         return Err(Problem::new(StatusCode::NOT_IMPLEMENTED, ErrorKind::UnknownMethod, message));
     }
     let mut in_flight = state.drain.begin();
-    if state.drain.phase() >= Phase::Closing {
+    if state.drain.phase() >= DrainPhase::Closing {
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, ErrorKind::Draining, "the gateway is stopping"));
     }
     tokio::select! {
         biased;
         response = forward(state, exchange, target) => response,
-        () = in_flight.reached(Phase::Cancelling) => Err(Problem::stopped(Executed::Maybe)),
+        () = in_flight.reached(DrainPhase::Cancelling) => Err(Problem::stopped(Executed::Maybe)),
     }
 }
 

@@ -10,7 +10,7 @@ use hyper::{
     header::{CONTENT_TYPE, HeaderName, HeaderValue},
 };
 use rpcnet::{Channel, ErrorKind, Executed, JsonStream};
-use rpcnet_gateway::Phase;
+use rpcnet_gateway::DrainPhase;
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 
 use crate::{
@@ -42,7 +42,7 @@ pub(crate) fn response<C: Channel>(
     task.spawn(async move {
         let result = tokio::select! {
             biased;
-            () = in_flight.reached(Phase::Cancelling) => Err(Problem::stopped(Executed::Yes)),
+            () = in_flight.reached(DrainPhase::Cancelling) => Err(Problem::stopped(Executed::Yes)),
             result = pump(&state, items, Encoder { position, form }, sender) => result,
         };
         last_event(&state, form, result.as_ref().err())

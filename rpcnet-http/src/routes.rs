@@ -11,7 +11,7 @@ use hyper::{
 };
 use percent_encoding::percent_decode_str;
 use rpcnet::{Channel, ErrorKind};
-use rpcnet_gateway::{Busy, LocalServer, Phase};
+use rpcnet_gateway::{Busy, DrainPhase, LocalServer};
 use tokio::time::Instant;
 
 use crate::{
@@ -130,7 +130,7 @@ async fn resource<C: Channel>(state: &State<C>, head: &Parts, path: &str) -> Res
     let probe = |status, text: &'static str| Ok(with_body(status, "text/plain; charset=utf-8", text));
     match path {
         "livez" => probe(StatusCode::OK, "ok\n"),
-        "readyz" if state.drain.phase() > Phase::Serving => probe(StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+        "readyz" if state.drain.phase() > DrainPhase::Serving => probe(StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
         "readyz" if let Some(server) = LocalServer::of(&state.channel) => match server.is_ready() {
             true => probe(StatusCode::OK, "ok\n"),
             false => probe(StatusCode::SERVICE_UNAVAILABLE, "the server is not ready\n"),

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{
     Event, MemberState, Membership, NodeIdHash, Record, Time,
-    leaving::Phase,
+    leaving::MembershipPhase,
     node::{GENERATION_MAX, INCARNATION_MAX, Status, may_take_generation},
     probing::Purpose,
     roster::{contribution_of, is_same_place},
@@ -226,7 +226,7 @@ impl Membership {
 
     /// Handles another node's claim about this node.
     pub(super) fn on_claim_about_self(&mut self, now: Time, claim: &Claim) {
-        if self.local.phase != Phase::Member {
+        if self.local.phase != MembershipPhase::Member {
             return;
         }
         let own = &self.local.record;
@@ -345,7 +345,7 @@ impl Membership {
 
     /// Returns this node's claim about itself.
     pub(super) fn own_claim(&self, with_record: bool) -> Claim {
-        let state = if self.local.phase == Phase::Member { MemberState::Alive } else { MemberState::Left };
+        let state = if self.local.phase == MembershipPhase::Member { MemberState::Alive } else { MemberState::Left };
         let record = &self.local.record;
         let status = Status { generation: record.generation, incarnation: self.local.incarnation, state };
         let claim = Claim::bare(self.local.key, status, record.version);
@@ -354,7 +354,7 @@ impl Membership {
 
     /// Returns the part of the view's digest that represents this node.
     pub(super) fn own_contribution(&self) -> u64 {
-        if self.local.phase != Phase::Member {
+        if self.local.phase != MembershipPhase::Member {
             return 0;
         }
         let record = &self.local.record;

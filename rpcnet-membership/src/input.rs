@@ -6,7 +6,7 @@ use super::{
     MemberState, Membership, Time,
     datagram::is_loopback,
     hosts::Checks,
-    leaving::Phase,
+    leaving::MembershipPhase,
     namesakes::Postponed,
     roster::is_same_place,
     signing::answer_message,
@@ -73,7 +73,7 @@ impl Membership {
             self.out.counters.malformed += 1;
             return;
         };
-        if self.local.phase == Phase::Left {
+        if self.local.phase == MembershipPhase::Left {
             return;
         }
         if !self.may_cause_checks(from) {

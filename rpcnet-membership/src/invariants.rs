@@ -1,13 +1,13 @@
 //! Invariants of the state machine, for tests.
 
-use super::{MemberState, Membership, NodeIdHash, leaving::Phase};
+use super::{MemberState, Membership, NodeIdHash, leaving::MembershipPhase};
 
 impl Membership {
     /// Panics if an invariant is violated.
     pub(crate) fn assert_invariants(&self) {
         let own = self.own_claim(false).status.state;
         // Claims of other nodes cannot remove a node from its own view.
-        assert_eq!(own == MemberState::Alive, self.local.phase == Phase::Member);
+        assert_eq!(own == MemberState::Alive, self.local.phase == MembershipPhase::Member);
         assert!(self.other_members().all(|member| member.state.is_member()));
         assert!(self.departed().all(|member| !member.state.is_member()));
         let max_members = self.settings.max_members;

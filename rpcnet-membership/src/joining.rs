@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use super::{
     Event, MemberState, Membership, NodeIdHash, Time,
-    leaving::Phase,
+    leaving::MembershipPhase,
     probing::Purpose,
     roster::{Member, is_same_place},
     timers::Timer,
@@ -144,7 +144,7 @@ impl Membership {
     }
 
     pub(super) fn on_join_due(&mut self, now: Time, at: Time) {
-        if self.joining.next != Some(at) || self.joining.welcomed || self.local.phase != Phase::Member {
+        if self.joining.next != Some(at) || self.joining.welcomed || self.local.phase != MembershipPhase::Member {
             return;
         }
         let seeds = self.joining.seeds.len();

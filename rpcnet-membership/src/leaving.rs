@@ -6,7 +6,7 @@ use super::{Event, Membership, NodeIdHash, Time, probing::Purpose, timers::Timer
 
 /// Whether this node is a member, is leaving, or has left the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum MembershipPhase {
     Member,
     /// This node has announced its departure. Some nodes still have to acknowledge it.
     Leaving {
@@ -21,7 +21,7 @@ impl Membership {
     /// departure, or after one second at the latest.
     pub fn leave(&mut self, now: Time) {
         self.observe(now);
-        if self.local.phase != Phase::Member {
+        if self.local.phase != MembershipPhase::Member {
             return;
         }
         let mut notified: Vec<NodeIdHash> = self.monitors.targets().iter().map(|target| target.key).collect();
@@ -32,7 +32,7 @@ impl Membership {
                 notified.push(key);
             }
         }
-        self.local.phase = Phase::Leaving { unacknowledged: notified.len().div_ceil(2) };
+        self.local.phase = MembershipPhase::Leaving { unacknowledged: notified.len().div_ceil(2) };
         self.local.sign_status();
         self.probes.clear();
         self.spread(now, self.local.key, false);
@@ -48,17 +48,17 @@ impl Membership {
     /// Counts an acknowledgement of the departure.
     pub(super) fn on_leave_acknowledged(&mut self) {
         match self.local.phase {
-            Phase::Leaving { unacknowledged } if unacknowledged > 1 => {
-                self.local.phase = Phase::Leaving { unacknowledged: unacknowledged - 1 }
+            MembershipPhase::Leaving { unacknowledged } if unacknowledged > 1 => {
+                self.local.phase = MembershipPhase::Leaving { unacknowledged: unacknowledged - 1 }
             }
-            Phase::Leaving { .. } => self.on_leave_overdue(),
-            Phase::Member | Phase::Left => {}
+            MembershipPhase::Leaving { .. } => self.on_leave_overdue(),
+            MembershipPhase::Member | MembershipPhase::Left => {}
         }
     }
 
     pub(super) fn on_leave_overdue(&mut self) {
-        if self.local.phase != Phase::Left {
-            self.local.phase = Phase::Left;
+        if self.local.phase != MembershipPhase::Left {
+            self.local.phase = MembershipPhase::Left;
             self.timers.clear();
             self.probes.clear();
             self.out.event(Event::LeaveCompleted);

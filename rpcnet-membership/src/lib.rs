@@ -189,7 +189,7 @@ use self::{
     health::LocalHealth,
     hosts::Checks,
     joining::Joining,
-    leaving::Phase,
+    leaving::MembershipPhase,
     monitors::Monitors,
     namesakes::Namesakes,
     newcomers::Newcomers,
@@ -246,7 +246,7 @@ struct Local {
     key: NodeIdHash,
     record: Arc<Record>,
     incarnation: u32,
-    phase: Phase,
+    phase: MembershipPhase,
     signer: Signer,
     /// The signature of the incarnation or of the departure. `None` at incarnation 0, for which the signature of the
     /// record is sufficient.
@@ -270,7 +270,7 @@ impl Local {
             started: record.generation,
             record: Arc::new(record),
             incarnation: 0,
-            phase: Phase::Member,
+            phase: MembershipPhase::Member,
             signer,
             proof: None,
             refuted: None,
@@ -281,7 +281,7 @@ impl Local {
 
     /// Signs the current incarnation and phase.
     fn sign_status(&mut self) {
-        let has_left = self.phase != Phase::Member;
+        let has_left = self.phase != MembershipPhase::Member;
         let message = status_message(self.key, self.record.generation, self.incarnation, has_left);
         self.proof = (has_left || self.incarnation > 0).then(|| self.signer.sign(&message));
     }

@@ -114,7 +114,7 @@ impl Membership {
     /// node has left.
     pub fn handle_bulk_request(&mut self, now: Time, payload: &[u8]) -> Option<Vec<u8>> {
         self.observe(now);
-        if self.local.phase != super::leaving::Phase::Member {
+        if self.local.phase != super::leaving::MembershipPhase::Member {
             return None;
         }
         let Ok(request) = Bulk::decode(payload) else {

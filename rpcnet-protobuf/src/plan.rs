@@ -24,7 +24,7 @@ pub(crate) type MessageId = usize;
 pub(crate) struct Message {
     pub(crate) full_name: String,
     /// All declared fields, sorted by number.
-    pub(crate) slots: Vec<Slot>,
+    pub(crate) slots: Vec<FieldSlot>,
     pub(crate) oneofs: usize,
     pub(crate) denies_unknown: bool,
     pub(crate) body: Node,
@@ -35,7 +35,7 @@ pub(crate) struct Message {
 impl Message {
     /// Returns the slot of a field and its index. Most messages number their fields from 1 without gaps.
     #[inline]
-    pub(crate) fn slot(&self, number: u32) -> Option<(usize, &Slot)> {
+    pub(crate) fn slot(&self, number: u32) -> Option<(usize, &FieldSlot)> {
         let usual = number as usize - 1;
         if let Some(slot) = self.slots.get(usual).filter(|slot| slot.number == number) {
             return Some((usual, slot));
@@ -46,7 +46,7 @@ impl Message {
 }
 
 /// A declared field, as the first pass over a message sees it.
-pub(crate) struct Slot {
+pub(crate) struct FieldSlot {
     pub(crate) name: String,
     pub(crate) number: u32,
     pub(crate) wire_type: WireType,

@@ -213,7 +213,7 @@ where
     }
 
     /// Adds an entry, and starts the task if there is none.
-    fn enqueue(&self, entry: Entry<I, O, E>) -> Place<'_, I, O, E> {
+    fn enqueue(&self, entry: Entry<I, O, E>) -> EntryGuard<'_, I, O, E> {
         let mut state = self.shared.state.lock();
         let id = state.next_id;
         state.next_id += 1;
@@ -227,7 +227,7 @@ where
         } else if is_full {
             self.shared.filled.notify_one();
         }
-        Place { shared: &self.shared, id }
+        EntryGuard { shared: &self.shared, id }
     }
 
     /// Runs batches until no call waits.
@@ -296,12 +296,12 @@ impl<I, O, E> Shared<I, O, E> {
 }
 
 /// A guard that removes the entry of a cancelled call.
-struct Place<'a, I, O, E> {
+struct EntryGuard<'a, I, O, E> {
     shared: &'a Shared<I, O, E>,
     id: u64,
 }
 
-impl<I, O, E> Drop for Place<'_, I, O, E> {
+impl<I, O, E> Drop for EntryGuard<'_, I, O, E> {
     fn drop(&mut self) {
         // The input is dropped after the lock is released.
         let _entry = self.shared.state.lock().remove(self.id);

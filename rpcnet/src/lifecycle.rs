@@ -16,7 +16,7 @@ use tokio::{
 
 /// The phase of a server. A server never returns to an earlier phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum ServerPhase {
     #[default]
     Serving,
     /// New connections are refused, and clients are asked to use another server. Calls in flight may continue until the
@@ -30,7 +30,7 @@ pub(crate) enum Phase {
 /// The state that tasks and connections watch to learn of a shutdown.
 #[derive(Default)]
 pub(crate) struct Lifecycle {
-    phase: watch::Sender<Phase>,
+    phase: watch::Sender<ServerPhase>,
     /// Whether the server is draining or stopped. This copy of the phase lets every request check it with a single
     /// load.
     draining: AtomicBool,
@@ -58,11 +58,11 @@ impl Lifecycle {
         }
         self.phase.send_if_modified(|phase| {
             let next = match *phase {
-                Phase::Serving => Phase::Draining { until },
-                Phase::Draining { until: before } => {
-                    Phase::Draining { until: [before, until].into_iter().flatten().min() }
+                ServerPhase::Serving => ServerPhase::Draining { until },
+                ServerPhase::Draining { until: before } => {
+                    ServerPhase::Draining { until: [before, until].into_iter().flatten().min() }
                 }
-                Phase::Stopped => Phase::Stopped,
+                ServerPhase::Stopped => ServerPhase::Stopped,
             };
             std::mem::replace(phase, next) != next
         });
@@ -82,7 +82,7 @@ impl Lifecycle {
 
     pub(crate) fn stop(&self) {
         self.draining.store(true, Ordering::Release);
-        self.phase.send_replace(Phase::Stopped);
+        self.phase.send_replace(ServerPhase::Stopped);
     }
 
     /// Returns whether the server is shutting down. Its connections still accept calls for a short time.
@@ -90,23 +90,23 @@ impl Lifecycle {
         self.draining.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Phase> {
+    pub(crate) fn watch(&self) -> watch::Receiver<ServerPhase> {
         self.phase.subscribe()
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
-        *self.phase.borrow() == Phase::Stopped
+        *self.phase.borrow() == ServerPhase::Stopped
     }
 
     /// Waits until the server is stopped.
     pub(crate) async fn stopped(&self) {
         // Cannot fail, because the sender lives as long as `self`.
-        let _ = self.watch().wait_for(|phase| *phase == Phase::Stopped).await;
+        let _ = self.watch().wait_for(|phase| *phase == ServerPhase::Stopped).await;
     }
 
     /// Waits until the server starts shutting down.
     pub(crate) async fn draining(&self) {
-        let _ = self.watch().wait_for(|phase| *phase != Phase::Serving).await;
+        let _ = self.watch().wait_for(|phase| *phase != ServerPhase::Serving).await;
     }
 
     /// Counts a connection until the guard is dropped.
@@ -204,13 +204,13 @@ mod tests {
         assert!(!life.is_draining());
         for (until, expected) in [(None, None), (Some(later), Some(later)), (Some(sooner), Some(sooner))] {
             life.drain(until);
-            assert_eq!(*life.watch().borrow(), Phase::Draining { until: expected });
+            assert_eq!(*life.watch().borrow(), ServerPhase::Draining { until: expected });
         }
         life.drain(Some(later));
-        assert_eq!(*life.watch().borrow(), Phase::Draining { until: Some(sooner) });
+        assert_eq!(*life.watch().borrow(), ServerPhase::Draining { until: Some(sooner) });
         life.stop();
         life.drain(None);
-        assert_eq!(*life.watch().borrow(), Phase::Stopped);
+        assert_eq!(*life.watch().borrow(), ServerPhase::Stopped);
         assert!(life.is_draining());
     }
 

@@ -12,7 +12,7 @@ use super::{
     subset::Subset,
     weights::Weights,
     worker::Worker,
-    worker_stats::{Health, WorkerStats, slow_start_share},
+    worker_stats::{HealthLevel, WorkerStats, slow_start_share},
     zones::Zones,
 };
 use crate::{Filter, membership::Time};
@@ -41,8 +41,8 @@ pub(crate) struct Candidate {
     /// The time at which the worker's slow start ends. See [`WorkerStats::warm_at`].
     warm_at: Time,
     pub(crate) capacity: f32,
-    /// The health that the worker's source reports. Never [`Health::Unavailable`].
-    published: Health,
+    /// The health that the worker's source reports. Never [`HealthLevel::Unavailable`].
+    published: HealthLevel,
     /// See [`WorkerInfo::is_only_suspect`](super::WorkerInfo::is_only_suspect).
     is_only_suspect: bool,
 }
@@ -277,13 +277,13 @@ impl Candidate {
     }
 
     /// Like [`Worker::health`].
-    pub(crate) fn health(&self, now: Time) -> Health {
+    pub(crate) fn health(&self, now: Time) -> HealthLevel {
         let is_refuted = self.is_only_suspect && self.stats.has_responded_recently(now);
-        self.stats.health(if is_refuted { Health::Healthy } else { self.published }, now)
+        self.stats.health(if is_refuted { HealthLevel::Healthy } else { self.published }, now)
     }
 
     /// Returns whether the worker's [health](Self::health) is `accepted` or better.
-    fn is_accepted(&self, accepted: Health, now: Time) -> bool {
+    fn is_accepted(&self, accepted: HealthLevel, now: Time) -> bool {
         // For healthy workers, the first condition is sufficient. This keeps picks fast.
         self.stats.health(self.published, now) <= accepted || self.is_only_suspect && self.health(now) <= accepted
     }
@@ -291,7 +291,7 @@ impl Candidate {
     /// Returns the state of the worker's breaker. Draining workers are never probed.
     pub(crate) fn breaker_state(&self, now: Time, last_recovery: Time) -> BreakerState {
         match self.stats.breaker.state(now, last_recovery) {
-            BreakerState::ProbeDue | BreakerState::ProbeOverdue if self.published == Health::Draining => {
+            BreakerState::ProbeDue | BreakerState::ProbeOverdue if self.published == HealthLevel::Draining => {
                 BreakerState::Open
             }
             state => state,

@@ -9,7 +9,7 @@ use super::{
     breaker::BreakerState,
     candidates::{Candidate, Candidates},
     load::limited,
-    worker_stats::Health,
+    worker_stats::HealthLevel,
 };
 use crate::membership::Time;
 
@@ -18,7 +18,7 @@ use crate::membership::Time;
 pub(crate) struct PoolHealth {
     /// The time of the next refresh in microseconds.
     next_us: AtomicU64,
-    /// The worst [`Health`] with which a worker still receives calls.
+    /// The worst [`HealthLevel`] with which a worker still receives calls.
     accepted: AtomicU8,
     /// Whether some breaker is in the state [`BreakerState::ProbeDue`] or [`BreakerState::ProbeOverdue`].
     due: AtomicBool,
@@ -59,7 +59,7 @@ impl PoolHealth {
             overdue |= state == BreakerState::ProbeOverdue;
             new += usize::from(candidate.is_new(now));
             // A worker in slow start cannot take over the calls of all others.
-            let is_out = health >= Health::Unavailable || candidate.is_new(now);
+            let is_out = health >= HealthLevel::Unavailable || candidate.is_new(now);
             refuse &= is_out || candidate.stats.share_after_refusal(now) < 1.0;
         }
         let accepted = accepted(counts);
@@ -70,15 +70,15 @@ impl PoolHealth {
         self.refuse.store(refuse, Ordering::Relaxed);
         self.others.store(typical_others(candidates, now).to_bits(), Ordering::Relaxed);
         candidates.pool().set_typical_us(typical_us(candidates, now));
-        candidates.pool().set_panic(accepted == Health::Unavailable);
+        candidates.pool().set_panic(accepted == HealthLevel::Unavailable);
     }
 
-    pub(crate) fn accepted(&self) -> Health {
+    pub(crate) fn accepted(&self) -> HealthLevel {
         match self.accepted.load(Ordering::Relaxed) {
-            0 => Health::Healthy,
-            1 => Health::Impaired,
-            2 => Health::Unavailable,
-            _ => Health::Draining,
+            0 => HealthLevel::Healthy,
+            1 => HealthLevel::Impaired,
+            2 => HealthLevel::Unavailable,
+            _ => HealthLevel::Draining,
         }
     }
 
@@ -162,14 +162,14 @@ fn typical_us(candidates: &Candidates, now: Time) -> f32 {
     usual().sum::<f32>() / usual().count() as f32
 }
 
-/// Returns the worst health with which a worker still receives calls, given the number of workers with each [`Health`].
-fn accepted([ready, doubtful, out, _draining]: [usize; 4]) -> Health {
+/// Returns the worst health with which a worker still receives calls, given the number of workers with each [`HealthLevel`].
+fn accepted([ready, doubtful, out, _draining]: [usize; 4]) -> HealthLevel {
     let all = ready + doubtful + out;
     match () {
-        () if all == 0 => Health::Draining,
-        () if 2 * ready >= all => Health::Healthy,
-        () if 2 * (ready + doubtful) >= all => Health::Impaired,
-        () => Health::Unavailable,
+        () if all == 0 => HealthLevel::Draining,
+        () if 2 * ready >= all => HealthLevel::Healthy,
+        () if 2 * (ready + doubtful) >= all => HealthLevel::Impaired,
+        () => HealthLevel::Unavailable,
     }
 }
 
@@ -190,11 +190,11 @@ mod tests {
 
     #[test]
     fn accepts_less_healthy_workers_if_too_few_are_healthy() {
-        assert_eq!(accepted([5, 5, 0, 9]), Health::Healthy);
-        assert_eq!(accepted([4, 5, 0, 0]), Health::Impaired);
-        assert_eq!(accepted([1, 0, 1, 0]), Health::Healthy);
-        assert_eq!(accepted([1, 0, 2, 0]), Health::Unavailable);
-        assert_eq!(accepted([0, 0, 2, 5]), Health::Unavailable);
-        assert_eq!(accepted([0, 0, 0, 5]), Health::Draining);
+        assert_eq!(accepted([5, 5, 0, 9]), HealthLevel::Healthy);
+        assert_eq!(accepted([4, 5, 0, 0]), HealthLevel::Impaired);
+        assert_eq!(accepted([1, 0, 1, 0]), HealthLevel::Healthy);
+        assert_eq!(accepted([1, 0, 2, 0]), HealthLevel::Unavailable);
+        assert_eq!(accepted([0, 0, 2, 5]), HealthLevel::Unavailable);
+        assert_eq!(accepted([0, 0, 0, 5]), HealthLevel::Draining);
     }
 }

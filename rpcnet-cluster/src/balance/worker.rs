@@ -7,7 +7,7 @@ use super::{
     load::LoadReport,
     random::affinity_key,
     worker_info::WorkerInfo,
-    worker_stats::{Health, WorkerStats},
+    worker_stats::{HealthLevel, WorkerStats},
 };
 use crate::{NodeId, Tags, membership::Time};
 
@@ -101,7 +101,7 @@ impl Worker {
     /// [`avoid_briefly`](Self::avoid_briefly).
     pub fn is_healthy(&self) -> bool {
         let stats = &self.0.stats;
-        !stats.is_unreachable() && stats.health(self.0.info.health(), stats.pool.now()) == Health::Healthy
+        !stats.is_unreachable() && stats.health(self.0.info.health(), stats.pool.now()) == HealthLevel::Healthy
     }
 
     /// Returns whether the worker reports itself as degraded. [`is_healthy`](Self::is_healthy) also considers other
@@ -182,16 +182,16 @@ impl Worker {
     }
 
     /// Returns the health that determines whether the worker gets calls.
-    pub(crate) fn health(&self, now: Time) -> Health {
+    pub(crate) fn health(&self, now: Time) -> HealthLevel {
         self.0.stats.health(self.published_health(now), now)
     }
 
     /// Returns the health that the worker's source reports. A suspected worker counts as healthy while it responds to
     /// calls, because any cluster member can cause suspicions.
-    pub(crate) fn published_health(&self, now: Time) -> Health {
+    pub(crate) fn published_health(&self, now: Time) -> HealthLevel {
         let info = &self.0.info;
         let is_refuted = info.is_only_suspect() && self.0.stats.has_responded_recently(now);
-        if is_refuted { Health::Healthy } else { info.health() }
+        if is_refuted { HealthLevel::Healthy } else { info.health() }
     }
 }
 

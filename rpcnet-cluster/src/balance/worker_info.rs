@@ -7,7 +7,7 @@ use std::{
 
 use rpcnet::Target;
 
-use super::worker_stats::Health;
+use super::worker_stats::HealthLevel;
 use crate::{MemberState, Node, NodeId, Tags, dial_in::DialedIn, membership::NodeIdHash};
 
 /// The description of a worker, as reported by its source: gossip, a static list, DNS, or a custom
@@ -100,11 +100,11 @@ impl WorkerInfo {
         self.suspect && !self.degraded && !self.draining
     }
 
-    pub(crate) fn health(&self) -> Health {
+    pub(crate) fn health(&self) -> HealthLevel {
         match () {
-            () if self.draining => Health::Draining,
-            () if self.suspect || self.degraded => Health::Impaired,
-            () => Health::Healthy,
+            () if self.draining => HealthLevel::Draining,
+            () if self.suspect || self.degraded => HealthLevel::Impaired,
+            () => HealthLevel::Healthy,
         }
     }
 }

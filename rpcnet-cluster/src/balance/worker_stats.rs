@@ -80,7 +80,7 @@ pub(crate) struct Ejection {
 
 /// The health of a worker, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Health {
+pub(crate) enum HealthLevel {
     /// The worker has no known problem.
     Healthy,
     /// The failure detector suspects the worker, or the worker reports itself as degraded.
@@ -331,10 +331,10 @@ impl WorkerStats {
     }
 
     /// Returns the worker's health, given the health that its source reports.
-    pub(crate) fn health(&self, published: Health, now: Time) -> Health {
+    pub(crate) fn health(&self, published: HealthLevel, now: Time) -> HealthLevel {
         match () {
-            () if published == Health::Draining || self.is_draining() => Health::Draining,
-            () if self.is_unavailable(now) => Health::Unavailable,
+            () if published == HealthLevel::Draining || self.is_draining() => HealthLevel::Draining,
+            () if self.is_unavailable(now) => HealthLevel::Unavailable,
             () => published,
         }
     }

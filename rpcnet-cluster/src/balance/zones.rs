@@ -6,7 +6,7 @@ use super::{
     candidates::{CandidateOptions, Candidates},
     random::unit,
     worker::Worker,
-    worker_stats::Health,
+    worker_stats::HealthLevel,
 };
 
 /// The candidates grouped by zone, and the fraction of calls that stays in the local zone, as in Envoy's zone-aware
@@ -71,7 +71,7 @@ fn by_zone<'a>(workers: &'a [Worker], capacities: &[u32], callers: &'a [(String,
     for (index, (worker, capacity)) in workers.iter().zip(capacities).enumerate() {
         let zone = zones.entry(worker.zone().unwrap_or_default()).or_default();
         zone.members.push(index as u32);
-        if worker.published_health(worker.stats().pool.now()) == Health::Healthy {
+        if worker.published_health(worker.stats().pool.now()) == HealthLevel::Healthy {
             zone.capacity += f64::from(*capacity);
         }
     }

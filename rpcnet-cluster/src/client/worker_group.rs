@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use arc_swap::ArcSwap;
 use rpcnet::{
-    __internal::{channel::Timeline, connection::Health, queue::Queue},
+    __internal::{channel::Timeline, connection::ConnectionHealth, queue::Queue},
     ErrorKind, Executed, RpcError,
 };
 use tokio::sync::watch;
@@ -52,7 +52,7 @@ pub(super) struct Unconnected {
     /// Workers that are silent, or whose first attempt to connect or to reconnect is in progress.
     pub(super) connecting: Vec<Worker>,
     /// The health of the silent workers among `connecting`.
-    pub(super) silent: Vec<Arc<Health>>,
+    pub(super) silent: Vec<Arc<ConnectionHealth>>,
     /// The connection error of one of the unreachable workers, if there are any.
     pub(super) failure: Option<RpcError>,
     /// Whether the client was closed.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use rpcnet::{
-    __internal::{connection::Health, timing::LogLimit},
+    __internal::{connection::ConnectionHealth, timing::LogLimit},
     Context, PeerIdentity, Service,
 };
 use tokio::{
@@ -152,7 +152,7 @@ impl Director for Registry {
 }
 
 impl Registry {
-    fn apply_timeout(&self, health: &Health) {
+    fn apply_timeout(&self, health: &ConnectionHealth) {
         static LOG: LogLimit = LogLimit::new();
         let Some(timeout) = self.timeout else { return };
         health.set_tolerance(timeout);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use rpcnet::{__internal::connection::Health, Context, ErrorKind, Executed, RpcError};
+use rpcnet::{__internal::connection::ConnectionHealth, Context, ErrorKind, Executed, RpcError};
 use tokio::time::Instant;
 
 use crate::{NodeId, Tags, WorkerInfo};
@@ -16,7 +16,7 @@ pub(super) struct Entry {
     pub(super) call: Context,
     /// The worker's number for the connection.
     pub(super) connection: u64,
-    pub(super) health: Arc<Health>,
+    pub(super) health: Arc<ConnectionHealth>,
     /// When the end of the connection was noticed.
     pub(super) ended_at: Option<Instant>,
 }

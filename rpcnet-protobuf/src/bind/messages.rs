@@ -9,7 +9,7 @@ use crate::{
     decode::flat_members,
     descriptors::{declared_type, is_packed, oneof_of},
     names,
-    plan::{Codec, Field, Label, Message, MessageId, Node, Slot, Usual},
+    plan::{Codec, Field, FieldSlot, Label, Message, MessageId, Node, Usual},
     shape::{CHAIN_MAX, Shape},
 };
 
@@ -21,7 +21,7 @@ pub(super) struct Scope {
     /// The fields that still need a partner, sorted by number.
     pub(super) unbound: Vec<FieldDescriptor>,
     pub(super) denies_unknown: bool,
-    slots: Vec<Slot>,
+    slots: Vec<FieldSlot>,
 }
 
 impl Scope {
@@ -38,7 +38,7 @@ impl Scope {
     /// Marks a field as bound, and returns its plan.
     pub(super) fn take(&mut self, field: &FieldDescriptor, codec: Codec) -> Field {
         let slot = self.remove(field);
-        let Slot { ref name, number, wire_type, label, .. } = self.slots[slot];
+        let FieldSlot { ref name, number, wire_type, label, .. } = self.slots[slot];
         let usual = Usual::of(&codec, wire_type);
         Field { name: name.clone(), number, wire_type, label, slot, codec, usual, default: default_record(field) }
     }
@@ -118,7 +118,7 @@ impl Binder<'_> {
     }
 
     pub(super) fn scope(&self, message: &MessageDescriptor) -> Scope {
-        let extensions = message.extensions().map(|extension| Slot {
+        let extensions = message.extensions().map(|extension| FieldSlot {
             name: extension.name().to_owned(),
             number: extension.number(),
             wire_type: extension.kind().wire_type(),
@@ -181,7 +181,7 @@ impl Binder<'_> {
     }
 }
 
-fn slot(field: &FieldDescriptor) -> Slot {
+fn slot(field: &FieldDescriptor) -> FieldSlot {
     let message = field.parent_message();
     let label = match field {
         _ if is_packed(field) => Label::Packed,
@@ -190,7 +190,7 @@ fn slot(field: &FieldDescriptor) -> Slot {
         _ if field.supports_presence() || message.is_map_entry() => Label::Explicit,
         _ => Label::Implicit,
     };
-    Slot {
+    FieldSlot {
         name: field.name().to_owned(),
         number: field.number(),
         wire_type: field.kind().wire_type(),

@@ -6,7 +6,7 @@ use super::Decoder;
 use crate::{
     error::{Transcoded, invalid},
     limits::Depth,
-    plan::{Field, Label, Message, Slot},
+    plan::{Field, FieldSlot, Label, Message},
     wire::{Payload, Record, Records},
 };
 
@@ -97,7 +97,7 @@ impl Decoder<'_> {
 }
 
 #[inline]
-fn check(slot: &Slot, record: &Record<'_>) -> Result<(), &'static str> {
+fn check(slot: &FieldSlot, record: &Record<'_>) -> Result<(), &'static str> {
     if let Some(reason) = slot.refusal {
         let is_unset = slot.label == Label::Implicit && record.payload.number == 0;
         return if is_unset { Ok(()) } else { Err(reason) };

@@ -11,13 +11,13 @@ use std::{
 /// The numbers of messages in the streams of one call.
 #[derive(Debug, Default)]
 pub(crate) struct MessageCounts {
-    pub(crate) sent: Counter,
-    pub(crate) received: Counter,
+    pub(crate) sent: MessageCounter,
+    pub(crate) received: MessageCounter,
 }
 
 /// Counts the messages in one direction.
 #[derive(Default)]
-pub(crate) struct Counter {
+pub(crate) struct MessageCounter {
     count: AtomicU64,
     /// Called at the first message.
     pub(crate) on_first: OnceLock<Box<dyn Fn() + Send + Sync>>,
@@ -58,7 +58,7 @@ impl MessageCounts {
     }
 }
 
-impl Counter {
+impl MessageCounter {
     /// Counts a message. Only one task does so at a time, so this needs no atomic increment, which is slower.
     fn increment(&self) {
         let before = self.count.load(Relaxed);
@@ -71,7 +71,7 @@ impl Counter {
     }
 }
 
-impl fmt::Debug for Counter {
+impl fmt::Debug for MessageCounter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.count.fmt(f)
     }

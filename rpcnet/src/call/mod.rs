@@ -50,7 +50,7 @@ pub(crate) use outgoing::{Callee, TIMEOUT_MAX, deadline_exceeded, expired_in_int
 pub use outgoing::{Encode, Raw, StreamingCall, UnaryCall};
 pub use peer_identity::PeerIdentity;
 pub(crate) use peer_identity::{is_pattern, is_uri};
-pub(crate) use queue::{BUDGET_STEP_BYTES, ByteBudget, Closed, Queue, Shortcut};
+pub(crate) use queue::{BUDGET_STEP_BYTES, ByteBudget, Closed, MessageQueue, Shortcut};
 pub use reply::Reply;
 pub use response::Response;
 pub use retry::Verdict;

@@ -19,7 +19,7 @@ use crate::RpcError;
 /// The limit is soft: a writer should wait for room, but can always push. If the queue is full, the writer waits until
 /// half of it is empty, so that the two tasks wake each other only once for many messages.
 #[derive(Debug)]
-pub(crate) struct Queue {
+pub(crate) struct MessageQueue {
     state: Mutex<State>,
     shortcut: OnceLock<Arc<dyn Shortcut>>,
 }
@@ -37,7 +37,7 @@ struct State {
     /// The memory usage of all messages.
     bytes: usize,
     bytes_max: usize,
-    /// The total size of the messages that were pushed since [`Queue::take_message_bytes`] was last called, without the
+    /// The total size of the messages that were pushed since [`MessageQueue::take_message_bytes`] was last called, without the
     /// headers of their frames.
     message_bytes: usize,
     /// The number of bytes that were read from the queue but have not reached the peer, as reported by the reader.
@@ -46,7 +46,7 @@ struct State {
     budget: Option<Box<dyn ByteBudget>>,
     /// The number of bytes counted by `budget`.
     held: usize,
-    /// The value that was passed to [`Queue::keep_until_read`].
+    /// The value that was passed to [`MessageQueue::keep_until_read`].
     kept: Option<Box<dyn Any + Send>>,
     /// Whether a message was dropped because the shared limit was reached.
     overflowed: bool,
@@ -83,13 +83,13 @@ pub(crate) trait ByteBudget: fmt::Debug + Send + Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
-impl Queue {
+impl MessageQueue {
     pub(crate) fn new(bytes_max: usize) -> Self {
         Self::with_budget(bytes_max, None)
     }
 
     /// Creates a queue whose bytes also count against a shared limit until they are delivered (see
-    /// [`Queue::set_in_transit`]).
+    /// [`MessageQueue::set_in_transit`]).
     pub(crate) fn with_budget(bytes_max: usize, budget: Option<Box<dyn ByteBudget>>) -> Self {
         Self { state: Mutex::new(State { bytes_max, budget, ..State::default() }), shortcut: OnceLock::new() }
     }
@@ -109,7 +109,7 @@ impl Queue {
         Poll::Pending
     }
 
-    /// Waits for room, like [`Queue::poll_room`].
+    /// Waits for room, like [`MessageQueue::poll_room`].
     pub(crate) async fn room(&self) -> Result<(), Closed> {
         poll_fn(|cx| self.poll_room(cx)).await
     }
@@ -121,7 +121,7 @@ impl Queue {
     }
 
     /// Appends a message. Discards it if the queue has ended, if the reader was dropped, or if the shared limit was
-    /// reached (see [`Queue::has_overflowed`]).
+    /// reached (see [`MessageQueue::has_overflowed`]).
     pub(crate) fn push(&self, message: Bytes) {
         self.push_with_overhead(message, 0);
     }
@@ -338,7 +338,7 @@ mod tests {
         task::Context::from_waker(Waker::noop())
     }
 
-    fn read(queue: &Queue) -> Poll<Option<Result<Bytes, RpcError>>> {
+    fn read(queue: &MessageQueue) -> Poll<Option<Result<Bytes, RpcError>>> {
         queue.poll_next(&cx())
     }
 
@@ -348,7 +348,7 @@ mod tests {
 
     #[test]
     fn returns_messages_in_order_and_then_the_end() {
-        let queue = Queue::new(1000);
+        let queue = MessageQueue::new(1000);
         queue.push(Bytes::from_static(b"a"));
         queue.push(Bytes::from_static(b""));
         queue.end(Ok(()));
@@ -362,7 +362,7 @@ mod tests {
 
     #[test]
     fn returns_an_error_after_earlier_messages() {
-        let queue = Queue::new(1000);
+        let queue = MessageQueue::new(1000);
         queue.push(Bytes::from_static(b"a"));
         queue.end(Err(lost()));
         queue.end(Ok(()));
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn a_full_queue_has_room_when_half_of_it_was_read() {
-        let queue = Queue::new(4 * (MESSAGE_OVERHEAD_BYTES + 1));
+        let queue = MessageQueue::new(4 * (MESSAGE_OVERHEAD_BYTES + 1));
         for _ in 0..4 {
             assert!(queue.poll_room(&cx()).is_ready());
             queue.push(Bytes::from_static(b"a"));
@@ -403,7 +403,7 @@ mod tests {
 
     #[test]
     fn a_writer_does_not_wait_for_the_delivery_of_a_few_bytes() {
-        let queue = Queue::with_budget(1000, Some(Box::new(Exhausted)));
+        let queue = MessageQueue::with_budget(1000, Some(Box::new(Exhausted)));
         queue.push(Bytes::from_static(b"ten bytes."));
         assert!(read(&queue).is_ready());
         assert!(queue.poll_room(&cx()).is_ready(), "no later event would wake the writer");
@@ -411,7 +411,7 @@ mod tests {
 
     #[test]
     fn discarded_messages_are_not_counted() {
-        let queue = Queue::with_budget(1000, Some(Box::new(Exhausted)));
+        let queue = MessageQueue::with_budget(1000, Some(Box::new(Exhausted)));
         queue.push_frames(Bytes::from_static(b"frame"), 3);
         assert_eq!(queue.take_message_bytes(), 3);
         queue.push_frames(vec![0; 2 * BUDGET_STEP_BYTES].into(), 2 * BUDGET_STEP_BYTES);
@@ -421,7 +421,7 @@ mod tests {
 
     #[test]
     fn empty_messages_count_towards_the_limit() {
-        let queue = Queue::new(10 * MESSAGE_OVERHEAD_BYTES);
+        let queue = MessageQueue::new(10 * MESSAGE_OVERHEAD_BYTES);
         let pushed = std::iter::repeat_with(|| queue.push(Bytes::new()))
             .take_while(|()| queue.poll_room(&cx()).is_ready())
             .take(1000);
@@ -430,7 +430,7 @@ mod tests {
 
     #[test]
     fn overhead_counts_towards_the_limit() {
-        let queue = Queue::new(10_000);
+        let queue = MessageQueue::new(10_000);
         queue.push_with_overhead(Bytes::from_static(b"a"), 9_999);
         assert!(queue.poll_room(&cx()).is_pending());
         let _ = read(&queue);
@@ -458,7 +458,7 @@ mod tests {
 
     #[test]
     fn a_writer_waits_for_delivery_when_the_shared_limit_is_near() {
-        let queue = Queue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
+        let queue = MessageQueue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
         queue.push(vec![0; 60_000].into());
         assert!(queue.poll_room(&cx()).is_pending());
         assert!(read(&queue).is_ready());
@@ -470,7 +470,7 @@ mod tests {
 
     #[test]
     fn an_overflowed_queue_accepts_only_messages_from_push_last() {
-        let queue = Queue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
+        let queue = MessageQueue::with_budget(1 << 20, Some(Box::new(Room(0, 100_000))));
         queue.push(vec![0; 60_000].into());
         assert!(!queue.has_overflowed());
         queue.push(vec![0; 60_000].into());
@@ -495,7 +495,7 @@ mod tests {
 
     #[test]
     fn shortcut_never_overtakes_the_reader() {
-        let queue = Queue::new(1000);
+        let queue = MessageQueue::new(1000);
         let shortcut = Arc::<Recorded>::default();
         queue.set_shortcut(Arc::clone(&shortcut) as _);
         queue.push_frames("a".into(), 1);
@@ -511,7 +511,7 @@ mod tests {
 
     #[test]
     fn shortcut_ends_when_the_delivery_must_be_tracked() {
-        let queue = Queue::new(2 * BUDGET_STEP_BYTES);
+        let queue = MessageQueue::new(2 * BUDGET_STEP_BYTES);
         let shortcut = Arc::<Recorded>::default();
         queue.set_shortcut(Arc::clone(&shortcut) as _);
         assert!(read(&queue).is_pending());
@@ -524,7 +524,7 @@ mod tests {
 
     #[test]
     fn discards_messages_without_a_reader() {
-        let queue = Queue::new(1);
+        let queue = MessageQueue::new(1);
         queue.push(Bytes::from_static(b"a"));
         assert!(queue.poll_room(&cx()).is_pending());
         queue.close();

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::Stream;
 
 use super::{
-    CallStreams, Context, CountedMessages, Queue, debug_fields,
+    CallStreams, Context, CountedMessages, MessageQueue, debug_fields,
     decoded::{ClientMemory, ReservedMemory, decode_counted},
 };
 use crate::{
@@ -64,7 +64,7 @@ use crate::{
 /// ```
 #[must_use = "the caller waits until its requests are read"]
 pub struct Streaming<T> {
-    queue: Arc<Queue>,
+    queue: Arc<MessageQueue>,
     decode: DecodeItem<T>,
     lists: ReceivedLists,
     messages: CountedMessages,

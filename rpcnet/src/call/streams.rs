@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Context, CountedMessages, Queue};
+use super::{Context, CountedMessages, MessageQueue};
 use crate::{ErrorKind, Executed, RpcError};
 
 /// The handler's ends of the queues of a streaming call.
 #[derive(Debug)]
 pub(crate) struct CallStreams {
-    pub(crate) requests: Arc<Queue>,
-    pub(crate) responses: Arc<Queue>,
+    pub(crate) requests: Arc<MessageQueue>,
+    pub(crate) responses: Arc<MessageQueue>,
     pub(crate) response_bytes_max: usize,
     pub(crate) messages: CountedMessages,
 }
@@ -17,14 +17,14 @@ pub(crate) struct CallStreams {
 /// A running handler of a streaming call, as the transport sees it. Dropping it cancels the call.
 pub(crate) struct StreamingHandler {
     /// Encoded requests for the handler.
-    pub(crate) requests: Arc<Queue>,
+    pub(crate) requests: Arc<MessageQueue>,
     /// Frames for the caller, including the final response.
-    pub(crate) responses: Arc<Queue>,
+    pub(crate) responses: Arc<MessageQueue>,
     pub(crate) context: Context,
 }
 
 impl StreamingHandler {
-    pub(crate) fn new(requests: Arc<Queue>, responses: Arc<Queue>, context: Context) -> Self {
+    pub(crate) fn new(requests: Arc<MessageQueue>, responses: Arc<MessageQueue>, context: Context) -> Self {
         Self { requests, responses, context }
     }
 

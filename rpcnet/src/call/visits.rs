@@ -57,13 +57,13 @@ impl Visits {
 
 /// The items of one call of a resumable stream. A few are no progress, because they may precede each crash.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Progress {
+pub(crate) enum StreamProgress {
     NoItem,
     Few { items: u32, since: Instant },
     Made,
 }
 
-impl Progress {
+impl StreamProgress {
     /// Counts an item. Returns `true` once, for the item with which the call has made progress.
     pub(crate) fn on_item(&mut self) -> bool {
         *self = match *self {

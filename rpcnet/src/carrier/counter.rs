@@ -9,13 +9,13 @@ use tokio::sync::Notify;
 
 /// A count that wraps around. Counting takes no locked instruction unless a task waits.
 #[derive(Debug, Default)]
-pub(super) struct Counter {
+pub(super) struct WrappingCounter {
     count: AtomicU32,
     is_awaited: AtomicBool,
     changed: Notify,
 }
 
-impl Counter {
+impl WrappingCounter {
     /// Counts an event. Only one task may call this method.
     #[inline]
     pub(super) fn increment(&self) {
@@ -38,7 +38,7 @@ impl Counter {
     /// Waits until the count differs from `count`.
     ///
     /// An event in the same nanoseconds as the start of the wait may only be noticed with the next one, because
-    /// [`Counter::increment`] has no fence. Callers need a timer as well.
+    /// [`WrappingCounter::increment`] has no fence. Callers need a timer as well.
     pub(super) async fn changed_from(&self, count: u32) {
         loop {
             let mut changed = pin!(self.changed.notified());

@@ -84,7 +84,7 @@ pub(crate) enum Acceptor {
 /// The future is `Sync`, like that of `Client::connect`, although the streams of programs need not be.
 #[cfg(feature = "tcp")]
 pub(crate) fn connect_stream(
-    route: &crate::target::Route,
+    route: &crate::target::TargetRoute,
     addr: SocketAddr,
     server_name: &str,
     config: &crate::ClientConfig,

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::sync::Notify;
 
-use super::counter::Counter;
+use super::counter::WrappingCounter;
 use crate::{ErrorKind, Executed, RpcError, sys::uptime};
 
 /// The state of a network path.
@@ -29,9 +29,9 @@ pub(crate) struct Path {
     smoothed_rtt_us: AtomicU32,
     min_rtt_us: AtomicU32,
     /// The number of packets received from the peer.
-    heard: Counter,
+    heard: WrappingCounter,
     /// How often the data of streams has been sent or received. Pings and acknowledgements do not count.
-    traffic: Counter,
+    traffic: WrappingCounter,
     /// The number of packets sent to the peer.
     sent: AtomicU32,
     /// The number of stream bytes sent, without retransmissions.
@@ -143,7 +143,7 @@ impl Path {
         self.heard.get()
     }
 
-    /// Waits until [`Path::heard`] differs from `heard`. See [`Counter::changed_from`].
+    /// Waits until [`Path::heard`] differs from `heard`. See [`WrappingCounter::changed_from`].
     pub(crate) async fn heard_after(&self, heard: u32) {
         self.heard.changed_from(heard).await;
     }
@@ -153,7 +153,7 @@ impl Path {
         self.traffic.get()
     }
 
-    /// Waits until [`Path::traffic`] differs from `traffic`. See [`Counter::changed_from`].
+    /// Waits until [`Path::traffic`] differs from `traffic`. See [`WrappingCounter::changed_from`].
     pub(crate) async fn traffic_after(&self, traffic: u32) {
         self.traffic.changed_from(traffic).await;
     }

@@ -7,7 +7,7 @@ use crate::config::{KEEP_ALIVE_INTERVAL, Probing};
 
 /// The current use of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Usage {
+pub(crate) enum ConnectionUse {
     Idle,
     /// Calls are in flight, and no call or item has passed for this time.
     InUse {
@@ -17,15 +17,15 @@ pub(crate) enum Usage {
 
 impl Probing {
     /// Returns the time without a received byte after which the peer is probed, or `None` if it is not.
-    pub(crate) fn interval(self, usage: Usage, round_trip: Duration) -> Option<Duration> {
+    pub(crate) fn interval(self, usage: ConnectionUse, round_trip: Duration) -> Option<Duration> {
         match (self, usage) {
-            (Self::Adaptive { keep_alive }, Usage::Idle) => keep_alive,
-            (Self::Adaptive { keep_alive }, Usage::InUse { quiet }) => {
+            (Self::Adaptive { keep_alive }, ConnectionUse::Idle) => keep_alive,
+            (Self::Adaptive { keep_alive }, ConnectionUse::InUse { quiet }) => {
                 let longest = keep_alive.unwrap_or(KEEP_ALIVE_INTERVAL);
                 Some(quiet.min(longest).max(round_trip).max(PING_INTERVAL))
             }
-            (Self::Strict { .. }, Usage::Idle) => None,
-            (Self::Strict { interval }, Usage::InUse { .. }) => interval,
+            (Self::Strict { .. }, ConnectionUse::Idle) => None,
+            (Self::Strict { interval }, ConnectionUse::InUse { .. }) => interval,
         }
     }
 
@@ -58,7 +58,7 @@ mod tests {
     fn intervals_match_the_shared_cases() {
         for case in cases("probes") {
             let quiet = milliseconds(&case["quiet_ms"]);
-            let usage = if case["in_use"] == true { Usage::InUse { quiet } } else { Usage::Idle };
+            let usage = if case["in_use"] == true { ConnectionUse::InUse { quiet } } else { ConnectionUse::Idle };
             let interval = DEFAULT.interval(usage, milliseconds(&case["round_trip_ms"]));
             assert_eq!(interval, Some(milliseconds(&case["interval_ms"])), "{case}");
         }

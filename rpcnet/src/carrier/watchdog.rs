@@ -22,7 +22,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::sys::SystemThread;
 use stall::Stall;
-use watcher::{Phase, Watch, Watchdog};
+use watcher::{StepOutcome, Watch, Watchdog};
 
 /// A task with connections that another thread can drive temporarily.
 pub(super) trait Rescue: Future<Output = ()> + Unpin {
@@ -111,36 +111,36 @@ impl<T> Drop for Watched<T> {
 }
 
 impl<T: Rescue + Send> Watch for Mutex<State<T>> {
-    fn step(&self, phase: Phase) -> Phase {
+    fn step(&self, phase: StepOutcome) -> StepOutcome {
         // A locked task is being polled. Waiting for it would delay the rescue of the others.
-        let Some(mut state) = self.try_lock() else { return Phase::Running };
+        let Some(mut state) = self.try_lock() else { return StepOutcome::Running };
         // A task that panics must not end the watchdog of the others.
-        let next = catch_unwind(AssertUnwindSafe(|| state.step(phase))).unwrap_or(Phase::Unlisted);
-        state.is_listed = !matches!(next, Phase::Unlisted);
+        let next = catch_unwind(AssertUnwindSafe(|| state.step(phase))).unwrap_or(StepOutcome::Unlisted);
+        state.is_listed = !matches!(next, StepOutcome::Unlisted);
         next
     }
 }
 
 impl<T: Rescue> State<T> {
-    fn step(&mut self, phase: Phase) -> Phase {
-        let Self { task: Some(task), waker: Some(waker), .. } = self else { return Phase::Unlisted };
+    fn step(&mut self, phase: StepOutcome) -> StepOutcome {
+        let Self { task: Some(task), waker: Some(waker), .. } = self else { return StepOutcome::Unlisted };
         let was_polled = mem::take(&mut self.was_polled);
         let mut stall = match phase {
-            Phase::Unlisted => return Phase::Unlisted,
-            Phase::Running if !task.has_connections() => return Phase::Unlisted,
-            _ if was_polled => return Phase::Running,
-            Phase::Running => {
+            StepOutcome::Unlisted => return StepOutcome::Unlisted,
+            StepOutcome::Running if !task.has_connections() => return StepOutcome::Unlisted,
+            _ if was_polled => return StepOutcome::Running,
+            StepOutcome::Running => {
                 waker.wake_by_ref();
-                return Phase::Woken;
+                return StepOutcome::Woken;
             }
-            Phase::Woken => Stall::begin(self.polled_on),
-            Phase::Blocked(stall) if stall.start.elapsed() >= self.blocked_max => return Phase::Unlisted,
-            Phase::Blocked(stall) => stall,
+            StepOutcome::Woken => Stall::begin(self.polled_on),
+            StepOutcome::Blocked(stall) if stall.start.elapsed() >= self.blocked_max => return StepOutcome::Unlisted,
+            StepOutcome::Blocked(stall) => stall,
         };
         // This is the task's own waker, because events that are registered here must wake the task later.
         task.drive(&mut Context::from_waker(waker));
         stall.watched_for += DRIVE_INTERVAL;
-        Phase::Blocked(stall)
+        StepOutcome::Blocked(stall)
     }
 }
 

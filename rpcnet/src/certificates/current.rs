@@ -61,7 +61,7 @@ pub(crate) enum IdentitySource {
 /// The sources of the certificates of a server or client.
 #[derive(Debug, Clone)]
 pub(crate) struct Sources {
-    pub(crate) peer: Peer,
+    pub(crate) peer: PeerKind,
     pub(crate) identity: Option<IdentitySource>,
     pub(crate) trusted: TrustSources,
 }
@@ -88,7 +88,7 @@ impl TrustSources {
 
 /// The kind of peer: clients in a server's configuration, servers in a client's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Peer {
+pub(crate) enum PeerKind {
     Client,
     Server,
     #[cfg(feature = "development")]
@@ -105,7 +105,7 @@ impl Sources {
         };
         if let Some(identity) = &identity {
             match self.peer {
-                Peer::Client => identity.key_pair().check_for_server()?,
+                PeerKind::Client => identity.key_pair().check_for_server()?,
                 _ => identity.key_pair().check_for_client()?,
             }
         }
@@ -120,10 +120,10 @@ impl Sources {
 
     fn load_trust(&self) -> Result<Trust, ConfigError> {
         match self.peer {
-            Peer::Client if self.trusted.is_empty() => return Ok(Trust::AnyClient),
+            PeerKind::Client if self.trusted.is_empty() => return Ok(Trust::AnyClient),
             #[cfg(feature = "development")]
-            Peer::ServerOnLoopback => return Ok(Trust::AnyOnLoopback),
-            Peer::Client | Peer::Server => {}
+            PeerKind::ServerOnLoopback => return Ok(Trust::AnyOnLoopback),
+            PeerKind::Client | PeerKind::Server => {}
         }
         let mut trusted = TrustedCertificates::new();
         let domains = self.trusted.domains.iter().map(|(domain, pem)| (Some(domain.as_str()), pem));
@@ -294,7 +294,7 @@ impl CurrentCertificates {
         #[cfg(feature = "metrics")]
         {
             let current = self.load();
-            if current.sources.peer == Peer::Client {
+            if current.sources.peer == PeerKind::Client {
                 return;
             }
             let [own, authority] = &mut self.checks.lock().metrics;

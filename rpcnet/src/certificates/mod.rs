@@ -21,7 +21,9 @@ pub(crate) mod utc;
 pub use identity::Identity;
 pub use pem::{Pem, PemRole, PemText};
 
-pub(crate) use current::{CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources};
+pub(crate) use current::{
+    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, PeerKind, Sources, Trust, TrustSources,
+};
 pub(crate) use key_pair::{check_usage, first_issuers};
 pub(crate) use reset_secret::ResetSecret;
 pub(crate) use server_name::check_server_name;

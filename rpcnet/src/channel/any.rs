@@ -57,7 +57,7 @@ macro_rules! erased_channel {
         trait Erased: Send + Sync {
             $(fn $name(&self $(, $argument: $type)*) -> $output;)*
 
-            fn unary<'a>(&'a self, call: &'a UnaryCall, request: Request<'a>) -> Pending<'a, Response>;
+            fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response>;
 
             fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves>;
 
@@ -73,7 +73,7 @@ macro_rules! erased_channel {
                 self.0.$name($($argument),*)
             })*
 
-            fn unary<'a>(&'a self, call: &'a UnaryCall, request: Request<'a>) -> Pending<'a, Response> {
+            fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
                 Box::pin(self.0.unary(call, request))
             }
 
@@ -138,7 +138,7 @@ erased_channel! {
 /// A wrapper that keeps the methods of [`Erased`] apart from the methods of [`Channel`].
 struct Hidden<C>(C);
 
-type Request<'a> = &'a mut (dyn Encode + Send);
+type AnyRequest<'a> = &'a mut (dyn Encode + Send);
 type Halves = (RequestSink, ResponseReceiver);
 type Pending<'a, T> = BoxFuture<'a, Result<T, RpcError>>;
 

@@ -112,7 +112,7 @@ impl<C: Channel> Caller<C> {
             let timeout = timeout.or(method.default_timeout()).unwrap_or_else(|| channel.default_timeout());
             let mut call = UnaryCall::new(Callee::typed::<S, METHOD>(), timeout, metadata);
             call.forwarded_user = forwarded_user;
-            let request = Request { names: method.arguments(), arguments };
+            let request = UnaryArguments { names: method.arguments(), arguments };
             let mut waiting = WaitingCall::new(&call);
             let response = channel.unary(&call, request).await;
             if let Ok(response) = &response {
@@ -295,12 +295,12 @@ fn typed_error<S: Signature<METHOD>, const METHOD: usize>(error: RpcError) -> Ca
 }
 
 /// The arguments of a unary call.
-struct Request<A> {
+struct UnaryArguments<A> {
     names: &'static [&'static str],
     arguments: A,
 }
 
-impl<A: Arguments> Encode for Request<A> {
+impl<A: Arguments> Encode for UnaryArguments<A> {
     fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
         self.arguments.encode(self.names, encoding, out)
     }

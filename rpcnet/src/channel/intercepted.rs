@@ -37,7 +37,7 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
     async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
         let mut seen = Call::unary(call).with_server_address(self.server_address());
         let mut end = UnaryEnd { executed: Executed::No, metadata: None };
-        let progress = Progress::default();
+        let progress = CallProgress::default();
         let changed = OnceLock::new();
         // The call is pinned here, so that the futures of the interceptors do not contain it. Otherwise, those futures
         // would be large and costly to move.
@@ -141,13 +141,13 @@ struct Unary<'a, F> {
     sent: Pin<&'a mut Option<F>>,
     call: &'a UnaryCall,
     changed: &'a OnceLock<UnaryCall>,
-    progress: &'a Progress,
+    progress: &'a CallProgress,
     end: &'a mut UnaryEnd,
 }
 
 /// The progress of a unary call whose interceptors are running.
 #[derive(Default)]
-struct Progress {
+struct CallProgress {
     /// Whether an interceptor has delayed the call with an `.await`. If so, the clock is read again before the call is
     /// sent.
     has_waited: AtomicBool,

@@ -18,7 +18,7 @@ use crate::{
         frames::{FRAMES_PER_TURN, join, truncated},
     },
     codec::{Body, BodyBuilder},
-    interceptors::Attempt,
+    interceptors::RunningAttempt,
     proto::{Fields, FrameKind, FrameReader, HEADER_BYTES, Piece, ProtocolError, ResponseHead, Status, read_started},
 };
 
@@ -40,7 +40,7 @@ pub(crate) trait StreamConnection: Send + Sync {
     /// Called when the final response has arrived.
     fn on_end(&mut self, status: Status);
 
-    fn health(&self) -> Arc<dyn ConnectionHealth>;
+    fn health(&self) -> Arc<dyn StreamHealth>;
 
     /// Closes the connection.
     fn close(&self, error: &RpcError);
@@ -54,7 +54,7 @@ pub(crate) trait StreamConnection: Send + Sync {
 }
 
 /// Tells a stream when to look for another connection. It does not keep its connection open.
-pub(crate) trait ConnectionHealth: Send + Sync {
+pub(crate) trait StreamHealth: Send + Sync {
     /// Waits until the connection accepts no new calls.
     fn until_closed(&self) -> BoxFuture<'_, ()>;
 
@@ -109,7 +109,7 @@ pub struct ResponseReceiver {
     source: ResponseSource,
     observer: Option<Box<dyn StreamObserver>>,
     /// The interceptors that run around this attempt of the call.
-    attempt: Option<Box<Attempt>>,
+    attempt: Option<Box<RunningAttempt>>,
     reader: FrameReader,
     /// The part of the current message that has already arrived.
     partial: BodyBuilder,
@@ -139,7 +139,7 @@ impl ResponseReceiver {
 
     /// Passes the result of the call through the interceptors of `attempt`.
     #[must_use]
-    pub(crate) fn with_attempt(mut self, attempt: Option<Box<Attempt>>) -> Self {
+    pub(crate) fn with_attempt(mut self, attempt: Option<Box<RunningAttempt>>) -> Self {
         self.attempt = attempt;
         self
     }
@@ -174,7 +174,7 @@ impl ResponseReceiver {
     }
 
     /// Returns the health of the connection, or `None` for an in-process call.
-    pub(super) fn health(&self) -> Option<Arc<dyn ConnectionHealth>> {
+    pub(super) fn health(&self) -> Option<Arc<dyn StreamHealth>> {
         let ResponseSource::Stream { connection, .. } = &self.source else { return None };
         Some(connection.health())
     }
@@ -202,7 +202,7 @@ impl ResponseReceiver {
 
     fn poll_intercepted(
         &mut self,
-        mut attempt: Box<Attempt>,
+        mut attempt: Box<RunningAttempt>,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<ResponseEvent, RpcError>> {
         let mut event = None;
@@ -336,7 +336,7 @@ mod tests {
     use super::*;
     use crate::{
         Context, Metadata,
-        call::{Origin, Queue, StreamingHandler},
+        call::{MessageQueue, Origin, StreamingHandler},
         proto::{frame_header, put_message},
     };
 
@@ -344,9 +344,9 @@ mod tests {
     fn yields_to_other_tasks_when_many_frames_contain_no_event() {
         let unknown = [0x7f, 0, 0, 0];
         for frame in [frame_header(FrameKind::Fragment, 0), unknown] {
-            let responses = Arc::new(Queue::new(1));
+            let responses = Arc::new(MessageQueue::new(1));
             let context = Context::new("", None, true, Origin::default(), Metadata::default());
-            let handler = StreamingHandler::new(Arc::new(Queue::new(1)), Arc::clone(&responses), context);
+            let handler = StreamingHandler::new(Arc::new(MessageQueue::new(1)), Arc::clone(&responses), context);
             let mut receiver =
                 ResponseReceiver::new(ResponseSource::InProcess(Arc::new(LocalStream { handler, meter: None })), 1);
             for _ in 0..10 {

@@ -24,7 +24,7 @@ use crate::{
     call::{
         StreamingCall, deadline_exceeded,
         retry::resumes,
-        visits::{FAR_APART, Progress},
+        visits::{FAR_APART, StreamProgress},
     },
     codec::Arguments,
     proto::Encoding,
@@ -137,7 +137,7 @@ pub(super) struct Resumer<C, P> {
     backoff: Backoff,
     /// When the response of the latest call has started.
     started_at: Instant,
-    progress: Progress,
+    progress: StreamProgress,
     step: Step,
     /// Whether a director makes the calls for a client, which can resume the stream elsewhere.
     is_forwarded: bool,
@@ -162,7 +162,7 @@ impl<C: Channel, P> Resumer<C, P> {
             position: Some(position),
             backoff,
             started_at: Instant::now(),
-            progress: Progress::NoItem,
+            progress: StreamProgress::NoItem,
             step: Step::Reading,
             is_forwarded: false,
         }
@@ -276,7 +276,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                         *stream = next;
                         self.step = Step::Reading;
                         self.started_at = Instant::now();
-                        self.progress = Progress::NoItem;
+                        self.progress = StreamProgress::NoItem;
                         on_resumed();
                     }
                     (Err(error), Some(paused)) if !error.is_abandoned() => {

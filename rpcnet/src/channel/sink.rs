@@ -19,7 +19,7 @@ use crate::{
 /// Sends the requests of a streaming call. Dropping it before [`RequestSink::finish`] cancels the call.
 #[doc(hidden)]
 pub struct RequestSink {
-    target: Target,
+    target: SinkTarget,
     /// The encoding that the request head has selected.
     pub(super) encoding: Encoding,
     message_bytes_max: usize,
@@ -27,7 +27,7 @@ pub struct RequestSink {
     has_sent: bool,
 }
 
-enum Target {
+enum SinkTarget {
     Stream {
         send: SendStream,
         /// Complete frames that have not been passed to the carrier yet.
@@ -49,18 +49,18 @@ impl RequestSink {
         message_bytes_max: usize,
         undelivered: Arc<Semaphore>,
     ) -> Self {
-        let target = Target::Stream { send, batch: head, unsent: Bytes::new(), undelivered };
+        let target = SinkTarget::Stream { send, batch: head, unsent: Bytes::new(), undelivered };
         Self { target, encoding, message_bytes_max, has_sent: false }
     }
 
     pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
-        let target = Target::InProcess(LocalHandler { stream, is_finished: false });
+        let target = SinkTarget::InProcess(LocalHandler { stream, is_finished: false });
         Self { target, encoding, message_bytes_max: usize::MAX, has_sent: true }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.
     pub(super) async fn delivered(&mut self) {
-        if let Target::Stream { send, .. } = &mut self.target {
+        if let SinkTarget::Stream { send, .. } = &mut self.target {
             send.delivered().await;
         }
     }
@@ -78,7 +78,7 @@ impl RequestSink {
 
     fn append(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Result<(), RpcError> {
         match &mut self.target {
-            Target::Stream { batch, .. } => {
+            SinkTarget::Stream { batch, .. } => {
                 let start = begin_message(batch);
                 let encoded =
                     encode(batch).and_then(|()| check_size(batch.len() - start.message(), self.message_bytes_max));
@@ -88,7 +88,7 @@ impl RequestSink {
                 }
                 encoded
             }
-            Target::InProcess(LocalHandler { stream, .. }) => {
+            SinkTarget::InProcess(LocalHandler { stream, .. }) => {
                 let mut message = Vec::new();
                 encode(&mut message)?;
                 stream.push_request(message.into())
@@ -99,16 +99,16 @@ impl RequestSink {
     /// Appends the end-of-requests marker, which is sent by [`RequestSink::poll_flush`].
     pub(super) fn end(&mut self) {
         match &mut self.target {
-            Target::Stream { batch, .. } => put_end(batch),
-            Target::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.end(Ok(())),
+            SinkTarget::Stream { batch, .. } => put_end(batch),
+            SinkTarget::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.end(Ok(())),
         }
     }
 
     /// Returns whether the sink should be flushed before the next request.
     pub(super) fn is_full(&self) -> bool {
         match &self.target {
-            Target::Stream { batch, .. } => batch.len() >= BATCH_BYTES,
-            Target::InProcess(_) => true,
+            SinkTarget::Stream { batch, .. } => batch.len() >= BATCH_BYTES,
+            SinkTarget::InProcess(_) => true,
         }
     }
 
@@ -120,7 +120,7 @@ impl RequestSink {
     /// [`ResponseReceiver`](super::ResponseReceiver) then returns the response or the connection error.
     pub(super) fn poll_flush(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Closed>> {
         match &mut self.target {
-            Target::Stream { send, batch, unsent, .. } => loop {
+            SinkTarget::Stream { send, batch, unsent, .. } => loop {
                 if unsent.is_empty() {
                     if batch.is_empty() {
                         return Poll::Ready(Ok(()));
@@ -130,15 +130,15 @@ impl RequestSink {
                 self.has_sent = true;
                 ready!(send.poll_send(unsent, cx)).map_err(|_| Closed)?;
             },
-            Target::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.poll_room(cx),
+            SinkTarget::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.poll_room(cx),
         }
     }
 
     /// Drops the sink after the final response, without cancelling the call.
     pub(super) fn finish(self) {
         match self.target {
-            Target::Stream { send, undelivered, .. } => send.end_request(true, &undelivered),
-            Target::InProcess(mut handler) => handler.is_finished = true,
+            SinkTarget::Stream { send, undelivered, .. } => send.end_request(true, &undelivered),
+            SinkTarget::InProcess(mut handler) => handler.is_finished = true,
         }
     }
 }

@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::{
-    Channel, ConnectionHealth, RawResponseStream, RequestError, RequestSink, ResponseReceiver, pump,
+    Channel, RawResponseStream, RequestError, RequestSink, ResponseReceiver, StreamHealth, pump,
     responses::{PumpTask, RequestState, collect_response},
 };
 use crate::{
@@ -96,7 +96,7 @@ fn start_boxed<'a, C: Channel>(
 async fn second_attempt_due<C: Channel>(
     channel: &C,
     call: &StreamingCall,
-    health: Option<Arc<dyn ConnectionHealth>>,
+    health: Option<Arc<dyn StreamHealth>>,
 ) -> Box<StreamingCall> {
     let Some(health) = health else { return pending().await };
     loop {

@@ -10,7 +10,7 @@ use crate::{
     dispatch::Host,
     limits::Link,
     session::{
-        calling::{Connection, Health, LateListener, LoadListener},
+        calling::{Connection, ConnectionHealth, LateListener, LoadListener},
         serving::{Duplex, Session},
     },
 };
@@ -100,7 +100,7 @@ impl Client {
     }
 
     /// Makes new calls wait while the peer is silent, until its connection ends or drains.
-    pub(crate) async fn follow_reverse(&self, health: &Health) {
+    pub(crate) async fn follow_reverse(&self, health: &ConnectionHealth) {
         let follow = async {
             let managed = &self.shared.managed;
             loop {

@@ -14,7 +14,7 @@ use super::places::Places;
 use crate::ConfigError;
 use crate::certificates::Identity;
 use crate::certificates::Pem;
-use crate::certificates::{CurrentCertificates, IdentitySource, Peer, Sources, TrustSources};
+use crate::certificates::{CurrentCertificates, IdentitySource, PeerKind, Sources, TrustSources};
 use crate::certificates::{check_server_name, spiffe};
 
 /// A validated client configuration.
@@ -486,11 +486,11 @@ impl ClientConfigBuilder {
         })))
     }
 
-    fn peer(&self) -> Result<Peer, ConfigError> {
+    fn peer(&self) -> Result<PeerKind, ConfigError> {
         #[cfg(feature = "development")]
         if self.trust_any_on_loopback {
             if self.trusted.is_empty() {
-                return Ok(Peer::ServerOnLoopback);
+                return Ok(PeerKind::ServerOnLoopback);
             }
             let reason = "`ClientConfig::development()` trusts any certificate: use `ClientConfig::builder()` to verify \
                           certificates";
@@ -508,7 +508,7 @@ impl ClientConfigBuilder {
                  certificates",
             ));
         }
-        Ok(Peer::Server)
+        Ok(PeerKind::Server)
     }
 }
 

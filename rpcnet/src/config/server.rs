@@ -17,7 +17,7 @@ use crate::certificates::Identity;
 use crate::certificates::Pem;
 use crate::certificates::spiffe;
 use crate::certificates::{
-    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, Peer, Sources, Trust, TrustSources,
+    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, PeerKind, Sources, Trust, TrustSources,
 };
 
 /// A validated server configuration.
@@ -536,7 +536,7 @@ impl ServerConfigBuilder {
         if self.development && self.identity.is_none() {
             self.identity = Some(IdentitySource::Loaded(Identity::self_signed(["localhost", "127.0.0.1", "::1"])?));
         }
-        let sources = Sources { peer: Peer::Client, identity: self.identity, trusted: self.trusted };
+        let sources = Sources { peer: PeerKind::Client, identity: self.identity, trusted: self.trusted };
         let certificates = sources.load()?;
         let has_spiffe_ids = self.client_auth.allowed.iter().flatten().any(|name| spiffe::is_id(name));
         if let (Trust::Certificates(trusted), true) = (&certificates.trust, has_spiffe_ids) {

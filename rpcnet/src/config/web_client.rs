@@ -14,7 +14,7 @@ use super::{
     proxy::{Proxies, Proxy, is_this_machine},
 };
 use crate::ConfigError;
-use crate::target::Route;
+use crate::target::TargetRoute;
 
 /// The settings as given. They are parsed at once, so that the builder's `Debug` output has no secret.
 #[derive(Clone, Debug, Default)]
@@ -99,8 +99,8 @@ impl WebClientDraft {
 
 impl ClientConfig {
     /// Returns the proxy for a route, or `None` for a direct connection.
-    pub(crate) fn proxy_for(&self, route: &Route) -> Option<&Proxy> {
-        let Route::WebSocket { is_secure, host, .. } = route else { return None };
+    pub(crate) fn proxy_for(&self, route: &TargetRoute) -> Option<&Proxy> {
+        let TargetRoute::WebSocket { is_secure, host, .. } = route else { return None };
         let authority: Authority = host.parse().ok()?;
         let settings = self.settings();
         // A client that trusts any certificate must not leave this machine through a local proxy.

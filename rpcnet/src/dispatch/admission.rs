@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Evidence, Gate, Route, call_login::CallLogin, router::is_optional_method};
+use super::{Evidence, Gate, MethodRoute, call_login::CallLogin, router::is_optional_method};
 use crate::{
     Metadata, MethodKind, PeerIdentity,
     limits::Share,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A call without its message, as an entrance describes it.
-pub(crate) struct Request<'a> {
+pub(crate) struct CallRequest<'a> {
     pub(crate) method_id: u64,
     pub(crate) arrival: Arrival,
     /// The time after which the caller needs the reply.
@@ -56,8 +56,8 @@ impl Arrival {
 }
 
 /// A call that may run. Only [`Gate::admit`] creates one, and no handler starts without it.
-pub(crate) struct Admitted<'a> {
-    pub(crate) route: &'a Arc<Route>,
+pub(crate) struct AdmittedCall<'a> {
+    pub(crate) route: &'a Arc<MethodRoute>,
     pub(crate) deadline: Option<Instant>,
     pub(crate) metadata: Metadata,
     pub(super) priority: Option<i16>,
@@ -71,8 +71,8 @@ pub(crate) struct Admitted<'a> {
 impl Gate {
     /// Admits a request that has arrived at `now`, or returns the reply that refuses it.
     #[inline(always)]
-    pub(crate) fn admit(&self, request: Request<'_>, now: Instant) -> Result<Admitted<'_>, Reply> {
-        let Request { method_id, arrival, mut time_left, fields, mut metadata, priority, evidence } = request;
+    pub(crate) fn admit(&self, request: CallRequest<'_>, now: Instant) -> Result<AdmittedCall<'_>, Reply> {
+        let CallRequest { method_id, arrival, mut time_left, fields, mut metadata, priority, evidence } = request;
         if self.share().is_some_and(|share| share.refuses_calls()) {
             return Err(self.refuse(None, Status::Draining));
         }
@@ -111,7 +111,15 @@ impl Gate {
             None => None,
         };
         let deadline = time_left.map(|left| now + left);
-        Ok(Admitted { route, deadline, metadata, priority, encoding: fields.encoding, schema: fields.schema, login })
+        Ok(AdmittedCall {
+            route,
+            deadline,
+            metadata,
+            priority,
+            encoding: fields.encoding,
+            schema: fields.schema,
+            login,
+        })
     }
 
     /// Returns whether the caller may call a method that has slots.
@@ -125,13 +133,13 @@ impl Gate {
     }
 
     #[inline]
-    fn is_allowed(&self, route: &Route) -> bool {
+    fn is_allowed(&self, route: &MethodRoute) -> bool {
         PeerIdentity::is_allowed(self.origin.identity.as_ref(), route.allowed_peers)
     }
 
     /// Counts a refusal, and returns its reply. It also counts for `route`, if one is given.
     #[cold]
-    fn refuse(&self, route: Option<&Route>, status: Status) -> Reply {
+    fn refuse(&self, route: Option<&MethodRoute>, status: Status) -> Reply {
         if let Some(route) = route {
             route.refused.fetch_add(1, Ordering::Relaxed);
         }
@@ -154,7 +162,7 @@ impl Gate {
     }
 
     #[cold]
-    fn deny(&self, route: &Route) -> Reply {
+    fn deny(&self, route: &MethodRoute) -> Reply {
         if let Some(share) = self.share() {
             let names = self.origin.identity.as_ref().map(|identity| format!("its certificate is for {identity}"));
             let caller = names.as_deref().unwrap_or("the client has no certificate");
@@ -164,7 +172,7 @@ impl Gate {
     }
 
     #[cold]
-    fn refuse_kind(&self, route: &Route) -> Reply {
+    fn refuse_kind(&self, route: &MethodRoute) -> Reply {
         let (is, called) =
             if route.kind == MethodKind::Unary { ("unary", "streaming") } else { ("streaming", "unary") };
         let status = self.refuse(Some(route), Status::MalformedRequest).status;
@@ -174,7 +182,7 @@ impl Gate {
 
 /// Returns the status with which the limits of its caller refuse a call.
 #[inline]
-fn check_limits(share: &Share, route: &Route, arrival: Arrival) -> Result<(), Status> {
+fn check_limits(share: &Share, route: &MethodRoute, arrival: Arrival) -> Result<(), Status> {
     if share.has_too_many_panics(route.id) {
         let reason = "call refused: the client's address causes more than 100 panics per second in ";
         share.log(reason, format_args!("`{}`", route.name));

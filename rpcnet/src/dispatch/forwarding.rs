@@ -4,13 +4,13 @@ use std::{mem, time::Duration};
 
 use tokio::{sync::watch, time::sleep};
 
-use super::{Route, Router};
+use super::{MethodRoute, Router};
 use crate::{
     Reply,
     proto::{Outlook, Outlooks},
 };
 
-impl Route {
+impl MethodRoute {
     /// Returns the reply of a handler that has ended at its first poll, like [`Reply::ending`].
     #[inline(always)]
     pub(super) fn first_reply(&self, mut reply: Reply) -> Reply {

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use tokio::sync::SetOnce;
 
 use super::{
-    Gate, Host, Route,
+    Gate, Host, MethodRoute,
     call_login::{CallLogin, Denial},
 };
 use crate::{
@@ -119,7 +119,7 @@ impl Gate {
     pub(super) fn find_login(
         &self,
         caller: &CallerLogin,
-        route: &Arc<Route>,
+        route: &Arc<MethodRoute>,
         forwarded_user: Option<&str>,
         evidence: Option<&Evidence>,
         metadata: &Metadata,
@@ -172,7 +172,7 @@ impl Gate {
 }
 
 /// Decides whether a call may run as `user`. `owner` is the user whose stream it continues, or empty for nobody.
-fn check_user(route: &Route, user: Result<&User, Denial>, owner: Option<&Bytes>) -> Result<(), Denial> {
+fn check_user(route: &MethodRoute, user: Result<&User, Denial>, owner: Option<&Bytes>) -> Result<(), Denial> {
     match (user.and_then(|user| user.id.as_deref().ok_or(NO_USER)), owner) {
         (Ok(id), Some(owner)) if id.as_bytes() != owner => Err(OTHER_USER),
         (Err(_), _) if route.exemption.get().is_some() && owner.is_none_or(Bytes::is_empty) => Ok(()),
@@ -199,7 +199,7 @@ fn report(share: &Share, error: &HookError) -> Denial {
     denial
 }
 
-fn count_denial(share: &Share, route: &Route, denial: Denial) -> Denial {
+fn count_denial(share: &Share, route: &MethodRoute, denial: Denial) -> Denial {
     share.log("call refused by the login: ", format_args!("`{}`: {}", route.name, denial.reason));
     route.refused.fetch_add(1, Ordering::Relaxed);
     if denial.status != HOOK_FAILED.status {

@@ -1,6 +1,6 @@
 //! Admits calls and runs their handlers. This module does no IO.
 //!
-//! Each caller has a [`Gate`], whatever its entrance. The entrance describes a call as a [`Request`], and delivers the
+//! Each caller has a [`Gate`], whatever its entrance. The entrance describes a call as a [`CallRequest`], and delivers the
 //! reply. The steps between these are the same for all:
 //!
 //! 1. [`admission`] checks the caller, its [`login`] and the limits, and sets the deadline.
@@ -32,13 +32,13 @@ use std::sync::{
 
 use tokio::{runtime::Handle, sync::Semaphore};
 
-pub(crate) use admission::{Admitted, Arrival, Request, count_late_refusal};
+pub(crate) use admission::{AdmittedCall, Arrival, CallRequest, count_late_refusal};
 pub(crate) use host::Host;
 pub(crate) use local::LocalSession;
 pub(crate) use login::{Evidence, Exemption};
 pub(crate) use message_bytes::MessageBytes;
 pub(crate) use reply_future::ReplyFuture;
-pub(crate) use router::{Route, Router};
+pub(crate) use router::{MethodRoute, Router};
 pub(crate) use start::{Begun, Starter};
 pub(crate) use streaming_handler::QUEUE_BYTES_MAX;
 

@@ -17,8 +17,8 @@ use std::{
 /// The recent durations of a method's polls.
 #[derive(Debug, Default)]
 pub(crate) struct OffloadPolicy {
-    first_polls: Credit<{ FAST.as_nanos() as i64 }>,
-    all_polls: Credit<{ SHORT.as_nanos() as i64 }>,
+    first_polls: TimeCredit<{ FAST.as_nanos() as i64 }>,
+    all_polls: TimeCredit<{ SHORT.as_nanos() as i64 }>,
 }
 
 impl OffloadPolicy {
@@ -56,9 +56,9 @@ impl OffloadPolicy {
 ///
 /// Interrupts and other threads make single polls slow, many times a second. The credit absorbs them.
 #[derive(Debug)]
-struct Credit<const ALLOWED: i64>(AtomicI64);
+struct TimeCredit<const ALLOWED: i64>(AtomicI64);
 
-impl<const ALLOWED: i64> Credit<ALLOWED> {
+impl<const ALLOWED: i64> TimeCredit<ALLOWED> {
     const DEBT_MAX: i64 = POLLS_TO_REPAY_MAX * ALLOWED;
 
     #[inline]
@@ -78,7 +78,7 @@ impl<const ALLOWED: i64> Credit<ALLOWED> {
     }
 }
 
-impl<const ALLOWED: i64> Default for Credit<ALLOWED> {
+impl<const ALLOWED: i64> Default for TimeCredit<ALLOWED> {
     /// A new method starts with the debt of a few polls, because the first call of a handler that computes for a second
     /// must not block connections for a second.
     fn default() -> Self {

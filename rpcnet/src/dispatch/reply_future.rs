@@ -16,7 +16,7 @@ use futures::{
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
-    Route,
+    MethodRoute,
     call_login::{CallLogin, Denial},
     computing::{Core, Stage},
     count_late_refusal,
@@ -40,7 +40,7 @@ use crate::{
 pub(crate) struct ReplyFuture {
     handler: Option<HandlerFuture>,
     context: Context,
-    route: Arc<Route>,
+    route: Arc<MethodRoute>,
     /// The connection that the panics of the handler count against.
     share: Option<Arc<Share>>,
     queued_at: Instant,
@@ -64,7 +64,7 @@ impl ReplyFuture {
     pub(super) fn new(
         handler: HandlerFuture,
         context: Context,
-        route: Arc<Route>,
+        route: Arc<MethodRoute>,
         share: Option<Arc<Share>>,
         queued_at: Instant,
     ) -> Self {
@@ -144,7 +144,7 @@ impl ReplyFuture {
         &self.context
     }
 
-    pub(crate) fn route(&self) -> &Arc<Route> {
+    pub(crate) fn route(&self) -> &Arc<MethodRoute> {
         &self.route
     }
 
@@ -312,7 +312,7 @@ impl Drop for ReplyFuture {
     }
 }
 
-impl Route {
+impl MethodRoute {
     /// Records and logs a panic of the handler, and returns the reply to the call. The panic message is not sent, since
     /// it may contain internal details.
     #[cold]
@@ -341,8 +341,8 @@ mod tests {
         fn wake(self: Arc<Self>) {}
     }
 
-    fn route() -> Arc<Route> {
-        Arc::new(Route::new(&Method::new("method", &[]), 0, 0, true))
+    fn route() -> Arc<MethodRoute> {
+        Arc::new(MethodRoute::new(&Method::new("method", &[]), 0, 0, true))
     }
 
     #[test]

@@ -29,7 +29,7 @@ use crate::{
 /// All methods of a server.
 #[derive(Default)]
 pub(crate) struct Router {
-    routes: MethodMap<Arc<Route>>,
+    routes: MethodMap<Arc<MethodRoute>>,
     services: Vec<Entry>,
     pools: Vec<Arc<Pool>>,
     /// Whether typed calls could reach a raw handler.
@@ -39,7 +39,7 @@ pub(crate) struct Router {
 }
 
 /// The properties of a method that the server needs before it calls the handler.
-pub(crate) struct Route {
+pub(crate) struct MethodRoute {
     /// The index of the method's service in the router.
     pub(crate) service: usize,
     /// The position of the method among the methods of its service.
@@ -81,7 +81,7 @@ struct Entry {
 
 type MakeDispatcher = Box<dyn Fn() -> Box<dyn Dispatch> + Send + Sync>;
 
-impl Route {
+impl MethodRoute {
     pub(super) fn new(method: &Method, service: usize, position: usize, raw: bool) -> Self {
         Self {
             service,
@@ -178,7 +178,7 @@ impl Router {
             && route.raw
         {
             let service = route.service;
-            self.routes.insert(method.id(), Arc::new(Route::new(method, service, 0, true)));
+            self.routes.insert(method.id(), Arc::new(MethodRoute::new(method, service, 0, true)));
             self.services[service].make = make;
             return Ok(());
         }
@@ -245,11 +245,11 @@ impl Router {
     }
 
     /// Returns the route of a method.
-    pub(crate) fn route(&self, method_id: u64) -> Option<&Arc<Route>> {
+    pub(crate) fn route(&self, method_id: u64) -> Option<&Arc<MethodRoute>> {
         self.routes.get(&method_id)
     }
 
-    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<Route>> {
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &Arc<MethodRoute>> {
         self.routes.values()
     }
 
@@ -291,7 +291,7 @@ impl Router {
         let name = method.full_name();
         // The name of a typed method has the form `Service.method`. rpcnet's own raw methods have no typed callers.
         self.has_raw_typed_method |= raw && name.contains('.') && !OWN_RAW_METHODS.contains(&name);
-        let route = Route { workers, ..Route::new(method, self.services.len(), position, raw) };
+        let route = MethodRoute { workers, ..MethodRoute::new(method, self.services.len(), position, raw) };
         match self.routes.insert(method.id(), Arc::new(route)) {
             None => Ok(()),
             Some(taken) if taken.name == name => Err(misconfigured(format!("duplicate method `{name}`"))),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tokio::{task::coop::has_budget_remaining, time::Instant};
 
 use super::{
-    Admitted, Gate, ReplyFuture, Route, count_late_refusal,
+    AdmittedCall, Gate, MethodRoute, ReplyFuture, count_late_refusal,
     dispatcher::{Dispatch, FirstPoll},
     pauses::without_pauses,
 };
@@ -45,7 +45,7 @@ impl<'a> Starter<'a> {
 
     /// Begins a unary call. If its handler is usually fast, polls it once in the current task.
     #[inline(always)]
-    pub(crate) fn begin(&mut self, admitted: Admitted<'_>, message: Bytes) -> Begun {
+    pub(crate) fn begin(&mut self, admitted: AdmittedCall<'_>, message: Bytes) -> Begun {
         let gate = self.gate;
         let route = admitted.route;
         if admitted.login.is_some() || !gate.starts_inline(route) {
@@ -79,13 +79,13 @@ impl<'a> Starter<'a> {
     }
 
     /// Returns the future of a unary call, without polling its handler.
-    pub(crate) fn queue_unary(&mut self, admitted: Admitted<'_>, message: Body) -> ReplyFuture {
+    pub(crate) fn queue_unary(&mut self, admitted: AdmittedCall<'_>, message: Body) -> ReplyFuture {
         let call = EncodedCall::new(admitted.route.id, message, admitted.encoding);
         self.queue(admitted, call)
     }
 
     /// Returns the future of a call of any kind, without polling its handler.
-    pub(super) fn queue(&mut self, mut admitted: Admitted<'_>, call: EncodedCall) -> ReplyFuture {
+    pub(super) fn queue(&mut self, mut admitted: AdmittedCall<'_>, call: EncodedCall) -> ReplyFuture {
         let gate = self.gate;
         let route = Arc::clone(admitted.route);
         let login = admitted.login.take();
@@ -100,8 +100,8 @@ impl<'a> Starter<'a> {
 
     /// Counts a call whose request has arrived, and creates its context.
     #[inline(always)]
-    fn open_context(&mut self, admitted: Admitted<'_>) {
-        let Admitted { route, deadline, metadata, encoding, schema, .. } = admitted;
+    fn open_context(&mut self, admitted: AdmittedCall<'_>) {
+        let AdmittedCall { route, deadline, metadata, encoding, schema, .. } = admitted;
         if let Some(limits) = &self.gate.limits {
             limits.usage.count((route.service, route.position), schema, encoding, self.clock);
         }
@@ -142,7 +142,7 @@ impl Gate {
 
     /// Returns whether the first poll of a handler may run in the current task.
     #[inline]
-    fn starts_inline(&self, route: &Route) -> bool {
+    fn starts_inline(&self, route: &MethodRoute) -> bool {
         let is_wanted = match self.inline_handlers {
             InlineHandlers::Fast => route.offload.runs_inline(),
             InlineHandlers::Never => false,

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Admitted, Gate, Starter};
+use super::{AdmittedCall, Gate, Starter};
 use crate::{
     Context,
-    call::{ByteBudget, CallStreams, CountedMessages, Queue, StreamingHandler},
+    call::{ByteBudget, CallStreams, CountedMessages, MessageQueue, StreamingHandler},
     codec::Body,
     limits::StreamBudget,
     service::{EncodedCall, Reply, response_frames},
@@ -18,14 +18,14 @@ impl Gate {
     /// `register` gets the context before the handler can start.
     pub(crate) fn start_streaming(
         &self,
-        admitted: Admitted<'_>,
+        admitted: AdmittedCall<'_>,
         message: Body,
         kept: impl Send + 'static,
         register: impl FnOnce(&Context),
     ) -> StreamingHandler {
         let budget = self.share().map(|share| Box::new(StreamBudget::new(share)) as Box<dyn ByteBudget>);
-        let requests = Arc::new(Queue::new(QUEUE_BYTES_MAX));
-        let responses = Arc::new(Queue::with_budget(QUEUE_BYTES_MAX, budget));
+        let requests = Arc::new(MessageQueue::new(QUEUE_BYTES_MAX));
+        let responses = Arc::new(MessageQueue::with_budget(QUEUE_BYTES_MAX, budget));
         let streams = CallStreams {
             requests: Arc::clone(&requests),
             responses: Arc::clone(&responses),
@@ -49,7 +49,7 @@ impl Gate {
 
 /// A guard whose drop sends the final response of a call, however the handler has ended.
 struct FinalResponse {
-    responses: Arc<Queue>,
+    responses: Arc<MessageQueue>,
     context: Context,
     reply: Option<Reply>,
 }

@@ -35,8 +35,8 @@ fn gate(server: &Host) -> Gate {
     Gate::new(server, &Share::new(&server.accounts, connection, None), Origin::default())
 }
 
-fn admit(gate: &Gate, arrival: Arrival) -> Result<Admitted<'_>, Reply> {
-    let request = Request {
+fn admit(gate: &Gate, arrival: Arrival) -> Result<AdmittedCall<'_>, Reply> {
+    let request = CallRequest {
         evidence: None,
         method_id: crate::call::method_id("count"),
         arrival,

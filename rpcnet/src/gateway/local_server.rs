@@ -85,7 +85,7 @@ impl Attached {
 
     /// Waits until a server that drains begins its shutdown.
     pub async fn shutting_down(&self) {
-        let is_shutting_down = |phase: &_| *phase != lifecycle::Phase::Draining { until: None };
+        let is_shutting_down = |phase: &_| *phase != lifecycle::ServerPhase::Draining { until: None };
         let _ = self.0.lifecycle().watch().wait_for(is_shutting_down).await;
     }
 

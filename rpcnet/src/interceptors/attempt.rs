@@ -74,8 +74,8 @@ impl AttemptInterceptors {
         call: &Call,
         server: Option<SocketAddr>,
         deadline: Instant,
-    ) -> Result<Attempt, AttemptResult> {
-        let mut attempt = Attempt {
+    ) -> Result<RunningAttempt, AttemptResult> {
+        let mut attempt = RunningAttempt {
             running: Vec::new(),
             metadata: call.metadata().clone(),
             encoding: call.encoding(),
@@ -113,12 +113,12 @@ pub(crate) fn ended_by_interceptor(response: &Response) -> RpcError {
 
 /// The future of [`AttemptInterceptors::start`]. Returns the attempt to make, or the interceptors' result if they
 /// refuse or answer it.
-type StartedAttempt<'a> = Pin<Box<dyn Future<Output = Result<Box<Attempt>, AttemptResult>> + Send + 'a>>;
+type StartedAttempt<'a> = Pin<Box<dyn Future<Output = Result<Box<RunningAttempt>, AttemptResult>> + Send + 'a>>;
 
 type AttemptResult = Result<Response, RpcError>;
 
 /// The interceptors of one attempt to make a call. They run concurrently with the attempt.
-pub(crate) struct Attempt {
+pub(crate) struct RunningAttempt {
     /// The interceptors that are still running, starting with the outermost one.
     running: Vec<Interception>,
     /// The metadata of the request.
@@ -128,8 +128,8 @@ pub(crate) struct Attempt {
     has_ended: bool,
 }
 
-impl Attempt {
-    /// Passes the result of the attempt to the interceptors. [`Attempt::poll`] then returns their result.
+impl RunningAttempt {
+    /// Passes the result of the attempt to the interceptors. [`RunningAttempt::poll`] then returns their result.
     pub(crate) fn set_end(&mut self, result: AttemptResult) {
         self.has_ended = true;
         if let Some(innermost) = self.running.last_mut() {
@@ -204,4 +204,4 @@ impl Attempt {
 
 debug_fields!(AttemptInterceptors {});
 
-debug_fields!(Attempt { has_ended });
+debug_fields!(RunningAttempt { has_ended });

@@ -17,7 +17,7 @@ use crate::{
     sys::any_executor::{ensure_runtime, sleep_until},
 };
 
-type CallResult = Result<Success, RpcError>;
+type InterceptedResult = Result<Success, RpcError>;
 
 /// The interceptors of one call, as a future that runs concurrently with the call.
 ///
@@ -25,7 +25,7 @@ type CallResult = Result<Success, RpcError>;
 /// running, and may end the call early. When the call has ended, the owner passes its result through the interceptors.
 #[doc(hidden)]
 pub struct Interception {
-    interceptors: Pin<Box<dyn Future<Output = CallResult> + Send>>,
+    interceptors: Pin<Box<dyn Future<Output = InterceptedResult> + Send>>,
     exchange: Arc<Mutex<Exchange>>,
     /// Whether the handler may have run.
     executed: Executed,
@@ -41,7 +41,7 @@ struct Exchange {
     /// The metadata with which the owner of the [`Interception`] makes the call. Set when the innermost interceptor
     /// runs its [`Next`].
     started: Option<Metadata>,
-    ended: Option<CallResult>,
+    ended: Option<InterceptedResult>,
     /// Wakes the innermost interceptor.
     waker: Option<Waker>,
 }
@@ -51,7 +51,7 @@ struct Exchange {
 pub(crate) struct HandOver(Arc<Mutex<Exchange>>);
 
 impl Next for HandOver {
-    async fn run(self, call: &mut Call) -> CallResult {
+    async fn run(self, call: &mut Call) -> InterceptedResult {
         self.0.lock().started = Some(call.metadata().clone());
         poll_fn(|cx| {
             let waker = cx.waker().clone();
@@ -73,7 +73,7 @@ impl Interception {
     /// after the end of the call.
     pub(crate) fn new<F>(deadline: Option<Instant>, intercept: impl FnOnce(HandOver) -> F) -> Self
     where
-        F: Future<Output = CallResult> + Send + 'static,
+        F: Future<Output = InterceptedResult> + Send + 'static,
     {
         let exchange = Arc::new(Mutex::new(Exchange::default()));
         let interceptors = Box::pin(intercept(HandOver(Arc::clone(&exchange))));
@@ -85,7 +85,7 @@ impl Interception {
     /// # Errors
     ///
     /// Returns the interceptors' result if they refuse or answer the call.
-    pub(crate) async fn start(&mut self) -> Result<Metadata, CallResult> {
+    pub(crate) async fn start(&mut self) -> Result<Metadata, InterceptedResult> {
         poll_fn(|cx| {
             if let Poll::Ready(result) = self.poll_interceptors(cx) {
                 return Poll::Ready(Err(result));
@@ -107,7 +107,7 @@ impl Interception {
     /// # Errors
     ///
     /// Returns the interceptors' result, which may be a success, if they finish before `work`. `work` is then dropped.
-    pub(crate) async fn run<F: Future>(&mut self, work: F) -> Result<F::Output, CallResult> {
+    pub(crate) async fn run<F: Future>(&mut self, work: F) -> Result<F::Output, InterceptedResult> {
         let mut work = pin!(work);
         poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
@@ -117,13 +117,13 @@ impl Interception {
     }
 
     /// Ends the call with `result`, and returns the final result after the interceptors have processed it.
-    pub(crate) async fn end(mut self, result: CallResult) -> CallResult {
+    pub(crate) async fn end(mut self, result: InterceptedResult) -> InterceptedResult {
         self.set_end(result);
         poll_fn(|cx| self.poll(cx)).await
     }
 
     /// Passes the result of the call to the interceptors. [`Interception::poll`] then returns their result.
-    pub(crate) fn set_end(&mut self, result: CallResult) {
+    pub(crate) fn set_end(&mut self, result: InterceptedResult) {
         self.executed = result.as_ref().map_or_else(RpcError::executed, |_| Executed::Yes);
         self.has_ended = true;
         let mut exchange = self.exchange.lock();
@@ -137,7 +137,7 @@ impl Interception {
 
     /// Polls the interceptors, and returns their result. They may finish before the call ends, for example after a
     /// timeout.
-    pub(crate) fn poll(&mut self, cx: &mut task::Context<'_>) -> Poll<CallResult> {
+    pub(crate) fn poll(&mut self, cx: &mut task::Context<'_>) -> Poll<InterceptedResult> {
         let executed = self.executed;
         let result = self.poll_interceptors(cx).map_err(|error| error.at_least(executed));
         if let Some(deadline) = self.deadline.filter(|_| self.has_ended && result.is_pending()) {
@@ -148,7 +148,7 @@ impl Interception {
         result
     }
 
-    fn poll_interceptors(&mut self, cx: &mut task::Context<'_>) -> Poll<CallResult> {
+    fn poll_interceptors(&mut self, cx: &mut task::Context<'_>) -> Poll<InterceptedResult> {
         let _runtime = ensure_runtime();
         self.interceptors.as_mut().poll(cx)
     }

@@ -94,7 +94,7 @@ mod trace_context;
 use std::future::Future;
 
 pub use attempt::AttemptInterceptors;
-pub(crate) use attempt::{Attempt, ended_by_interceptor};
+pub(crate) use attempt::{RunningAttempt, ended_by_interceptor};
 pub use bearer_token::{RequireBearerToken, SendBearerToken};
 pub use call::Call;
 pub(crate) use compose::is_none;

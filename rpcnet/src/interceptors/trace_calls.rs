@@ -30,11 +30,11 @@ use crate::{ErrorClass, RpcError, call::debug_fields};
 /// ```
 #[derive(Clone, Default)]
 pub struct TraceCalls {
-    link: Option<Arc<Link>>,
+    link: Option<Arc<SpanLink>>,
 }
 
 /// Connects a span with an external tracing system.
-type Link = dyn Fn(&Span, Option<TraceContext>) -> Option<TraceContext> + Send + Sync;
+type SpanLink = dyn Fn(&Span, Option<TraceContext>) -> Option<TraceContext> + Send + Sync;
 
 impl TraceCalls {
     /// Lets another tracing system, such as `tracing-opentelemetry`, choose the ids of traces and spans.

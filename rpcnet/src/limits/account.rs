@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
-    PeerKey, Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::Usage, refusals::Refusals,
+    PeerKey, Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::LimitUsage,
+    refusals::RefusalCounts,
 };
 use crate::{
     lifecycle::Lifecycle,
@@ -88,7 +89,7 @@ impl Index<Resource> for Counters {
 pub(crate) struct Accounts {
     pub(crate) limits: ServerLimits,
     pub(crate) life: Arc<Lifecycle>,
-    pub(crate) refusals: Refusals,
+    pub(crate) refusals: RefusalCounts,
     pub(crate) log_limit: LogLimit,
     pub(crate) shares: Shares,
     pub(super) used: Counters,
@@ -212,7 +213,7 @@ impl Accounts {
         }
         let all = self.total(Resource::Connections);
         let own = self.connections_of(key);
-        let usage = Usage { server: all + 1, connection: 0, peer: own + 1 };
+        let usage = LimitUsage { server: all + 1, connection: 0, peer: own + 1 };
         if !usage.is_fair(self.limits.max_connections, CONNECTIONS_GUARANTEED, Purpose::New) {
             self.refuse_connection(addr);
             return false;

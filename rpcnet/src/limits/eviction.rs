@@ -13,7 +13,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{PeerKey, Resource, Share, fair_share::Usage, share::CALLS_GUARANTEED};
+use super::{PeerKey, Resource, Share, fair_share::LimitUsage, share::CALLS_GUARANTEED};
 use crate::proto::CloseCode;
 
 /// The shares of a server's connections, including some that have ended.
@@ -96,7 +96,12 @@ impl Share {
     ///
     /// `usage` includes the requested amount. `is_fair` returns whether a usage is permitted.
     #[cold]
-    pub(super) fn make_room(&self, usage: Usage, resource: Resource, is_fair: impl FnOnce(Usage) -> bool) -> bool {
+    pub(super) fn make_room(
+        &self,
+        usage: LimitUsage,
+        resource: Resource,
+        is_fair: impl FnOnce(LimitUsage) -> bool,
+    ) -> bool {
         let mut state = self.accounts.shares.0.lock();
         let Some((largest, search)) = state.largest(resource) else { return false };
         let counted = largest.used.charged(resource);
@@ -114,7 +119,7 @@ impl Share {
         drop(state);
         // No client needs to be disconnected if the previous ones release enough, or if another thread has just done
         // so.
-        let remaining = Usage { server: usage.server.saturating_sub(closing), ..usage };
+        let remaining = LimitUsage { server: usage.server.saturating_sub(closing), ..usage };
         if closing > 0 && is_fair(remaining) || largest.evicted_at.get().is_some() {
             return true;
         }
@@ -149,7 +154,7 @@ impl Share {
     ///
     /// Responses on lanes are sent before their memory is reserved. Clients with thousands of lanes could use any
     /// amount in this way.
-    pub(super) fn limit_excess(&self, usage: Usage) {
+    pub(super) fn limit_excess(&self, usage: LimitUsage) {
         if is_excessive(usage, self.limits().buffer_bytes_max(), self.limits().message_bytes_max) {
             self.note_out_of_memory();
             self.evict("client disconnected: the server is out of memory, and this client requests more");
@@ -172,7 +177,7 @@ impl Share {
 /// When the server's usage reaches twice the limit, a peer may use a quarter of the limit. This share shrinks as
 /// the server's usage grows, but never below `guaranteed`. Without this share, an attacker who keeps the server above
 /// twice the limit could cause the disconnection of all busy clients.
-fn is_excessive(usage: Usage, limit: usize, guaranteed: usize) -> bool {
+fn is_excessive(usage: LimitUsage, limit: usize, guaranteed: usize) -> bool {
     let free = limit.saturating_mul(4).saturating_sub(usage.server);
     usage.server > limit.saturating_mul(2) && usage.peer > guaranteed.max(free / 8)
 }
@@ -239,7 +244,7 @@ mod tests {
 
     #[test]
     fn excess_of_others_does_not_disconnect_a_client_with_little_memory() {
-        let is_excessive = |server, peer| is_excessive(Usage { server, connection: 0, peer }, 1000, 10);
+        let is_excessive = |server, peer| is_excessive(LimitUsage { server, connection: 0, peer }, 1000, 10);
         assert!(!is_excessive(2000, 2000));
         assert!(!is_excessive(2001, 200) && is_excessive(2001, 300));
         assert!(!is_excessive(3200, 90) && is_excessive(3200, 110));

@@ -7,7 +7,7 @@
 
 /// How much of a limit is used, including the requested amount.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Usage {
+pub(crate) struct LimitUsage {
     pub(crate) server: usize,
     pub(crate) connection: usize,
     /// The amount that all connections of the same peer use.
@@ -24,7 +24,7 @@ pub(crate) enum Purpose {
     Existing,
 }
 
-impl Usage {
+impl LimitUsage {
     /// Returns the usage increased by `amount`.
     pub(crate) fn with(self, amount: usize) -> Self {
         Self { server: self.server + amount, connection: self.connection + amount, peer: self.peer + amount }
@@ -74,7 +74,7 @@ mod tests {
             for connection in 0..connections {
                 let address = connection % addresses;
                 let server = used.iter().sum::<usize>() + 1;
-                let usage = Usage { server, connection: used[connection] + 1, peer: by_address[address] + 1 };
+                let usage = LimitUsage { server, connection: used[connection] + 1, peer: by_address[address] + 1 };
                 if usage.is_fair(LIMIT, 0, Purpose::New) {
                     used[connection] += 1;
                     by_address[address] += 1;
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn guaranteed_amount_is_available_until_the_limit_is_reached() {
-        let usage = |server| Usage { server, connection: 100, peer: 100 };
+        let usage = |server| LimitUsage { server, connection: 100, peer: 100 };
         assert!(usage(LIMIT).is_fair(LIMIT, 100, Purpose::New));
         assert!(!usage(LIMIT).is_fair(LIMIT, 99, Purpose::New));
         assert!(!usage(LIMIT + 1).is_fair(LIMIT, 100, Purpose::New));
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn existing_work_gets_larger_share_than_new_work() {
-        let usage = Usage { server: 7000, connection: 7000, peer: 7000 };
+        let usage = LimitUsage { server: 7000, connection: 7000, peer: 7000 };
         assert!(!usage.is_fair(LIMIT, 0, Purpose::New));
         assert!(usage.is_fair(LIMIT, 0, Purpose::Existing));
     }

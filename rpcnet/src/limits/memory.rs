@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use super::{Charge, Purpose, Resource, Share, fair_share::Usage};
+use super::{Charge, Purpose, Resource, Share, fair_share::LimitUsage};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{ByteBudget, ClientMemory},
@@ -153,7 +153,7 @@ impl MemoryReservation {
         }
     }
 
-    fn grow(&mut self, more: usize, is_allowed: impl FnOnce(&Share, Usage) -> bool) -> bool {
+    fn grow(&mut self, more: usize, is_allowed: impl FnOnce(&Share, LimitUsage) -> bool) -> bool {
         if !self.share.add_held(more, is_allowed) {
             return false;
         }
@@ -185,7 +185,7 @@ impl Drop for MemoryReservation {
 
 impl Share {
     /// Counts `more` bytes as memory in use, unless `is_allowed` returns `false` for the new usage.
-    pub(super) fn add_held(&self, more: usize, is_allowed: impl FnOnce(&Self, Usage) -> bool) -> bool {
+    pub(super) fn add_held(&self, more: usize, is_allowed: impl FnOnce(&Self, LimitUsage) -> bool) -> bool {
         let usage = self.change(Resource::Memory, 0, more);
         let is_allowed = is_allowed(self, self.without_credit(usage));
         if !is_allowed {
@@ -203,13 +203,13 @@ impl Share {
 }
 
 /// Counts a call that did not complete at its first poll, until the permit is dropped.
-pub(crate) struct CallPermit {
+pub(crate) struct CallCharge {
     /// The memory of the call's request, and later of its response.
     pub(crate) memory: MemoryReservation,
     is_streaming: bool,
 }
 
-impl CallPermit {
+impl CallCharge {
     pub(crate) fn new(share: &Arc<Share>, is_streaming: bool) -> Self {
         if is_streaming {
             share.change(Resource::StreamingCalls, 0, 1);
@@ -234,7 +234,7 @@ impl CallPermit {
     }
 }
 
-impl Drop for CallPermit {
+impl Drop for CallCharge {
     fn drop(&mut self) {
         let share = &self.memory.share;
         // The counters are sequentially consistent: either a waiting task sees the end of this call, or this code sees
@@ -269,7 +269,7 @@ impl ClientMemory for Share {
 
     fn refuse(&self, bytes: usize) -> RpcError {
         // Other calls nearly always use some memory, so a request that needs almost the whole share never fits.
-        let alone = Usage::default().with(bytes + bytes / 8);
+        let alone = LimitUsage::default().with(bytes + bytes / 8);
         if self.is_within_share(alone, Purpose::Existing) {
             self.refuse_for_memory();
             let message = "the server has no memory left for the decoded request";

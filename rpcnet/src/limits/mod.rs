@@ -28,7 +28,7 @@ mod unread;
 pub(crate) use account::{Accounts, CountedConnection, Resource, STARTS_PER_THREAD};
 pub(crate) use fair_share::Purpose;
 pub(crate) use forwarded::ForwardedRequest;
-pub(crate) use memory::{CallPermit, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
+pub(crate) use memory::{CallCharge, MemoryReservation, SMALL_MESSAGE_BYTES, STREAM_BYTES, out_of_memory};
 pub(crate) use packet_budget::{PacketBudget, PacketMemory};
 pub(crate) use peer_key::PeerKey;
 pub(crate) use progress::STALL_CHECKS;

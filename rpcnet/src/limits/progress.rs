@@ -15,7 +15,7 @@ use crate::{lifecycle::CountGuard, sys::RECHECK_INTERVAL};
 
 /// The progress of a client in sending its requests and acknowledging its responses.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct ClientProgress {
     /// The number of bytes that the client still has to send or to acknowledge.
     pub(super) waiting: AtomicUsize,
     /// The number of bytes that the client has sent or acknowledged so far. Wraps around.
@@ -29,7 +29,7 @@ pub(crate) struct Progress {
     next: Mutex<()>,
 }
 
-impl Progress {
+impl ClientProgress {
     /// Returns the number of bytes that the client still has to send or to acknowledge.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn client_with_too_little_progress_is_stalled() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         let mut since = None;
         assert_eq!(checks_until_stalled(&memory, &mut since), None, "nothing is waiting");
         memory.waiting.store(100, Ordering::Relaxed);
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn client_with_slow_but_steady_progress_is_not_stalled() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         memory.waiting.store(1000, Ordering::Relaxed);
         let mut since = None;
         for check in 0..10 * STALL_CHECKS {
@@ -151,20 +151,20 @@ mod tests {
 
     #[test]
     fn client_that_reads_a_large_response_is_not_stalled() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         memory.waiting.store(1000, Ordering::Relaxed);
         let mut since = None;
         assert!((0..10 * STALL_CHECKS as usize).all(|check| !memory.is_stalled(&mut since, 0, 50 * check, 50)));
     }
 
     /// Returns the number of checks after which the client counts as stalled.
-    fn checks_until_stalled(memory: &Progress, since: &mut Option<LastProgress>) -> Option<u32> {
+    fn checks_until_stalled(memory: &ClientProgress, since: &mut Option<LastProgress>) -> Option<u32> {
         (1..=2 * STALL_CHECKS).find(|_| memory.is_stalled(since, 0, 0, 50))
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_one_of_many_waiting_responses_checks_for_memory() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         let checks = AtomicUsize::new(0);
         let free = AtomicUsize::new(0);
         let reserve = || {
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn client_that_acknowledges_all_waiting_bytes_is_not_stalled() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         memory.waiting.store(1, Ordering::Relaxed);
         let mut since = None;
         assert!(!memory.is_stalled(&mut since, 0, 0, 50));
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn client_is_not_stalled_while_handler_does_not_read() {
-        let memory = Progress::default();
+        let memory = ClientProgress::default();
         memory.waiting.store(1, Ordering::Relaxed);
         let mut since = None;
         assert!(memory.blocked_on_handler(std::future::ready(())).now_or_never().is_some());

@@ -25,9 +25,9 @@ pub(crate) enum Refusal {
 
 /// The number of refusals for each reason, since the server was started.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals([AtomicU64; REASONS.len()]);
+pub(crate) struct RefusalCounts([AtomicU64; REASONS.len()]);
 
-impl Refusals {
+impl RefusalCounts {
     #[cold]
     pub(crate) fn count(&self, reason: Refusal) {
         self.0[reason as usize].fetch_add(1, Ordering::Relaxed);
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn refusals_are_counted_by_reason() {
-        let refusals = Refusals::default();
+        let refusals = RefusalCounts::default();
         refusals.count(Refusal::TooManyConnections);
         refusals.count_status(Status::UnknownMethod);
         refusals.count_status(Status::PermissionDenied);

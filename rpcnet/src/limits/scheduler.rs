@@ -21,7 +21,7 @@ use super::{PacketBudget, PacketMemory, PeerKey};
 #[derive(Debug)]
 pub(crate) struct Scheduler<H> {
     /// The queues, selected by a hash of the sender's address. Empty until the first packet arrives.
-    queues: Vec<Queue<H>>,
+    queues: Vec<PacketQueue<H>>,
     /// The indices of the queues that take turns, starting with the next one.
     turns: VecDeque<usize>,
     /// The total size of the packets in all queues.
@@ -30,7 +30,7 @@ pub(crate) struct Scheduler<H> {
 }
 
 #[derive(Debug)]
-struct Queue<H> {
+struct PacketQueue<H> {
     packets: VecDeque<(H, Box<[u8]>)>,
     bytes: usize,
     /// The time that the queue has used and not yet paid for with missed turns.
@@ -56,7 +56,7 @@ impl<H> Scheduler<H> {
     /// Adds a packet. Discards it if its queue uses more than its share of the memory.
     pub(crate) fn push(&mut self, sender: PeerKey, header: H, packet: &[u8]) {
         let index = self.index_of(sender);
-        self.queues.resize_with(QUEUES, || Queue {
+        self.queues.resize_with(QUEUES, || PacketQueue {
             packets: VecDeque::new(),
             bytes: 0,
             debt: Duration::ZERO,

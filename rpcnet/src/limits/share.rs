@@ -18,8 +18,8 @@ use tokio::{
 use super::{
     Accounts, PeerKey, Purpose, Refusal, Resource, SMALL_MESSAGE_BYTES, ServerLimits,
     account::{Account, Counters, SHORTAGE_COUNTS_FOR, STARTS_PER_THREAD},
-    fair_share::Usage,
-    progress::Progress,
+    fair_share::LimitUsage,
+    progress::ClientProgress,
     unread::Unread,
 };
 use crate::{
@@ -50,7 +50,7 @@ pub(crate) struct Share {
     pub(crate) link: Arc<dyn Link>,
     /// The names in the peer's certificate.
     pub(crate) identity: Option<PeerIdentity>,
-    pub(crate) progress: Progress,
+    pub(crate) progress: ClientProgress,
     pub(crate) unread: Unread,
     /// Whether new calls are refused, because the connection is about to be closed.
     pub(crate) is_closing: AtomicBool,
@@ -95,21 +95,21 @@ impl Share {
 
     /// Returns how much of a resource the server, this connection and its peer use.
     #[inline]
-    pub(crate) fn usage(&self, resource: Resource) -> Usage {
+    pub(crate) fn usage(&self, resource: Resource) -> LimitUsage {
         let [server, connection, peer] = self.counters().map(|used| used.get(resource));
-        Usage { server, connection, peer }
+        LimitUsage { server, connection, peer }
     }
 
     /// Returns the memory that counts towards the limits.
     #[inline]
-    pub(super) fn memory(&self) -> Usage {
+    pub(super) fn memory(&self) -> LimitUsage {
         self.without_credit(self.usage(Resource::Memory))
     }
 
     #[inline]
-    pub(super) fn without_credit(&self, memory: Usage) -> Usage {
+    pub(super) fn without_credit(&self, memory: LimitUsage) -> LimitUsage {
         let [server, connection, peer] = self.counters().map(Counters::credit);
-        memory.without(Usage { server, connection, peer })
+        memory.without(LimitUsage { server, connection, peer })
     }
 
     /// Returns whether the connection has more than one call in flight, whose responses could share a packet.
@@ -119,12 +119,12 @@ impl Share {
     }
 
     /// Changes an amount that this connection uses from `before` to `after`, and returns the new usage.
-    pub(super) fn change(&self, resource: Resource, before: usize, after: usize) -> Usage {
+    pub(super) fn change(&self, resource: Resource, before: usize, after: usize) -> LimitUsage {
         // If the amount has decreased, the difference wraps around, so that adding it subtracts.
         let more = after.wrapping_sub(before);
         let add = |used: &Counters| used[resource].fetch_add(more, Ordering::SeqCst).wrapping_add(more);
         let [server, connection, peer] = self.counters().map(add);
-        Usage { server, connection, peer }
+        LimitUsage { server, connection, peer }
     }
 
     #[inline]
@@ -193,7 +193,7 @@ impl Share {
     pub(crate) fn has_room_for_call(&self, is_streaming: bool) -> bool {
         let usage = self.usage(Resource::Calls).with(1);
         let unary_calls = usage.connection.saturating_sub(self.used.get(Resource::StreamingCalls));
-        let is_fair = |usage: Usage| usage.is_fair(self.limits().max_calls, CALLS_GUARANTEED, Purpose::New);
+        let is_fair = |usage: LimitUsage| usage.is_fair(self.limits().max_calls, CALLS_GUARANTEED, Purpose::New);
         // The carrier limits the number of streaming calls, because each needs a stream of its own.
         (is_streaming || unary_calls <= self.limits().calls_per_connection_max as usize)
             && (is_fair(usage)
@@ -230,7 +230,7 @@ impl Share {
             let queued = self.usage(Resource::Queued);
             let server = held.server.max(2 * queued.server);
             let connection = held.connection.max(2 * queued.connection);
-            Usage { server, connection, ..held }.with(bytes)
+            LimitUsage { server, connection, ..held }.with(bytes)
         };
         self.is_within_share(usage(), Purpose::New) || {
             // `allows` would subtract the released bytes even if the queued ones determine the result.
@@ -245,11 +245,11 @@ impl Share {
         self.release_read();
         let usage = self.memory();
         usage.connection <= self.limits().buffer_bytes_per_connection_max() / 2
-            && self.allows(Usage { connection: 2 * usage.connection, ..usage }, Purpose::New)
+            && self.allows(LimitUsage { connection: 2 * usage.connection, ..usage }, Purpose::New)
     }
 
     /// Returns whether the given memory usage is within the client's share. If not, logs it.
-    fn is_fair(&self, usage: Usage, purpose: Purpose) -> bool {
+    fn is_fair(&self, usage: LimitUsage, purpose: Purpose) -> bool {
         let is_fair = self.is_within_share(usage, purpose);
         if !is_fair {
             let reason = "client uses more than its fair share of the memory: it reads too slowly, or makes too many large calls";
@@ -258,7 +258,7 @@ impl Share {
         is_fair
     }
 
-    pub(super) fn is_within_share(&self, usage: Usage, purpose: Purpose) -> bool {
+    pub(super) fn is_within_share(&self, usage: LimitUsage, purpose: Purpose) -> bool {
         let limits = self.limits();
         usage.connection <= limits.buffer_bytes_per_connection_max()
             && usage.is_fair(limits.buffer_bytes_max(), limits.message_bytes_max, purpose)
@@ -267,11 +267,11 @@ impl Share {
     /// Returns whether the given memory usage is permitted. If not, tries to make room by disconnecting another client,
     /// unless this is for new work of a connection that already uses more memory than one message of maximum size.
     /// Connections that have reached their own limit do not disconnect others either.
-    pub(super) fn allows(&self, usage: Usage, purpose: Purpose) -> bool {
+    pub(super) fn allows(&self, usage: LimitUsage, purpose: Purpose) -> bool {
         if self.is_within_share(usage, purpose) {
             return true;
         }
-        let usage = usage.without(Usage::default().with(self.release_read()));
+        let usage = usage.without(LimitUsage::default().with(self.release_read()));
         let evicts_up_to = match purpose {
             Purpose::New => self.limits().message_bytes_max,
             Purpose::Existing => self.limits().buffer_bytes_per_connection_max(),

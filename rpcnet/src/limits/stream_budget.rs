@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Charge, MemoryReservation, Purpose, Refusal, Resource, Share, fair_share::Usage};
+use super::{Charge, MemoryReservation, Purpose, Refusal, Resource, Share, fair_share::LimitUsage};
 use crate::call::ByteBudget;
 
 /// Accounts for the responses of a streaming call, in the handler's queue and in the carrier's send buffer.
@@ -36,12 +36,12 @@ impl StreamBudget {
         self.is_within_share(usage)
     }
 
-    fn is_within_share(&self, usage: Usage) -> bool {
+    fn is_within_share(&self, usage: LimitUsage) -> bool {
         let share = self.reservation.share();
         // If the peer uses most of the memory, an eighth of the limit stays free for others.
         let is_greedy = usage.connection > share.limits().message_bytes_max && usage.peer > usage.server / 2;
         let reserved = if is_greedy { share.limits().buffer_bytes_max() / 8 } else { 0 };
-        share.is_within_share(Usage { server: usage.server + reserved, ..usage }, Purpose::Existing)
+        share.is_within_share(LimitUsage { server: usage.server + reserved, ..usage }, Purpose::Existing)
     }
 
     /// Returns whether the stream, which has no room for a response of `bytes`, has waited too long.
@@ -66,7 +66,7 @@ impl StreamBudget {
         // A batch is slightly larger than its last item.
         let guaranteed = share.limits().message_bytes_max.saturating_mul(2);
         let limit = (share.limits().buffer_bytes_max() / 4).max(guaranteed);
-        Usage { connection: 0, ..share.usage(Resource::Delayed) }.is_fair(limit, guaranteed, Purpose::New)
+        LimitUsage { connection: 0, ..share.usage(Resource::Delayed) }.is_fair(limit, guaranteed, Purpose::New)
     }
 }
 

@@ -27,7 +27,7 @@ use tokio::sync::Notify;
 
 use super::{
     REFLECTION_SERVICE, ServiceDescription,
-    version::{COMPARE, CalledSchema, DESCRIPTION_BYTES_MAX, Differences, Peer, Schema},
+    version::{COMPARE, CalledSchema, DESCRIPTION_BYTES_MAX, Differences, PeerRole, Schema},
 };
 use crate::{
     RpcError,
@@ -207,7 +207,7 @@ impl ComparisonTask {
             }
             let differences: Differences =
                 codec::decode(&*call(UnaryCall::raw(COMPARE, TIMEOUT, true), message.into()).await?)?;
-            if !differences.is_empty() && self.comparison.own.is_first(Peer::Server, self.other.fingerprint) {
+            if !differences.is_empty() && self.comparison.own.is_first(PeerRole::Server, self.other.fingerprint) {
                 let service = &self.description.name;
                 tracing::warn!(%server, "the server has an incompatible version of `{service}`: {differences}");
             }

@@ -17,7 +17,7 @@ use tokio::{sync::Mutex, task::JoinSet};
 use super::{
     REFLECTION_SERVICE, ServiceDescription,
     registry::Registry,
-    version::{DESCRIPTION_BYTES_MAX, Differences, Peer, version},
+    version::{DESCRIPTION_BYTES_MAX, Differences, PeerRole, version},
 };
 use crate::{Context, ErrorKind, Executed, RpcError, codec, input::peer_text::printable};
 
@@ -107,7 +107,7 @@ fn compare(registry: &Registry, description: &[u8], peer: Option<SocketAddr>) ->
     }
     // The reflection service never sends the variants that earlier clients do not know.
     let differences = if own.name == REFLECTION_SERVICE { Vec::new() } else { client.differences(own) };
-    if !differences.is_empty() && schema.is_first(Peer::Client, fingerprint) {
+    if !differences.is_empty() && schema.is_first(PeerRole::Client, fingerprint) {
         let service = &own.name;
         let texts = differences.iter().map(|difference| &*difference.description);
         let texts = texts.collect::<Vec<_>>().join("; ");

@@ -41,7 +41,7 @@ pub struct Schema {
     described: OnceLock<Option<Traced>>,
     complete: OnceLock<ServiceDescription>,
     /// The peers' versions that were already logged as different from this schema.
-    logged: Mutex<Vec<(Peer, u64)>>,
+    logged: Mutex<Vec<(PeerRole, u64)>>,
 }
 
 /// The result of tracing the types of a service.
@@ -54,7 +54,7 @@ struct Traced {
 
 /// The role of a peer that has another version of a service than this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Peer {
+pub(crate) enum PeerRole {
     Client,
     Server,
 }
@@ -100,7 +100,7 @@ impl Schema {
 
     /// Returns whether to log the differences from a peer's version. Each version is logged only once, and at most
     /// [`LOGGED_MAX`] versions are logged.
-    pub(crate) fn is_first(&self, peer: Peer, fingerprint: u64) -> bool {
+    pub(crate) fn is_first(&self, peer: PeerRole, fingerprint: u64) -> bool {
         let mut logged = self.logged.lock();
         let is_first = logged.len() < LOGGED_MAX && !logged.contains(&(peer, fingerprint));
         if is_first {

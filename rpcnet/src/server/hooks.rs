@@ -10,7 +10,7 @@ use tokio::{runtime::Handle, task::JoinSet};
 pub(super) type Hook = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
 
 /// A readiness check, which returns the reason if the component is not ready.
-type Check = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
+type ReadinessCheck = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// A function that returns a value for the health service.
 type Value = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -20,7 +20,7 @@ type Value = Arc<dyn Fn() -> u64 + Send + Sync>;
 pub(crate) struct Hooks {
     draining: Mutex<Vec<Hook>>,
     stopped: Mutex<Vec<Hook>>,
-    checks: Mutex<Vec<(String, Check)>>,
+    checks: Mutex<Vec<(String, ReadinessCheck)>>,
     values: Mutex<BTreeMap<String, Value>>,
 }
 

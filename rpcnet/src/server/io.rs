@@ -17,7 +17,7 @@ use crate::{
     RpcError,
     carrier::{
         Connected, Ports,
-        quic::{Admission, CLOSE_GRACE, Listener, Socket},
+        quic::{CLOSE_GRACE, HandshakeAdmission, Listener, Socket},
     },
     limits::Link,
     proto::CloseCode,
@@ -61,7 +61,8 @@ pub(super) async fn start(server: &mut Server) -> Result<(), RpcError> {
     for index in 0..settings.io_runtimes() {
         runtimes.push(IoRuntime::start(index, shared, &running).await?);
     }
-    let admission = Admission::new(settings.limits.handshakes_in_flight_max, Arc::clone(&shared.host.accounts));
+    let admission =
+        HandshakeAdmission::new(settings.limits.handshakes_in_flight_max, Arc::clone(&shared.host.accounts));
     // Each runtime serves byte streams, even if it gets no socket.
     let acceptors = runtimes.len().max(sockets.len());
     let mut sockets = sockets.into_iter();
@@ -129,7 +130,7 @@ impl IoRuntime {
     fn start_accepting(
         &self,
         socket: Option<Socket>,
-        admission: &Admission,
+        admission: &HandshakeAdmission,
         shared: &Arc<ServerShared>,
         running: &Arc<SetOnDrop>,
     ) -> Result<(), RpcError> {

@@ -14,7 +14,7 @@ use crate::{
     Carrier, ErrorKind, Executed, PeerIdentity, RpcError,
     call::HttpRequest,
     carrier::{
-        qmux::{self, Peer, Rescuer, Role},
+        qmux::{self, RemoteEnd, Rescuer, Role},
         tcp::{self, Accepted, Listener, Socket, buffered},
     },
     limits::{CountedConnection, Refusal, streams_of_next},
@@ -61,17 +61,20 @@ impl Server {
         identity: Option<PeerIdentity>,
     ) -> Result<(), RpcError> {
         self.shared.add_open_entrance("`serve_stream`");
-        let client =
-            Admitted::without_tls(&self.shared, Peer::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)), identity)?;
+        let client = AdmittedClient::without_tls(
+            &self.shared,
+            RemoteEnd::new(Carrier::Stream, addr.unwrap_or(NO_ADDR)),
+            identity,
+        )?;
         self.shared.io_runtimes.spawn(client.serve(buffered(stream)));
         Ok(())
     }
 }
 
 /// A client whose connection counts towards the limits.
-pub(super) struct Admitted {
+pub(super) struct AdmittedClient {
     shared: Arc<ServerShared>,
-    peer: Peer,
+    peer: RemoteEnd,
     identity: Option<PeerIdentity>,
     pub(super) login: Option<Login>,
     /// The request of a WebSocket, if the server requires a login.
@@ -80,9 +83,9 @@ pub(super) struct Admitted {
     counted: CountedConnection,
 }
 
-impl Admitted {
+impl AdmittedClient {
     /// Admits a client that has completed a TLS handshake with this server.
-    pub(super) fn new(shared: &Arc<ServerShared>, peer: Peer) -> Result<Self, RpcError> {
+    pub(super) fn new(shared: &Arc<ServerShared>, peer: RemoteEnd) -> Result<Self, RpcError> {
         let accounts = &shared.host.accounts;
         if !accounts.admits_connection(peer.key, peer.addr) {
             return Err(match shared.life().is_draining() {
@@ -100,7 +103,7 @@ impl Admitted {
 
     pub(super) fn without_tls(
         shared: &Arc<ServerShared>,
-        peer: Peer,
+        peer: RemoteEnd,
         identity: Option<PeerIdentity>,
     ) -> Result<Self, RpcError> {
         if shared.config.settings().admits_without_tls(identity.as_ref()) {
@@ -190,7 +193,7 @@ pub(super) async fn accept(listener: Listener, shared: Arc<ServerShared>) {
 }
 
 /// Passes a new connection to an IO runtime, or closes it.
-fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
+fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: RemoteEnd) {
     let accounts = &shared.host.accounts;
     match accepted {
         Accepted::Tcp { stream, uses_tls } => {
@@ -210,7 +213,9 @@ fn assign(shared: &Arc<ServerShared>, accepted: Accepted, peer: Peer) {
             }
         }
         Accepted::Unix { stream, uid } => {
-            if let Ok(client) = Admitted::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")]))) {
+            if let Ok(client) =
+                AdmittedClient::without_tls(shared, peer, Some(PeerIdentity::new([format!("uid:{uid}")])))
+            {
                 shared.io_runtimes.spawn(async move {
                     if let Ok(stream) = unix::register(stream) {
                         client.serve(buffered(stream)).await;
@@ -226,8 +231,8 @@ async fn establish(
     shared: &Arc<ServerShared>,
     stream: std::net::TcpStream,
     uses_tls: bool,
-    peer: Peer,
-) -> Option<(Admitted, Socket)> {
+    peer: RemoteEnd,
+) -> Option<(AdmittedClient, Socket)> {
     let deadline = Instant::now() + shared.config.settings().handshake_timeout;
     let mut socket = tcp::prepare(TcpStream::from_std(stream).ok()?);
     // A connection without a single byte is a balancer's check of the port, and is not logged.
@@ -244,8 +249,8 @@ async fn handshake(
     shared: &Arc<ServerShared>,
     socket: Socket,
     uses_tls: bool,
-    mut peer: Peer,
-) -> Option<(Admitted, Socket)> {
+    mut peer: RemoteEnd,
+) -> Option<(AdmittedClient, Socket)> {
     let (socket, is_qmux) = match uses_tls {
         true => tcp::tls::accept(socket, &shared.config, &shared.host.accounts, &mut peer).await?,
         false => (socket, false),
@@ -260,7 +265,7 @@ async fn handshake(
         shared.host.accounts.log(peer.addr, "TLS handshake failed: ", reason);
         return None;
     }
-    Some((Admitted::new(shared, peer).ok()?, socket))
+    Some((AdmittedClient::new(shared, peer).ok()?, socket))
 }
 
 /// Runs a step of a handshake until `deadline`. Returns `None` if the step fails or the server stops.

@@ -22,12 +22,12 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 
-use super::{Server, ServerShared, UpgradeHook, UpgradeRequest, streams::Admitted};
+use super::{Server, ServerShared, UpgradeHook, UpgradeRequest, streams::AdmittedClient};
 use crate::{
     Carrier, ErrorKind, RpcError, User,
     call::HttpRequest,
     carrier::{
-        qmux::{PROTOCOL, Peer},
+        qmux::{PROTOCOL, RemoteEnd},
         tcp::{
             Socket, buffered,
             websocket::{self, InvalidUpgrade},
@@ -104,7 +104,7 @@ impl<H> WebSocketService<H> {
     }
 
     fn admit<B>(&self, request: Request<B>) -> Answer {
-        let peer = Peer::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
+        let peer = RemoteEnd::new(Carrier::WebSocket, (self.peer_addr)(request.extensions()).unwrap_or(NO_ADDR));
         admit(&self.shared, request, &peer, false)
     }
 
@@ -173,9 +173,9 @@ impl<H> fmt::Debug for WebSocketService<H> {
 pub(super) async fn handshake(
     shared: &Arc<ServerShared>,
     socket: Socket,
-    peer: Peer,
+    peer: RemoteEnd,
     uses_tls: bool,
-) -> Option<(Admitted, Socket)> {
+) -> Option<(AdmittedClient, Socket)> {
     let accepted = Mutex::new(None);
     let service = service_fn(|request| {
         let mut answer = admit(shared, request, &peer, uses_tls);
@@ -216,7 +216,7 @@ enum Answer {
 
 /// A connection that opens once `response` is sent.
 struct Opening {
-    client: Admitted,
+    client: AdmittedClient,
     upgrade: OnUpgrade,
     response: Response<String>,
 }
@@ -235,7 +235,7 @@ impl Answer {
     }
 
     /// Returns the response. Calls `accept` if the connection opens.
-    fn finish(self, accept: impl FnOnce(Admitted, OnUpgrade)) -> Response<String> {
+    fn finish(self, accept: impl FnOnce(AdmittedClient, OnUpgrade)) -> Response<String> {
         match self {
             Self::Final(response) => response,
             Self::Upgrade(opening, _) | Self::Accepted(opening) => {
@@ -248,7 +248,7 @@ impl Answer {
 }
 
 /// Checks a request from `peer` against the server's settings and limits.
-fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &Peer, uses_tls: bool) -> Answer {
+fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &RemoteEnd, uses_tls: bool) -> Answer {
     if !websocket::is_handshake(&request) && [Method::GET, Method::HEAD, Method::OPTIONS].contains(request.method()) {
         return Answer::Final(health(shared));
     }
@@ -271,8 +271,8 @@ fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &Peer, us
             "connection refused: this origin is not allowed".to_owned(),
         ));
     }
-    let peer = Peer { certificates: peer.certificates.clone(), ..Peer::new(Carrier::WebSocket, addr) };
-    match if uses_tls { Admitted::new(shared, peer) } else { Admitted::without_tls(shared, peer, None) } {
+    let peer = RemoteEnd { certificates: peer.certificates.clone(), ..RemoteEnd::new(Carrier::WebSocket, addr) };
+    match if uses_tls { AdmittedClient::new(shared, peer) } else { AdmittedClient::without_tls(shared, peer, None) } {
         Ok(mut client) => {
             if shared.host.login_policy.is_some() {
                 let lines = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));

@@ -13,7 +13,7 @@ use tokio::time::{Sleep, sleep};
 
 use crate::{
     Context,
-    call::{BUDGET_STEP_BYTES, CallStreams, CountedMessages, Queue, Reply, signature::EncodeItem},
+    call::{BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply, signature::EncodeItem},
     codec::SentLists,
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
     sys::RECHECK_INTERVAL,
@@ -27,7 +27,7 @@ pin_project_lite::pin_project! {
         items: St,
         encode: EncodeItem<R>,
         lists: SentLists,
-        responses: Arc<Queue>,
+        responses: Arc<MessageQueue>,
         messages: CountedMessages,
         item_bytes_max: usize,
         batch: Vec<u8>,
@@ -138,7 +138,7 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
 
 /// Waits until a batch of `bytes` fits into the memory limit. An empty queue always has room, even for large items.
 fn poll_fits(
-    responses: &Queue,
+    responses: &MessageQueue,
     bytes: usize,
     retry: &mut Option<Pin<Box<Sleep>>>,
     cx: &mut task::Context<'_>,
@@ -175,7 +175,7 @@ fn truncate(batch: &mut Vec<u8>, bytes: usize) {
     batch.shrink_to_fit();
 }
 
-fn push(responses: &Queue, batch: &mut Vec<u8>, complete: &mut Complete) {
+fn push(responses: &MessageQueue, batch: &mut Vec<u8>, complete: &mut Complete) {
     let Complete { message_bytes, .. } = std::mem::take(complete);
     if !batch.is_empty() {
         responses.push_frames(take_frames(batch), message_bytes);
@@ -259,9 +259,9 @@ mod tests {
     }
 
     /// Sends items with the given sizes in bytes to `responses`.
-    fn send_items<St: Stream<Item = usize>>(sizes: St, responses: &Arc<Queue>) -> SendItems<St, usize> {
+    fn send_items<St: Stream<Item = usize>>(sizes: St, responses: &Arc<MessageQueue>) -> SendItems<St, usize> {
         let streams = CallStreams {
-            requests: Arc::new(Queue::new(1)),
+            requests: Arc::new(MessageQueue::new(1)),
             responses: Arc::clone(responses),
             response_bytes_max: 1 << 20,
             messages: CountedMessages::default(),
@@ -274,19 +274,19 @@ mod tests {
     }
 
     /// Sends one item of `bytes` to `responses`. Returns the status if the call has ended, although its stream has not.
-    fn send_item(bytes: usize, responses: &Arc<Queue>) -> Option<Status> {
+    fn send_item(bytes: usize, responses: &Arc<MessageQueue>) -> Option<Status> {
         send_items(stream::iter([bytes]).chain(stream::pending()), responses).now_or_never().map(|reply| reply.status)
     }
 
     #[tokio::test]
     async fn ends_if_the_last_item_was_discarded_and_no_other_is_ready() {
-        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Exhausted))));
+        let responses = Arc::new(MessageQueue::with_budget(1 << 20, Some(Box::new(Exhausted))));
         assert_eq!(send_item(5000, &responses), Some(Status::ResponseDiscarded));
     }
 
     #[tokio::test]
     async fn frees_the_memory_of_an_item_that_is_too_large() {
-        let responses = Arc::new(Queue::new(1 << 20));
+        let responses = Arc::new(MessageQueue::new(1 << 20));
         assert_eq!(send_item(2 << 20, &responses), Some(Status::ResponseTooLarge));
         let started = poll_fn(|cx| responses.poll_next(cx)).await.expect("the start of the response");
         assert!(Vec::from(started.expect("no error")).capacity() < 100);
@@ -295,7 +295,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_last_batch_waits_for_memory() {
         let has_room = Arc::new(AtomicBool::new(false));
-        let responses = Arc::new(Queue::with_budget(1 << 20, Some(Box::new(Limit(Arc::clone(&has_room))))));
+        let responses = Arc::new(MessageQueue::with_budget(1 << 20, Some(Box::new(Limit(Arc::clone(&has_room))))));
         let mut sending = pin!(send_items(stream::iter([BATCH_BYTES / 2]), &responses));
         assert!(timeout(10 * RECHECK_INTERVAL, &mut sending).await.is_err(), "the stream waits");
         has_room.store(true, Ordering::Relaxed);

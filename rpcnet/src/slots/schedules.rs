@@ -10,7 +10,7 @@ use super::{Borrower, Claim, Holder, Rank, ledger::Ledger};
 /// The slots and the claim in an offer or a demand.
 type Frame = (u32, Option<Claim>);
 
-struct Caller {
+struct SimulatedCaller {
     id: Holder,
     borrower: Borrower,
     /// In the order of their ranks.
@@ -40,14 +40,14 @@ struct System {
     seed: u64,
     size: u32,
     ledger: Ledger,
-    callers: Vec<Caller>,
+    callers: Vec<SimulatedCaller>,
     lingering: u32,
 }
 
 impl System {
     fn new(seed: u64, size: u32, callers: u64, now: Instant) -> Self {
         let mut ledger = Ledger::new(size, now);
-        let callers = (0..callers).map(|id| Caller {
+        let callers = (0..callers).map(|id| SimulatedCaller {
             id,
             borrower: Borrower::new(size, ledger.join(id)),
             waiting: Vec::new(),

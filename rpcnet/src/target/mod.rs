@@ -12,7 +12,7 @@ use std::{
 };
 
 pub use carrier::Carrier;
-pub(crate) use route::Route;
+pub(crate) use route::TargetRoute;
 
 use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 
@@ -41,7 +41,7 @@ use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Target {
     inner: Inner,
-    route: Route,
+    route: TargetRoute,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -70,7 +70,7 @@ impl Target {
     }
 
     fn new(inner: Inner) -> Self {
-        Self { inner, route: Route::Any }
+        Self { inner, route: TargetRoute::Any }
     }
 
     /// Leaves out the parts of a URL that may contain a secret: the credentials, the query and the fragment.
@@ -83,7 +83,7 @@ impl Target {
         Self::new(Inner::Invalid(shown, reason))
     }
 
-    pub(crate) fn route(&self) -> &Route {
+    pub(crate) fn route(&self) -> &TargetRoute {
         &self.route
     }
 
@@ -231,8 +231,8 @@ impl From<&str> for Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.route {
-            Route::Tcp => f.write_str("tcp://")?,
-            Route::WebSocket { is_secure, host, path } => {
+            TargetRoute::Tcp => f.write_str("tcp://")?,
+            TargetRoute::WebSocket { is_secure, host, path } => {
                 return write!(f, "{}://{host}{path:?}", if *is_secure { "wss" } else { "ws" });
             }
             _ => {}

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{Inner, Route, Target};
+use super::{Inner, Target, TargetRoute};
 
 #[doc(hidden)]
 impl Target {
@@ -25,12 +25,12 @@ impl Target {
 
     /// Returns whether the target chooses its carrier.
     pub fn has_scheme(&self) -> bool {
-        self.route != Route::Any
+        self.route != TargetRoute::Any
     }
 
     /// Returns whether the client verifies the certificate of this server.
     pub fn uses_tls(&self) -> bool {
-        matches!(self.route, Route::Any | Route::Tcp | Route::WebSocket { is_secure: true, .. })
+        matches!(self.route, TargetRoute::Any | TargetRoute::Tcp | TargetRoute::WebSocket { is_secure: true, .. })
     }
 
     /// Returns the target that connects to `addr` instead of resolving the host. The carrier, the URL and the name in

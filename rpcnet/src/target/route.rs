@@ -8,7 +8,7 @@ use super::{Carrier, Inner, Target};
 
 /// The way to a server.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) enum Route {
+pub(crate) enum TargetRoute {
     /// QUIC, or TCP if that fails.
     #[default]
     Any,
@@ -17,14 +17,14 @@ pub(crate) enum Route {
     WebSocket {
         is_secure: bool,
         host: String,
-        path: Path,
+        path: UrlPath,
     },
     Unix(PathBuf),
     #[cfg(feature = "tcp")]
     Stream(super::streams::Opener),
 }
 
-impl Route {
+impl TargetRoute {
     /// Returns the carrier of the route's byte stream.
     pub(crate) fn carrier(&self) -> Carrier {
         match self {
@@ -39,9 +39,9 @@ impl Route {
 
 /// The path and the query of a URL. Only the path is printed.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Path(pub(crate) String);
+pub(crate) struct UrlPath(pub(crate) String);
 
-impl fmt::Debug for Path {
+impl fmt::Debug for UrlPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.0.split('?').next().unwrap_or_default())
     }
@@ -74,11 +74,11 @@ pub(super) fn parse(text: &str) -> Option<Target> {
 
 pub(super) fn unix(path: impl Into<PathBuf>) -> Target {
     let path = path.into();
-    Target { inner: Inner::Local(format!("unix:{}", path.display())), route: Route::Unix(path) }
+    Target { inner: Inner::Local(format!("unix:{}", path.display())), route: TargetRoute::Unix(path) }
 }
 
 fn tcp(host_and_port: &str) -> Result<Target, &'static str> {
-    Ok(Target { route: Route::Tcp, ..super::split_host_and_port(host_and_port)?.into() })
+    Ok(Target { route: TargetRoute::Tcp, ..super::split_host_and_port(host_and_port)?.into() })
 }
 
 fn websocket(rest: &str, is_secure: bool) -> Result<Target, &'static str> {
@@ -89,8 +89,8 @@ fn websocket(rest: &str, is_secure: bool) -> Result<Target, &'static str> {
     }
     let has_port = host.contains(':') && !host.ends_with(']');
     let with_port = if has_port { host.to_owned() } else { format!("{host}:{}", if is_secure { 443 } else { 80 }) };
-    let path = Path(format!("/{}", path.strip_prefix('/').unwrap_or(path)));
-    let route = Route::WebSocket { is_secure, host: host.to_owned(), path };
+    let path = UrlPath(format!("/{}", path.strip_prefix('/').unwrap_or(path)));
+    let route = TargetRoute::WebSocket { is_secure, host: host.to_owned(), path };
     Ok(Target { route, ..super::split_host_and_port(&with_port)?.into() })
 }
 

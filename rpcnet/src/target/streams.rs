@@ -13,7 +13,7 @@ use std::{
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Inner, Route, Target};
+use super::{Inner, Target, TargetRoute};
 
 impl Target {
     /// Creates the target of a Unix socket, like the text `unix:PATH`. Requires the feature `tcp`.
@@ -37,7 +37,7 @@ impl Target {
         };
         Self {
             inner: Inner::Local(name.into()),
-            route: Route::Stream(Opener(Arc::new(AssertUnwindSafe(Box::new(open))))),
+            route: TargetRoute::Stream(Opener(Arc::new(AssertUnwindSafe(Box::new(open))))),
         }
     }
 }

@@ -56,7 +56,7 @@ use timers::{KeepAlive, Timers};
 
 /// The other end of a byte stream.
 #[derive(Clone, Debug)]
-pub(crate) struct Peer {
+pub(crate) struct RemoteEnd {
     pub(crate) carrier: Carrier,
     pub(crate) addr: SocketAddr,
     pub(crate) key: PeerKey,
@@ -64,7 +64,7 @@ pub(crate) struct Peer {
     pub(crate) certificates: Vec<Vec<u8>>,
 }
 
-impl Peer {
+impl RemoteEnd {
     pub(crate) fn new(carrier: Carrier, addr: SocketAddr) -> Self {
         Self { carrier, addr, key: addr.into(), certificates: Vec::new() }
     }
@@ -78,7 +78,7 @@ pub(crate) enum Role {
 }
 
 /// Starts a connection on a byte stream. The caller must run its task.
-pub(crate) fn start(socket: Socket, peer: Peer, role: Role, settings: &ConnectionSettings) -> (Connected, Task) {
+pub(crate) fn start(socket: Socket, peer: RemoteEnd, role: Role, settings: &ConnectionSettings) -> (Connected, Task) {
     let (is_server, windows, streams_max) = match role {
         Role::Client => {
             let streams_max = if settings.is_duplex { settings.quic_streams_max() } else { 0 };

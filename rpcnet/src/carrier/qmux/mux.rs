@@ -17,7 +17,7 @@ use bytes::Bytes;
 use super::{
     frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL},
     record::Splitter,
-    stream::{Credit, End, Receiving, Sending, Stream, Window},
+    stream::{End, FlowCredit, Receiving, Sending, Stream, Window},
 };
 use crate::{RpcError, carrier::errors::stream_reset};
 
@@ -36,10 +36,10 @@ pub(super) struct Mux {
     /// The streams with frames in the batch that is being written.
     in_batch: Vec<u64>,
     /// For each kind: this end's streams, the peer's streams, and the number of accepted streams.
-    opened: [Credit; 2],
+    opened: [FlowCredit; 2],
     incoming: [Window; 2],
     accepted: [u64; 2],
-    sent: Credit,
+    sent: FlowCredit,
     received: Window,
     unread: usize,
     /// The number of pings that were sent, and the number up to the latest one that was answered.

@@ -11,12 +11,12 @@ use super::{
 
 /// A limit that the peer has granted, of bytes or of streams.
 #[derive(Debug, Default)]
-pub(super) struct Credit {
+pub(super) struct FlowCredit {
     pub(super) used: u64,
     pub(super) limit: u64,
 }
 
-impl Credit {
+impl FlowCredit {
     pub(super) fn left(&self) -> usize {
         usize::try_from(self.limit - self.used).unwrap_or(usize::MAX)
     }
@@ -92,7 +92,7 @@ pub(super) struct Sending {
     pub(super) queued: usize,
     /// The number of this stream's bytes in the batch that is being written, if it has a frame there.
     pub(super) in_batch: Option<usize>,
-    pub(super) credit: Credit,
+    pub(super) credit: FlowCredit,
     pub(super) end: Option<End>,
     pub(super) is_end_sent: bool,
     pub(super) is_dropped: bool,
@@ -121,7 +121,7 @@ impl Stream {
 
 impl Sending {
     pub(super) fn new(limit: u64) -> Self {
-        Self { credit: Credit { used: 0, limit }, ..Self::default() }
+        Self { credit: FlowCredit { used: 0, limit }, ..Self::default() }
     }
 
     pub(super) fn push(&mut self, chunk: Bytes) {

@@ -179,7 +179,7 @@ fn data_before_the_end_of_a_stream_or_connection_is_delivered() {
 
 fn end(socket: DuplexStream, role: Role, keep_alive_interval: Option<Duration>) -> Connected {
     let settings = ConnectionSettings { keep_alive_interval, ..ConnectionSettings::default() };
-    let (connected, task) = start(buffered(socket), Peer::new(Carrier::Stream, NO_ADDR), role, &settings);
+    let (connected, task) = start(buffered(socket), RemoteEnd::new(Carrier::Stream, NO_ADDR), role, &settings);
     tokio::spawn(task.run(None));
     connected
 }
@@ -227,7 +227,7 @@ async fn only_websocket_servers_ping_by_default() {
         let (client, _) = end(near, Role::Client, None);
         let settings = ConnectionSettings { has_default_keep_alive, ..ConnectionSettings::default() };
         let (_server, task) =
-            start(buffered(far), Peer::new(carrier, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
+            start(buffered(far), RemoteEnd::new(carrier, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
         tokio::spawn(task.run(None));
         sleep(Duration::from_secs(300)).await;
         assert_eq!(client.close_reason().is_none(), stays_open, "{carrier} {has_default_keep_alive}");
@@ -253,7 +253,7 @@ async fn bytes_of_an_incomplete_outer_record_are_life() {
     let socket = Box::pin(tokio::io::join(Never(Box::pin(swallowed)), writer));
     let settings = ConnectionSettings::default();
     let ((server, _), task) =
-        start(socket, Peer::new(Carrier::Tcp, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
+        start(socket, RemoteEnd::new(Carrier::Tcp, NO_ADDR), Role::Server { streams_max: 2 }, &settings);
     tokio::spawn(task.run(None));
     assert!(near.read(&mut [0; 1000]).await.expect("the parameters") > 0);
     for heard in 1..=5 {

@@ -26,7 +26,7 @@ use crate::limits::{Accounts, PeerKey};
 
 /// The admission control of an endpoint. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct Admission {
+pub(crate) struct HandshakeAdmission {
     /// The slots of all endpoints of the server.
     slots: Arc<Mutex<Slots>>,
     /// The peer that has just sent a valid token to this endpoint, until its handshake starts.
@@ -52,7 +52,7 @@ struct Slots {
 /// The number of Retry packets whose receivers are remembered.
 const RETRIED_MAX: usize = 1024;
 
-impl Admission {
+impl HandshakeAdmission {
     pub(crate) fn new(handshakes_max: usize, accounts: Arc<Accounts>) -> Self {
         let slots = Slots { handshakes_max, ..Slots::default() };
         Self { slots: Arc::new(Mutex::new(slots)), validated: Arc::default(), accounts }
@@ -119,7 +119,7 @@ impl Slots {
     }
 }
 
-impl Limiter for Admission {
+impl Limiter for HandshakeAdmission {
     fn on_connection_attempt(&mut self, attempt: &ConnectionAttempt<'_>) -> Outcome {
         let client = SocketAddr::from(attempt.remote_address.clone());
         // s2n-quic cannot stop accepting connections, but it lets the application refuse each of them.
@@ -133,7 +133,7 @@ impl Limiter for Admission {
     }
 }
 
-impl address_token::Provider for Admission {
+impl address_token::Provider for HandshakeAdmission {
     type Format = Tokens;
     type Error = Infallible;
 
@@ -146,7 +146,7 @@ impl address_token::Provider for Admission {
 /// one client. Tokens are accepted only while slots are free.
 pub(crate) struct Tokens {
     format: <address_token::Default as address_token::Provider>::Format,
-    admission: Admission,
+    admission: HandshakeAdmission,
 }
 
 impl Format for Tokens {

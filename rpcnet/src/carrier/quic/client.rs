@@ -49,7 +49,7 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     };
     let refusals = endpoint.socket.refusals(to);
     endpoint.socket.use_interface_of(to);
-    let mut attempt = Attempt { endpoint: Arc::downgrade(&endpoint), started: Instant::now() };
+    let mut attempt = HandshakeGuard { endpoint: Arc::downgrade(&endpoint), started: Instant::now() };
     let connected = tokio::select! {
         connected = endpoint.quic.connect(Connect::new(to).with_server_name(server_name)) => Ok(connected),
         () = refusals.refused() => Err(port_unreachable_error("check that the server is running and that the port is correct")),
@@ -176,12 +176,12 @@ async fn bind(to: SocketAddr, settings: &ClientSettings) -> Result<Socket, RpcEr
 
 /// An attempt to connect. If it is dropped before it has ended, it closes its socket, because QUIC would continue the
 /// attempt until the connect timeout.
-struct Attempt {
+struct HandshakeGuard {
     endpoint: Weak<Endpoint>,
     started: Instant,
 }
 
-impl Drop for Attempt {
+impl Drop for HandshakeGuard {
     fn drop(&mut self) {
         if let (Some(endpoint), Ok(runtime)) = (self.endpoint.upgrade(), Runtime::try_current()) {
             let end = (self.started + CLOSING_TIME).max(Instant::now() + CLOSE_GRACE);

@@ -9,7 +9,7 @@ use s2n_quic::{
 use s2n_quic_core::transport;
 
 use super::{
-    admission::Admission,
+    admission::HandshakeAdmission,
     errors::tls_alert,
     workarounds::{Paths, system_ports},
 };
@@ -30,7 +30,7 @@ pub(super) struct Recorder {
     /// Whether this end makes calls, and so needs [`Path::has_expired`].
     pub(super) makes_calls: bool,
     /// A server's admission control, and the reason why it has rejected the last certificate.
-    pub(super) server: Option<(Admission, Rejection)>,
+    pub(super) server: Option<(HandshakeAdmission, Rejection)>,
 }
 
 /// The state of one connection. It is dropped once QUIC has removed the connection and all handles to it are dropped.
@@ -43,7 +43,7 @@ pub(super) struct Record {
     pub(super) streams_max: u64,
     pub(super) path: Arc<Path>,
     pub(super) paths: Paths,
-    /// The [`Admission`] slot of a server's connection, until the handshake completes.
+    /// The [`HandshakeAdmission`] slot of a server's connection, until the handshake completes.
     pub(super) slot: Option<Arc<()>>,
     handshake: Handshake,
     _counted: Option<CountedConnection>,
@@ -94,7 +94,9 @@ impl Subscriber for Recorder {
 
     fn on_tls_handshake_failed(&mut self, record: &mut Record, _: &Meta, failed: &events::TlsHandshakeFailed<'_>) {
         record.handshake = Handshake::Failed;
-        let (Some((Admission { accounts, .. }, rejection)), Some(addr)) = (&self.server, record.addr) else { return };
+        let (Some((HandshakeAdmission { accounts, .. }, rejection)), Some(addr)) = (&self.server, record.addr) else {
+            return;
+        };
         let error: Option<&transport::Error> = failed.error.downcast_ref();
         let alert = error.and_then(|error| tls_alert(error.code.as_u64()));
         if let Some(reason) = alert.filter(|_| self.records_certificates).and_then(|alert| rejection.take(alert)) {
@@ -162,7 +164,7 @@ impl Subscriber for Recorder {
     }
 
     fn on_connection_closed(&mut self, record: &mut Record, _: &Meta, closed: &events::ConnectionClosed) {
-        let (Some((Admission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr) else { return };
+        let (Some((HandshakeAdmission { accounts, .. }, _)), Some(peer)) = (&self.server, record.addr) else { return };
         match (record.handshake, closed.error) {
             (Handshake::Complete, Error::IdleTimerExpired { .. }) => accounts.log_lost(peer),
             (Handshake::InProgress, error) => log_handshake(accounts, peer, error),

@@ -48,7 +48,7 @@ use tokio::{
 use super::{
     CLOSE_GRACE, CLOSING_TIME, Socket,
     connection_id::Tag,
-    udp::{HandoverSettings, ReadControl, Route, ServerRole, Steering, open_relay},
+    udp::{HandoverSettings, ReadControl, RelayRoute, ServerRole, Steering, open_relay},
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -68,7 +68,7 @@ pub(crate) struct SharedPort {
     endpoints: Vec<Endpoint>,
     stream_listeners: Vec<ListeningSocket>,
     /// Relays to those endpoints of earlier processes that still have connections.
-    routes: Vec<Route>,
+    routes: Vec<RelayRoute>,
     /// The old process, which still receives packets from the port, and the time of the request to it.
     predecessor: Option<(UnixStream, Instant)>,
 }
@@ -86,7 +86,7 @@ struct Inherited {
     listener: StdUnixListener,
     sockets: Vec<UdpSocket>,
     stream_listeners: Vec<ListeningSocket>,
-    routes: Vec<Route>,
+    routes: Vec<RelayRoute>,
 }
 
 impl SharedPort {
@@ -253,7 +253,7 @@ async fn take_over(stream: UnixStream) -> io::Result<Option<Inherited>> {
         match receive(&stream).await {
             Ok((Message::Listener, _, Some(file))) => listener = Some(StdUnixListener::from(file)),
             Ok((Message::Port, _, Some(file))) => sockets.push(UdpSocket::from(file)),
-            Ok((Message::Route, tag, Some(file))) => routes.push(Route::new(tag, file)),
+            Ok((Message::Route, tag, Some(file))) => routes.push(RelayRoute::new(tag, file)),
             Ok((Message::Streams, Tag([kind, ..]), Some(file))) => {
                 stream_listeners.push(ListeningSocket { kind, socket: file.into() });
             }

@@ -6,7 +6,7 @@ use s2n_quic::provider::tls::rustls as quic_tls;
 
 use super::{
     Connection, Socket,
-    admission::Admission,
+    admission::HandshakeAdmission,
     errors::{no_socket, refused},
     events::Recorder,
     settings::{self, MtuByPath},
@@ -42,7 +42,11 @@ pub(crate) struct Listener {
 
 impl Listener {
     /// Opens an endpoint that shares the limits of `admission`. Its task runs on the current runtime.
-    pub(crate) fn open(socket: Socket, config: &ServerConfig, admission: &Admission) -> Result<Self, RpcError> {
+    pub(crate) fn open(
+        socket: Socket,
+        config: &ServerConfig,
+        admission: &HandshakeAdmission,
+    ) -> Result<Self, RpcError> {
         let server = config.settings();
         let connection = &config.settings().connection;
         let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
@@ -89,7 +93,7 @@ impl Listener {
     pub(crate) async fn accept(&mut self) -> Option<Connected> {
         loop {
             let mut connection = self.endpoint.accept().await?;
-            Admission::handshake_done(&mut connection);
+            HandshakeAdmission::handshake_done(&mut connection);
             let handle = self.socket.connections.add(connection.handle());
             let settings = &self.config.settings().connection;
             // This fails if the connection is closed already.

@@ -36,7 +36,7 @@ use s2n_quic::{
 };
 use tokio::sync::Notify;
 
-pub(crate) use admission::Admission;
+pub(crate) use admission::HandshakeAdmission;
 pub(crate) use client::connect;
 #[cfg(feature = "tcp")]
 pub(crate) use errors::is_other_program;

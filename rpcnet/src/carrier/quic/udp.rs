@@ -45,7 +45,7 @@ use sender::Sender;
 use socket::Socket;
 
 #[cfg(linux)]
-pub(super) use handover::{HandoverSettings, ReadControl, Route, open_relay};
+pub(super) use handover::{HandoverSettings, ReadControl, RelayRoute, open_relay};
 pub(super) use refusals::Refusals;
 pub(super) use steering::Steering;
 

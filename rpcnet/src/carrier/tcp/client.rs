@@ -10,32 +10,34 @@ use crate::{
     Carrier, ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
         Connected,
-        qmux::{self, PROTOCOL, Peer, Rescuer, Role},
+        qmux::{self, PROTOCOL, RemoteEnd, Rescuer, Role},
         tls::Versions,
     },
     sys::{sockets, unix},
-    target::Route,
+    target::TargetRoute,
 };
 
 /// Connects to the server at `addr`, and starts the connection's task on the current runtime.
 pub(in crate::carrier) async fn connect(
-    route: &Route,
+    route: &TargetRoute,
     addr: SocketAddr,
     server_name: &str,
     config: &ClientConfig,
 ) -> Result<Connected, RpcError> {
-    let peer = &mut Peer::new(route.carrier(), addr);
+    let peer = &mut RemoteEnd::new(route.carrier(), addr);
     let socket = match route {
-        Route::Any | Route::Tcp => {
+        TargetRoute::Any | TargetRoute::Tcp => {
             let socket = prepare(open(addr, config).await?);
             tls::connect(socket, PROTOCOL, Versions::Tls13, server_name, config, peer).await?
         }
         #[cfg(feature = "websocket")]
-        Route::WebSocket { .. } => super::websocket::connect(route, addr, server_name, config, peer).await?,
+        TargetRoute::WebSocket { .. } => super::websocket::connect(route, addr, server_name, config, peer).await?,
         #[cfg(not(feature = "websocket"))]
-        Route::WebSocket { .. } => return Err(not_opened(Carrier::WebSocket, io::ErrorKind::Unsupported.into())),
-        Route::Unix(path) => buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?),
-        Route::Stream(open) => buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?),
+        TargetRoute::WebSocket { .. } => return Err(not_opened(Carrier::WebSocket, io::ErrorKind::Unsupported.into())),
+        TargetRoute::Unix(path) => {
+            buffered(unix::connect(path).await.map_err(|error| not_opened(Carrier::Unix, error))?)
+        }
+        TargetRoute::Stream(open) => buffered(open.call().await.map_err(|error| not_opened(Carrier::Stream, error))?),
     };
     let settings = &config.settings().connection;
     let (connected, task) = qmux::start(socket, peer.clone(), Role::Client, settings);

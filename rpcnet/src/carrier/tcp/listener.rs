@@ -7,7 +7,7 @@ use tokio::net::TcpListener;
 
 use crate::{
     Carrier, ErrorKind, Executed, RpcError,
-    carrier::{ListeningSocket, qmux::Peer},
+    carrier::{ListeningSocket, qmux::RemoteEnd},
     config::ListenAddr,
     limits::PeerKey,
     sys::{port::not_bound, sockets, unix},
@@ -65,15 +65,18 @@ impl Listener {
     }
 
     /// Waits for the next connection. Cancel safe.
-    pub(crate) async fn accept(&self) -> io::Result<(Accepted, Peer)> {
+    pub(crate) async fn accept(&self) -> io::Result<(Accepted, RemoteEnd)> {
         match self {
             Self::Tcp { listener, uses_tls } => {
                 let (stream, addr) = listener.accept().await?;
-                Ok((Accepted::Tcp { stream: stream.into_std()?, uses_tls: *uses_tls }, Peer::new(Carrier::Tcp, addr)))
+                Ok((
+                    Accepted::Tcp { stream: stream.into_std()?, uses_tls: *uses_tls },
+                    RemoteEnd::new(Carrier::Tcp, addr),
+                ))
             }
             Self::Unix(listener) => {
                 let (stream, uid) = listener.accept().await?;
-                let peer = Peer { key: PeerKey::Local(uid.into()), ..Peer::new(Carrier::Unix, NO_ADDR) };
+                let peer = RemoteEnd { key: PeerKey::Local(uid.into()), ..RemoteEnd::new(Carrier::Unix, NO_ADDR) };
                 Ok((Accepted::Unix { stream, uid }, peer))
             }
         }

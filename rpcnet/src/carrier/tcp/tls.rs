@@ -10,7 +10,7 @@ use super::{LINGER_TIME, Socket, linger, socket_error};
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, ServerConfig,
     carrier::{
-        qmux::{PROTOCOL, Peer},
+        qmux::{PROTOCOL, RemoteEnd},
         tls::{self, Versions},
     },
     certificates::parse_server_name,
@@ -25,7 +25,7 @@ pub(super) async fn connect(
     versions: Versions,
     server_name: &str,
     config: &ClientConfig,
-    peer: &mut Peer,
+    peer: &mut RemoteEnd,
 ) -> Result<Socket, RpcError> {
     let name = parse_server_name(server_name)?.to_owned();
     let (settings, log) = tls::client_tls_with(config, protocol.as_bytes(), versions)?;
@@ -52,7 +52,7 @@ pub(crate) async fn accept(
     socket: Socket,
     config: &ServerConfig,
     accounts: &Accounts,
-    peer: &mut Peer,
+    peer: &mut RemoteEnd,
 ) -> Option<(Socket, bool)> {
     let protocols = [
         PROTOCOL.as_bytes(),
@@ -77,7 +77,7 @@ pub(crate) async fn accept_http(
     accounts: &Accounts,
     addr: std::net::SocketAddr,
 ) -> Option<(Socket, Vec<Vec<u8>>)> {
-    let peer = Peer::new(crate::Carrier::Tcp, addr);
+    let peer = RemoteEnd::new(crate::Carrier::Tcp, addr);
     let stream = handshake(socket, protocols, versions, config, accounts, &peer).await?;
     let chain = peer_chain(stream.get_ref().1);
     Some((Box::pin(stream), chain))
@@ -89,7 +89,7 @@ async fn handshake(
     versions: Versions,
     config: &ServerConfig,
     accounts: &Accounts,
-    peer: &Peer,
+    peer: &RemoteEnd,
 ) -> Option<TlsStream<Socket>> {
     let (settings, rejection) = tls::server_tls_with(config, protocols, versions).ok()?;
     match TlsAcceptor::from(settings).accept(socket).into_fallible().await {
@@ -111,7 +111,7 @@ async fn handshake(
     }
 }
 
-fn log_failure(config: &ServerConfig, accounts: &Accounts, peer: &Peer, error: &io::Error) {
+fn log_failure(config: &ServerConfig, accounts: &Accounts, peer: &RemoteEnd, error: &io::Error) {
     let reason = match cause(error) {
         None if config.settings().verifies_clients() => {
             let cause = "the client closed the connection during TLS; a browser does so when it is asked for a \
@@ -136,7 +136,7 @@ fn may_lack_tls13(error: &io::Error) -> bool {
     )
 }
 
-fn established<D>(session: &mut rustls::ConnectionCommon<D>, peer: &mut Peer) {
+fn established<D>(session: &mut rustls::ConnectionCommon<D>, peer: &mut RemoteEnd) {
     // The driver writes one batch at a time. Without a limit, it takes one system call.
     session.set_buffer_limit(None);
     peer.certificates = peer_chain(session);

@@ -156,7 +156,7 @@ fn ends_with_the_last_task() {
     }
 
     impl Watch for Endless {
-        fn step(&self, phase: Phase) -> Phase {
+        fn step(&self, phase: StepOutcome) -> StepOutcome {
             phase
         }
     }

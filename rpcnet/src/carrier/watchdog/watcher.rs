@@ -20,12 +20,12 @@ use super::{
 /// A task as the watchdog sees it.
 pub(super) trait Watch: Send + Sync {
     /// Checks the task, drives it if it is blocked, and returns its next phase.
-    fn step(&self, phase: Phase) -> Phase;
+    fn step(&self, phase: StepOutcome) -> StepOutcome;
 }
 
 /// The result of the watchdog's last step for a task.
 #[derive(Clone, Copy)]
-pub(super) enum Phase {
+pub(super) enum StepOutcome {
     Running,
     /// The task was not polled, so it is idle or blocked. The watchdog has woken it to distinguish the two.
     Woken,
@@ -73,7 +73,7 @@ impl Watchdog {
 
 struct Watcher {
     added: Receiver<Arc<dyn Watch>>,
-    tasks: Vec<(Arc<dyn Watch>, Phase)>,
+    tasks: Vec<(Arc<dyn Watch>, StepOutcome)>,
 }
 
 impl Watcher {
@@ -81,7 +81,7 @@ impl Watcher {
     fn run(mut self) {
         let mut since_check = Duration::ZERO;
         loop {
-            let are_running = self.tasks.iter().all(|(_, phase)| matches!(phase, Phase::Running));
+            let are_running = self.tasks.iter().all(|(_, phase)| matches!(phase, StepOutcome::Running));
             let interval = if are_running { CHECK_INTERVAL } else { DRIVE_INTERVAL };
             let waited = self.wait(interval);
             since_check += interval;
@@ -98,12 +98,12 @@ impl Watcher {
     /// Waits until there is a task, and then for `interval`. Fails as soon as all tasks are dropped.
     fn wait(&mut self, interval: Duration) -> Result<(), RecvError> {
         if self.tasks.is_empty() {
-            self.tasks.push((self.added.recv()?, Phase::Running));
+            self.tasks.push((self.added.recv()?, StepOutcome::Running));
         }
         let start = Instant::now();
         while let Some(left) = interval.checked_sub(start.elapsed()) {
             match self.added.recv_timeout(left) {
-                Ok(task) => self.tasks.push((task, Phase::Running)),
+                Ok(task) => self.tasks.push((task, StepOutcome::Running)),
                 Err(RecvTimeoutError::Timeout) => break,
                 Err(RecvTimeoutError::Disconnected) => return Err(RecvError),
             }
@@ -119,14 +119,14 @@ impl Watcher {
         let mut ended = Vec::new();
         for (task, phase) in &mut self.tasks {
             let before = *phase;
-            if checks_running || !matches!(before, Phase::Running) {
+            if checks_running || !matches!(before, StepOutcome::Running) {
                 *phase = task.step(before);
             }
-            if let (Phase::Blocked(stall), Phase::Running | Phase::Unlisted) = (before, *phase) {
+            if let (StepOutcome::Blocked(stall), StepOutcome::Running | StepOutcome::Unlisted) = (before, *phase) {
                 ended.push(stall);
             }
         }
-        self.tasks.retain(|(_, phase)| !matches!(phase, Phase::Unlisted));
+        self.tasks.retain(|(_, phase)| !matches!(phase, StepOutcome::Unlisted));
         // Stalls that end together have one cause. No task is locked here, because the logger may block as well.
         if let Some(longest) = ended.into_iter().max_by_key(|stall| stall.watched_for) {
             longest.end();

@@ -19,7 +19,7 @@ use crate::{
         tls::ServerCertificate,
     },
     session::calling::{CallingSettings, Connection, Direction, LoadListener, LoadReports},
-    target::Route,
+    target::TargetRoute,
 };
 use happy_eyeballs::connect_to_first;
 pub(super) use hedged::connect_hedged;
@@ -51,7 +51,7 @@ pub(super) async fn connect(
 ) -> Result<Established, RpcError> {
     let limit = config.settings().connect_timeout;
     let started = Instant::now();
-    let attempt = Attempt { target, config, load_reports, order, race: Mutex::default() };
+    let attempt = ConnectAttempt { target, config, load_reports, order, race: Mutex::default() };
     let mut failures = Vec::new();
     let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
     let is_silent = connected.is_err() && failures.is_empty();
@@ -83,12 +83,12 @@ pub(super) fn timed_out(target: &Target, limit: Duration) -> RpcError {
 }
 
 fn no_response(target: &Target, limit: Duration) -> String {
-    let firewalls = if *target.route() == Route::Any { " and that firewalls allow UDP" } else { "" };
+    let firewalls = if *target.route() == TargetRoute::Any { " and that firewalls allow UDP" } else { "" };
     format!("no response within {limit:?}: check that an rpcnet server listens there{firewalls}")
 }
 
 /// An attempt to connect to a target.
-struct Attempt<'a> {
+struct ConnectAttempt<'a> {
     target: &'a Target,
     config: &'a ClientConfig,
     load_reports: &'a LoadReports,
@@ -135,7 +135,7 @@ struct RaceFailures {
     tcp: Option<RpcError>,
 }
 
-impl Attempt<'_> {
+impl ConnectAttempt<'_> {
     async fn connect_to_any(&self, failures: &mut Failures) -> Result<Arc<Connection>, RpcError> {
         let Self { target, config, .. } = *self;
         let mut addrs = resolve(target, config).await?;
@@ -158,7 +158,7 @@ impl Attempt<'_> {
             let route = self.target.route();
             let stream =
                 async { self.open(crate::carrier::connect_stream(route, addr, name, config).await?, name).await };
-            if *route != Route::Any {
+            if *route != TargetRoute::Any {
                 return stream.await;
             } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
                 let connected = fallback::race(self.order, quic, stream, &self.race).await;

@@ -41,7 +41,7 @@ pub(super) enum Event {
 
 /// The treatment of a new call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum CallDisposition {
     Send,
     /// It waits for another state.
     Wait,
@@ -51,13 +51,13 @@ pub(super) enum Admission {
 }
 
 impl State {
-    pub(super) fn admission(self, waits_for_ready: bool) -> Admission {
+    pub(super) fn admission(self, waits_for_ready: bool) -> CallDisposition {
         match self {
-            Self::Ready | Self::Unauthenticated => Admission::Send,
-            Self::Connecting | Self::Silent => Admission::Wait,
-            Self::Down if waits_for_ready => Admission::Wait,
-            Self::Down => Admission::Try,
-            Self::Closed => Admission::Fail,
+            Self::Ready | Self::Unauthenticated => CallDisposition::Send,
+            Self::Connecting | Self::Silent => CallDisposition::Wait,
+            Self::Down if waits_for_ready => CallDisposition::Wait,
+            Self::Down => CallDisposition::Try,
+            Self::Closed => CallDisposition::Fail,
         }
     }
 }

@@ -18,7 +18,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::machine::{Admission, State};
+use super::machine::{CallDisposition, State};
 use crate::{
     Carrier, ErrorKind, Executed, RpcError,
     call::owner::{CallOwner, LoginHistory},
@@ -141,13 +141,13 @@ impl ManagedConnection {
         let mut status = self.status.subscribe();
         let admission = |status: &Status| match status {
             // The task has not noticed yet that the connection is lost.
-            Status::Ready(connection) if !connection.is_open() => Admission::Wait,
+            Status::Ready(connection) if !connection.is_open() => CallDisposition::Wait,
             _ => status.state().admission(self.wait_for_ready),
         };
-        if admission(&status.borrow()) == Admission::Try {
+        if admission(&status.borrow()) == CallDisposition::Try {
             return self.try_once(deadline).await;
         }
-        match timeout_at(deadline, status.wait_for(|status| admission(status) != Admission::Wait)).await {
+        match timeout_at(deadline, status.wait_for(|status| admission(status) != CallDisposition::Wait)).await {
             Ok(Ok(status)) => status.for_call(),
             // The sender lives as long as `self`, so the timeout is the only possible cause.
             Ok(Err(_)) | Err(_) => Err(self.deadline_exceeded()),

@@ -8,7 +8,7 @@ use serde::{
     },
 };
 
-use super::{EncodeError, Encoder, lists::Place, replace_header, write_long_header, write_string};
+use super::{EncodeError, Encoder, lists::TreePosition, replace_header, write_long_header, write_string};
 use crate::codec::marker::*;
 
 #[derive(Clone, Copy)]
@@ -62,7 +62,7 @@ pub(crate) struct Struct<'a, 'b> {
     encoder: &'a mut Encoder<'b>,
     start: usize,
     /// The names of a row so far. `None` for a map.
-    names: Option<Place>,
+    names: Option<TreePosition>,
 }
 
 impl<'a, 'b> Struct<'a, 'b> {

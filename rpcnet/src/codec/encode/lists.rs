@@ -38,7 +38,7 @@ struct Node {
 
 /// The place in the tree after some fields of a struct.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct TreePosition {
     node: usize,
     first_child: usize,
 }
@@ -53,28 +53,30 @@ impl SentLists {
 
     /// Starts a row. Returns `None` if there would be no number for its list.
     #[inline]
-    pub(super) fn begin_row(&mut self) -> Option<Place> {
+    pub(super) fn begin_row(&mut self) -> Option<TreePosition> {
         self.free = self.free.checked_sub(1)?;
-        Some(Place { node: ROOT, first_child: ROOT + 1 })
+        Some(TreePosition { node: ROOT, first_child: ROOT + 1 })
     }
 
     /// Returns the place after the next field.
     #[inline(always)]
-    pub(super) fn follow(&mut self, place: Place, name: &'static str) -> Place {
+    pub(super) fn follow(&mut self, place: TreePosition, name: &'static str) -> TreePosition {
         match self.nodes.get(place.first_child) {
             // The name of a field nearly always has the same address.
-            Some(node) if ptr::eq(node.name, name) => Place { node: place.first_child, first_child: node.first_child },
+            Some(node) if ptr::eq(node.name, name) => {
+                TreePosition { node: place.first_child, first_child: node.first_child }
+            }
             _ => self.follow_sibling(place, name),
         }
     }
 
     /// Compares only addresses. Comparing the names as well takes 10% more instructions for a nested document.
     #[inline(never)]
-    fn follow_sibling(&mut self, place: Place, name: &'static str) -> Place {
+    fn follow_sibling(&mut self, place: TreePosition, name: &'static str) -> TreePosition {
         let mut index = place.first_child;
         while let Some(node) = self.nodes.get(index) {
             if ptr::eq(node.name, name) {
-                return Place { node: index, first_child: node.first_child };
+                return TreePosition { node: index, first_child: node.first_child };
             }
             index = node.next_sibling;
         }
@@ -82,13 +84,13 @@ impl SentLists {
     }
 
     #[cold]
-    fn find_or_add(&mut self, parent: usize, name: &'static str) -> Place {
+    fn find_or_add(&mut self, parent: usize, name: &'static str) -> TreePosition {
         self.add_root();
         let mut last = None;
         let mut index = self.nodes[parent].first_child;
         while let Some(node) = self.nodes.get(index) {
             if node.name == name {
-                return Place { node: index, first_child: node.first_child };
+                return TreePosition { node: index, first_child: node.first_child };
             }
             last = Some(index);
             index = node.next_sibling;
@@ -99,7 +101,7 @@ impl SentLists {
             Some(last) => self.nodes[last].next_sibling = added,
             None => self.nodes[parent].first_child = added,
         }
-        Place { node: added, first_child: NONE }
+        TreePosition { node: added, first_child: NONE }
     }
 
     fn add_root(&mut self) {
@@ -112,7 +114,7 @@ impl SentLists {
 
     /// Ends a row, and returns the number of its list.
     #[inline]
-    pub(super) fn end_row(&mut self, place: Place) -> Result<u8, EncodeError> {
+    pub(super) fn end_row(&mut self, place: TreePosition) -> Result<u8, EncodeError> {
         match self.nodes.get(place.node) {
             Some(&Node { list: Some(number), .. }) => {
                 self.free += 1;

@@ -11,20 +11,20 @@ use crate::{
 };
 
 /// A guard that counts a streaming call and its messages. It keeps the session open, so that the server can stop it.
-pub(super) struct OpenStream {
+pub(super) struct MeteredStream {
     session: Arc<LocalSession>,
     host: Arc<Host>,
     share: Arc<Share>,
 }
 
-impl OpenStream {
+impl MeteredStream {
     pub(super) fn new(session: &Arc<LocalSession>, server: &Served) -> Self {
         server.host.streams.fetch_add(1, Ordering::SeqCst);
         Self { session: Arc::clone(session), host: Arc::clone(&server.host), share: Arc::clone(&server.share) }
     }
 }
 
-impl StreamMeter for OpenStream {
+impl StreamMeter for MeteredStream {
     fn admit_request(&self, bytes: usize, queued: usize) -> Result<MemoryReservation, RpcError> {
         let bytes_max = self.session.gate.request_bytes_max;
         if bytes > bytes_max {
@@ -41,7 +41,7 @@ impl StreamMeter for OpenStream {
     }
 }
 
-impl Drop for OpenStream {
+impl Drop for MeteredStream {
     fn drop(&mut self) {
         self.host.streams.fetch_sub(1, Ordering::SeqCst);
     }

@@ -11,7 +11,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Arrival, Begun, Evidence, Gate, Host, MessageBytes, ReplyFuture, Request, Router, Starter};
+use super::{Arrival, Begun, CallRequest, Evidence, Gate, Host, MessageBytes, ReplyFuture, Router, Starter};
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
     call::{
@@ -20,15 +20,15 @@ use crate::{
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
     config::InlineHandlers,
-    interceptors::{Attempt, Call, ended_by_interceptor},
-    limits::{CallPermit, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share},
+    interceptors::{Call, RunningAttempt, ended_by_interceptor},
+    limits::{CallCharge, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
     sys::any_executor::timeout_at,
     target::NO_ADDR,
 };
 use link::{LocalLink, evicted};
-use meter::OpenStream;
+use meter::MeteredStream;
 
 /// Passes the calls of one caller to its gate, as a session does for a connection.
 pub(crate) struct LocalSession {
@@ -119,7 +119,7 @@ impl LocalSession {
             let reply = self.reply_to(call, evidence, metadata, message).await?;
             Response::from_frame(reply.head(0), reply.message.into_bytes())
         };
-        Attempt::run(attempt, response).await
+        RunningAttempt::run(attempt, response).await
     }
 
     async fn reply_to(
@@ -135,7 +135,7 @@ impl LocalSession {
         }
         let request_bytes = message.len() + metadata.memory_bytes();
         let _credit = self.server.as_ref().and_then(|server| server.credit(message.len()));
-        let request = Request {
+        let request = CallRequest {
             method_id: call.method_id,
             arrival: Arrival::Whole(message.len()),
             time_left: Some(call.deadline - now),
@@ -168,7 +168,7 @@ impl LocalSession {
 
     /// Runs a call as a task, and waits for its reply until `deadline`.
     async fn run_as_task(&self, call: ReplyFuture, request_bytes: usize, deadline: Instant) -> Result<Reply, RpcError> {
-        let permit = self.server.as_ref().map(|server| CallPermit::with_request(&server.share, request_bytes));
+        let permit = self.server.as_ref().map(|server| CallCharge::with_request(&server.share, request_bytes));
         if let Some(server) = &self.server {
             server.link.track(call.context(), Weak::new());
         }
@@ -198,7 +198,7 @@ impl LocalSession {
         let metadata = attempt.as_ref().map_or(&call.metadata, |attempt| &attempt.metadata).clone();
         let stream = match self.start_stream(call, evidence, metadata, first) {
             Ok(stream) => stream,
-            Err(refusal) => return Err(error_of(Attempt::run(attempt, async { Err(refusal) }).await)),
+            Err(refusal) => return Err(error_of(RunningAttempt::run(attempt, async { Err(refusal) }).await)),
         };
         let sink = RequestSink::in_process(Arc::clone(&stream), call.encoding);
         let receiver = ResponseReceiver::new(ResponseSource::InProcess(stream), usize::MAX).with_attempt(attempt);
@@ -213,7 +213,7 @@ impl LocalSession {
         first: Option<&[u8]>,
     ) -> Result<Arc<LocalStream>, RpcError> {
         let now = Instant::now();
-        let request = Request {
+        let request = CallRequest {
             method_id: call.method_id,
             arrival: Arrival::Streaming(first.map_or(0, <[u8]>::len)),
             time_left: call.deadline.map(|deadline| deadline - now),
@@ -232,7 +232,7 @@ impl LocalSession {
         let permit = permit.transpose().map_err(refused)?;
         self.count_bytes(arguments.len(), 0);
         let handler = self.gate.start_streaming(admitted, arguments, permit, |_| {});
-        let meter = self.server.as_ref().map(|server| Box::new(OpenStream::new(self, server)) as _);
+        let meter = self.server.as_ref().map(|server| Box::new(MeteredStream::new(self, server)) as _);
         let stream = Arc::new(LocalStream { handler, meter });
         if let Some(server) = &self.server {
             server.link.track(&stream.handler.context, Arc::downgrade(&stream));
@@ -260,8 +260,8 @@ impl Served {
     }
 
     /// Counts a streaming call and its memory, or returns the reply that refuses it.
-    fn stream_permit(&self, request_bytes: usize) -> Result<CallPermit, Reply> {
-        let mut permit = CallPermit::new(&self.share, true);
+    fn stream_permit(&self, request_bytes: usize) -> Result<CallCharge, Reply> {
+        let mut permit = CallCharge::new(&self.share, true);
         match permit.memory.add(STREAM_BYTES + request_bytes) {
             Ok(()) => Ok(permit),
             Err(_) => Err(Reply::status(self.share.refuse_for_memory(), "")),

@@ -22,7 +22,7 @@ use crate::{
 /// The health of a connection. It does not keep the connection open.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Health {
+pub struct ConnectionHealth {
     pub(super) permits: Arc<CallPermits>,
     pub(super) path: Arc<Path>,
     hearing: watch::Sender<Hearing>,
@@ -46,7 +46,7 @@ pub(super) enum Hearing {
     Overdue,
 }
 
-impl Health {
+impl ConnectionHealth {
     pub(super) fn new(permits: Arc<CallPermits>, path: Arc<Path>, tolerance: Duration) -> Self {
         Self {
             permits,
@@ -115,7 +115,7 @@ impl Health {
         self.is_overdue() || self.announced(method_id) == Outlook::Stalled
     }
 
-    /// Waits until [`Health::is_stalled`] returns `true`.
+    /// Waits until [`ConnectionHealth::is_stalled`] returns `true`.
     pub(super) async fn stalled(&self, method_id: u64) {
         let mut outlooks = self.outlooks.subscribe();
         tokio::select! {
@@ -141,22 +141,22 @@ impl Health {
         self.is_overdue.load(Ordering::SeqCst)
     }
 
-    /// Waits until [`Health::is_open`] returns `false`.
+    /// Waits until [`ConnectionHealth::is_open`] returns `false`.
     pub(crate) async fn closed(&self) {
         self.permits.closed().await;
     }
 
-    /// Waits until [`Health::is_silent`] returns `true`.
+    /// Waits until [`ConnectionHealth::is_silent`] returns `true`.
     pub(crate) async fn silent(&self) {
         self.wait_for(|hearing| hearing != Hearing::Heard).await;
     }
 
-    /// Waits until [`Health::is_silent`] returns `false`.
+    /// Waits until [`ConnectionHealth::is_silent`] returns `false`.
     pub(crate) async fn heard(&self) {
         self.wait_for(|hearing| hearing == Hearing::Heard).await;
     }
 
-    /// Waits until [`Health::is_overdue`] returns `true`.
+    /// Waits until [`ConnectionHealth::is_overdue`] returns `true`.
     pub async fn overdue(&self) {
         self.wait_for(|hearing| hearing == Hearing::Overdue).await;
     }

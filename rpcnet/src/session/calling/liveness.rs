@@ -1,4 +1,4 @@
-//! Probes the peer of a connection, and records in its [`Health`] whether it is silent.
+//! Probes the peer of a connection, and records in its [`ConnectionHealth`] whether it is silent.
 //!
 //! A paused process, a long computation and a dead path look the same. So silence ends no connection: only the idle
 //! timeout does, unless the user has chosen [`Probing::Strict`].
@@ -9,19 +9,19 @@ use std::{future::pending, time::Duration};
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::health::{Health, Hearing};
+use super::health::{ConnectionHealth, Hearing};
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::{
         path::PING_INTERVAL,
-        probing::{GRACE, Usage},
+        probing::{ConnectionUse, GRACE},
     },
     config::{KEEP_ALIVE_INTERVAL, Probing},
 };
 
 /// The task that watches one peer.
 pub(super) struct Liveness<'a, P> {
-    pub(super) health: &'a Health,
+    pub(super) health: &'a ConnectionHealth,
     pub(super) probing: Probing,
     pub(super) ping: P,
 }
@@ -101,7 +101,7 @@ impl<P: Fn()> Liveness<'_, P> {
     /// Returns the time until the next probe, if no call or item has passed for the time `quiet`.
     fn interval(&self, quiet: Duration) -> Option<Duration> {
         let path = &self.health.path;
-        let usage = if self.health.permits.is_in_use() { Usage::InUse { quiet } } else { Usage::Idle };
+        let usage = if self.health.permits.is_in_use() { ConnectionUse::InUse { quiet } } else { ConnectionUse::Idle };
         let interval = self.probing.interval(usage, path.smoothed_rtt())?;
         let Probing::Adaptive { keep_alive } = self.probing else { return Some(interval) };
         // Keep-alive packets that are due anyway get the time to arrive, and make the probe unnecessary.
@@ -185,7 +185,7 @@ mod tests {
 
     /// A peer that answers pings at once, unless it is paused.
     struct Peer {
-        health: Health,
+        health: ConnectionHealth,
         is_paused: Cell<bool>,
         pings: Cell<u32>,
         times_overdue: Cell<u32>,
@@ -194,7 +194,7 @@ mod tests {
     impl Peer {
         fn new(path: Path, tolerance: Duration) -> Self {
             path.record(0, RTT, RTT);
-            let health = Health::new(Arc::new(CallPermits::new(1)), Arc::new(path), tolerance);
+            let health = ConnectionHealth::new(Arc::new(CallPermits::new(1)), Arc::new(path), tolerance);
             Self { health, is_paused: Cell::new(false), pings: Cell::new(0), times_overdue: Cell::new(0) }
         }
 

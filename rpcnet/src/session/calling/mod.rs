@@ -28,7 +28,7 @@ use tokio::{runtime, time::Instant};
 
 pub use admission::{Permit, Queue, Supplier, Waiter};
 pub(crate) use duplex::Direction;
-pub use health::{Health, silent_error};
+pub use health::{ConnectionHealth, silent_error};
 pub use lane::ResponseFuture;
 pub(crate) use lane::tasks_dropped;
 pub use load_reports::LoadListener;
@@ -86,7 +86,7 @@ struct Shared {
     carrier: Arc<carrier::Connection>,
     permits: Arc<CallPermits>,
     lanes: LanePool,
-    health: Arc<Health>,
+    health: Arc<ConnectionHealth>,
     load_reports: LoadReports,
     response_bytes_max: usize,
     /// The compression of large messages that both sides support.
@@ -181,7 +181,7 @@ impl Connection {
     }
 
     /// Returns whether the peer is heard.
-    pub fn health(&self) -> &Arc<Health> {
+    pub fn health(&self) -> &Arc<ConnectionHealth> {
         &self.shared.health
     }
 

@@ -45,7 +45,7 @@ pub(super) struct OwnedCallPermit(Option<Arc<CallPermits>>);
 
 /// A guard that counts a streaming call as in flight.
 #[derive(Debug)]
-pub(crate) struct OpenStream(Arc<CallPermits>);
+pub(crate) struct CountedStream(Arc<CallPermits>);
 
 impl CallPermits {
     pub(crate) fn new(max_calls: u32) -> Self {
@@ -95,9 +95,9 @@ impl CallPermits {
     }
 
     /// Counts a streaming call as in flight.
-    pub(crate) fn begin_stream(self: &Arc<Self>) -> OpenStream {
+    pub(crate) fn begin_stream(self: &Arc<Self>) -> CountedStream {
         self.streams.fetch_add(1, Ordering::SeqCst);
-        OpenStream(Arc::clone(self))
+        CountedStream(Arc::clone(self))
     }
 
     /// Releases the permits of call ids that are free again. The reserve is filled first.
@@ -198,7 +198,7 @@ impl Drop for CallPermit<'_> {
     }
 }
 
-impl Drop for OpenStream {
+impl Drop for CountedStream {
     fn drop(&mut self) {
         self.0.streams.fetch_sub(1, Ordering::SeqCst);
     }

@@ -175,7 +175,7 @@ mod tests {
     use crate::{
         proto::Fields,
         session::calling::CallPermits,
-        session::calling::lane::{Exchange, LaneRequest, Timers},
+        session::calling::lane::{CallTimers, Exchange, LaneRequest},
     };
 
     /// A waker that counts how often it is used.
@@ -192,7 +192,7 @@ mod tests {
     fn end_of_a_response_stream_wakes_few_others_but_all_get_their_turn() {
         let permits = Arc::new(CallPermits::new(1));
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
-        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
         let request =
             LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
         let permit = permits.try_acquire().expect("it is open");

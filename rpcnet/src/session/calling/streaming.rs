@@ -5,11 +5,13 @@ use std::{net::SocketAddr, sync::Arc};
 use futures::future::BoxFuture;
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::{Connection, Health, admission::Lease, duplex::ResponseMemory, permits::OpenStream, stream_head};
+use super::{
+    Connection, ConnectionHealth, admission::Lease, duplex::ResponseMemory, permits::CountedStream, stream_head,
+};
 use crate::{
     ErrorKind, RpcError,
     call::{Phase, StreamingCall, expired_unsent, owner::StreamOwner},
-    channel::{ConnectionHealth, RequestSink, ResponseReceiver, ResponseSource, StreamConnection},
+    channel::{RequestSink, ResponseReceiver, ResponseSource, StreamConnection, StreamHealth},
     interceptors::{Call, ended_by_interceptor},
     proto::{Status, StreamKind, put_message},
     reflection::internal::Check,
@@ -18,7 +20,7 @@ use crate::{
 /// The permission to make one streaming call. Released when it is dropped.
 pub struct StreamPermit {
     _permit: OwnedSemaphorePermit,
-    _open: OpenStream,
+    _open: CountedStream,
     lease: Option<Box<Lease>>,
 }
 
@@ -185,7 +187,7 @@ impl StreamConnection for StreamGuard {
         }
     }
 
-    fn health(&self) -> Arc<dyn ConnectionHealth> {
+    fn health(&self) -> Arc<dyn StreamHealth> {
         Arc::new(MethodHealth { health: Arc::clone(self.connection.health()), method_id: self.method_id })
     }
 
@@ -204,11 +206,11 @@ impl StreamConnection for StreamGuard {
 
 /// The health of a connection for the calls of one method.
 struct MethodHealth {
-    health: Arc<Health>,
+    health: Arc<ConnectionHealth>,
     method_id: u64,
 }
 
-impl ConnectionHealth for MethodHealth {
+impl StreamHealth for MethodHealth {
     fn until_closed(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.health.closed())
     }

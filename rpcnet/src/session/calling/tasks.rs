@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::{runtime::Handle, time::Instant};
 
 use super::{
-    CallPermits, Connection, Health, LoadReports, Shared,
+    CallPermits, Connection, ConnectionHealth, LoadReports, Shared,
     admission::Pools,
     duplex::{Direction, Duplex, NESTED_CALLS},
     lane::{Driver, Lane, LanePool, PooledLane, lane_count},
@@ -126,7 +126,8 @@ impl Connection {
         // The futures are boxed, because the task would otherwise store them twice.
         let watch = Box::pin(watch(Arc::clone(&permits)));
         let stream_permits = StreamPermits::new(carrier.streams_max());
-        let health = Health::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
+        let health =
+            ConnectionHealth::new(Arc::clone(&permits), Arc::clone(carrier.path()), settings.tolerated_silence);
         let health = health.with_director(hello.has_outlooks());
         health.set_outlooks(outlooks);
         let shared = Arc::new(Shared {

@@ -12,13 +12,13 @@ use tokio::{runtime, time::Instant};
 
 use super::{
     CallPermit, Connection, ResponseFuture,
-    lane::{LaneRequest, Timers},
+    lane::{CallTimers, LaneRequest},
 };
 use crate::{
     ErrorKind, Executed, Metadata, Method, RpcError,
     call::{Encode, Phase, Response, UnaryCall, expired_unsent},
     codec::Scratch,
-    interceptors::{Attempt, AttemptInterceptors, Call},
+    interceptors::{AttemptInterceptors, Call, RunningAttempt},
     proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
     sys::any_executor::{fallback_runtime, sleep},
@@ -135,7 +135,7 @@ impl Connection {
         interceptors: &AttemptInterceptors,
         permit: CallPermit<'a>,
         call: &UnaryCall,
-    ) -> Result<(Box<Attempt>, CallPermit<'a>, Instant), Result<ResponseFuture<'a>, RpcError>> {
+    ) -> Result<(Box<RunningAttempt>, CallPermit<'a>, Instant), Result<ResponseFuture<'a>, RpcError>> {
         call.timeline.enter(Phase::Interceptors);
         let mut starting = interceptors.start(Call::unary(call), Some(self.remote_addr()), call.deadline);
         let mut permit = Some(permit);
@@ -197,7 +197,7 @@ impl Connection {
         }
         self.check_request_size(scratch.bytes.len())?;
         let method_id = call.method_id;
-        let timers = Timers { deadline: call.deadline, wake_at };
+        let timers = CallTimers { deadline: call.deadline, wake_at };
         let request = LaneRequest { method_id, timers, time_left_ms, fields: &fields, message: &scratch.bytes };
         let call = self.shared.lanes.pick().submit(permit, &request, waker)?;
         if call.is_concurrent() {

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     RpcError,
     carrier::{FrameReceiver, SendStream, path::PING_INTERVAL},
-    lifecycle::Phase,
+    lifecycle::ServerPhase,
     limits::{RateLimiter, Refusal},
     proto::{Frame, FrameKind, GoAway, Hello, VERSION, put_frame},
 };
@@ -102,8 +102,8 @@ pub(super) async fn serve(session: &Session, mut frames: FrameReceiver, mut send
 async fn go_away_due(session: &Session, hello: Hello) -> Option<Instant> {
     let mut phase = session.host.accounts.life.watch();
     tokio::select! {
-        phase = phase.wait_for(|phase| *phase != Phase::Serving) => match *phase.ok()? {
-            Phase::Draining { until } => until,
+        phase = phase.wait_for(|phase| *phase != ServerPhase::Serving) => match *phase.ok()? {
+            ServerPhase::Draining { until } => until,
             _ => None,
         },
         () = session.replaced() => None,

@@ -50,19 +50,19 @@ pub(super) struct Drain {
 }
 
 /// A guard that registers a lane or a call with its own stream.
-pub(super) struct OpenStream<'a> {
+pub(super) struct StreamRegistration<'a> {
     session: &'a Session,
     id: u64,
 }
 
-impl OpenStream<'_> {
+impl StreamRegistration<'_> {
     /// Registers the context of a call's handler, so that the handler is cancelled when the server stops.
     pub(super) fn start(&self, context: &Context) {
         self.session.drain.calls.lock().insert(self.id, Some(context.clone()));
     }
 }
 
-impl Drop for OpenStream<'_> {
+impl Drop for StreamRegistration<'_> {
     fn drop(&mut self) {
         let drain = &self.session.drain;
         if drain.calls.lock().remove(&self.id).is_none() {
@@ -78,19 +78,19 @@ impl Session {
         &self,
         id: u64,
         queue: Arc<ResponseQueue>,
-    ) -> Result<(OpenStream<'_>, usize), ProtocolError> {
+    ) -> Result<(StreamRegistration<'_>, usize), ProtocolError> {
         let mut lanes = self.drain.lanes.lock();
         if lanes.len() >= LANES_MAX {
             return Err(ProtocolError::TooManyLanes);
         }
         lanes.insert(id, queue);
-        Ok((OpenStream { session: self, id }, lanes.len()))
+        Ok((StreamRegistration { session: self, id }, lanes.len()))
     }
 
     /// Registers a call with its own stream.
-    pub(super) fn open_call(&self, id: u64) -> OpenStream<'_> {
+    pub(super) fn open_call(&self, id: u64) -> StreamRegistration<'_> {
         self.drain.calls.lock().insert(id, None);
-        OpenStream { session: self, id }
+        StreamRegistration { session: self, id }
     }
 
     /// Asks the client to use another connection.

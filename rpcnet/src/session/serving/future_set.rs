@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 /// The futures, or values that contain them. The memory and the wakers of removed ones are reused.
 pub(super) struct FutureSet<T> {
-    slots: Vec<Slot<T>>,
+    slots: Vec<FutureSlot<T>>,
     /// The empty slots, and some that no longer exist. The lowest is used first, so that the last ones become empty.
     free: BinaryHeap<Reverse<usize>>,
     /// The woken slots that were taken from `woken`.
@@ -26,7 +26,7 @@ pub(super) struct FutureSet<T> {
     woken: Arc<Mutex<Woken>>,
 }
 
-struct Slot<T> {
+struct FutureSlot<T> {
     value: Option<T>,
     signal: Arc<Signal>,
     waker: Waker,
@@ -101,7 +101,7 @@ impl<T> FutureSet<T> {
             // Most lanes never need a second slot.
             self.slots.reserve_exact(1);
         }
-        self.slots.push(Slot { value: None, waker: Waker::from(Arc::clone(&signal)), signal });
+        self.slots.push(FutureSlot { value: None, waker: Waker::from(Arc::clone(&signal)), signal });
         slot
     }
 

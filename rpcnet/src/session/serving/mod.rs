@@ -39,7 +39,7 @@ use crate::{
     Metadata, PeerIdentity, User,
     call::{ConnectionData, HttpRequest, Origin, Reply, time_spent::RESPONSE_MS_MAX},
     carrier::{Acceptor, Connection},
-    dispatch::{Arrival, Gate, Host, MessageBytes, Request},
+    dispatch::{Arrival, CallRequest, Gate, Host, MessageBytes},
     limits::{MemoryReservation, Refusal, Share},
     proto::{CloseCode, Compression, Hello, RequestHead},
 };
@@ -182,9 +182,9 @@ impl Session {
 /// The handler gets slightly less time than the caller has. If it misses its deadline, the caller still receives the
 /// server's error, which tells how the time was spent.
 #[inline]
-fn request(head: &RequestHead, arrival: Arrival) -> Request<'_> {
+fn request(head: &RequestHead, arrival: Arrival) -> CallRequest<'_> {
     let left_ms = head.time_left_ms - (head.time_left_ms / 32).min(RESPONSE_MS_MAX);
-    Request {
+    CallRequest {
         method_id: head.method_id,
         arrival,
         time_left: (left_ms != 0).then(|| Duration::from_millis(left_ms.into())),

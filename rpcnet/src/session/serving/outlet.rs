@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use super::Session;
 use crate::{
     RpcError,
-    call::{Queue, Shortcut, call_cancelled},
+    call::{MessageQueue, Shortcut, call_cancelled},
     carrier::{SendStream, quic::SentBuffers},
     dispatch::MessageBytes,
     limits::Share,
@@ -39,7 +39,7 @@ struct Open {
 
 impl Outlet {
     /// Offers `send` to the writer of `responses`.
-    pub(super) fn new(session: &Session, send: SendStream, responses: &Queue) -> Self {
+    pub(super) fn new(session: &Session, send: SendStream, responses: &MessageQueue) -> Self {
         let shared = Arc::new(Shared {
             share: Arc::clone(&session.share),
             message_bytes: Arc::clone(&session.message_bytes),

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
-use super::{Session, outlet::Outlet, request, reserve_reply, sleep_until_some, streaming::StreamingCall};
+use super::{Session, outlet::Outlet, request, reserve_reply, sleep_until_some, streaming::ServedStream};
 use crate::{
     ErrorKind, RpcError,
     carrier::{FrameReceiver, SendStream},
     codec::{Body, decompress},
     dispatch::{Arrival, ReplyFuture, Starter, count_late_refusal},
     lifecycle::CountGuard,
-    limits::{CallPermit, ForwardedRequest, MemoryReservation, Purpose},
+    limits::{CallCharge, ForwardedRequest, MemoryReservation, Purpose},
     proto::{Compression, FrameKind, RequestHead, Status, put_frame},
     service::Reply,
 };
@@ -36,7 +36,7 @@ pub(super) async fn serve(
     arrival: Arrival,
     mut frames: FrameReceiver,
     mut send: SendStream,
-) -> Result<Option<StreamingCall<'_>>, RpcError> {
+) -> Result<Option<ServedStream<'_>>, RpcError> {
     let mut head = RequestHead::read(session.first_data(frames.payload_of(FrameKind::Request)).await?)?.0;
     let Ok(mut stream) = MemoryReservation::of_stream(&session.share) else {
         // This does not wait for an acknowledgement. The task and the receive buffer would otherwise take memory that
@@ -63,7 +63,7 @@ pub(super) async fn serve(
         Err(refusal) => return respond(session, send, head.call_id, refusal).await.map(|()| None),
     };
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
-    let permit = CallPermit::new(&session.share, is_streaming);
+    let permit = CallCharge::new(&session.share, is_streaming);
     let mut forwarded = admitted.route.workers.is_some().then(|| ForwardedRequest::new(&session.share));
     let read = match admitted.route.raw && is_streaming {
         // Raw handlers have no arguments, so all messages are requests.
@@ -85,7 +85,7 @@ pub(super) async fn serve(
         let handler = session.gate.start_streaming(admitted, message, kept, |context| open.start(context));
         let send = Outlet::new(session, send, &handler.responses);
         let frames = Box::new(frames);
-        return Ok(Some(StreamingCall { session, frames, send, open, handler, _memory: stream, _counted: counted }));
+        return Ok(Some(ServedStream { session, frames, send, open, handler, _memory: stream, _counted: counted }));
     }
     let call = Starter::new(&session.gate, Instant::now()).queue_unary(admitted, message);
     open.start(call.context());
@@ -99,11 +99,11 @@ pub(super) async fn serve(
 async fn read_request(
     session: &Arc<Session>,
     frames: &mut FrameReceiver,
-    mut permit: CallPermit,
+    mut permit: CallCharge,
     forwarded: &mut Option<ForwardedRequest<'_>>,
     deadline: Option<Instant>,
     compression: Compression,
-) -> Result<Result<(Body, CallPermit), Reply>, RpcError> {
+) -> Result<Result<(Body, CallCharge), Reply>, RpcError> {
     let bytes_max = session.share.limits().message_bytes_max;
     let memory = &mut permit.memory;
     let read = async {
@@ -162,7 +162,7 @@ async fn run(
     session: &Session,
     frames: &mut FrameReceiver,
     call: ReplyFuture,
-    mut permit: CallPermit,
+    mut permit: CallCharge,
     stream: Arc<MemoryReservation>,
 ) -> CountedReply {
     let compression = session.compression();

@@ -12,7 +12,7 @@ use crate::{
     Context, RpcError,
     carrier::SendStream,
     dispatch::ReplyFuture,
-    limits::{CallPermit, Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, STREAM_BYTES},
+    limits::{CallCharge, Charge, MemoryReservation, Resource, SMALL_MESSAGE_BYTES, STREAM_BYTES},
     proto::{Compression, LANE_MESSAGE_BYTES_MAX, Status, response_stream_head},
     service::Reply,
 };
@@ -25,7 +25,7 @@ pub(super) struct Responder {
     lane_id: u64,
     call_id: u32,
     /// `None` once the call's id is free.
-    permit: Option<CallPermit>,
+    permit: Option<CallCharge>,
     context: Context,
     responded: bool,
 }
@@ -36,7 +36,7 @@ impl Responder {
         queue: Arc<ResponseQueue>,
         (lane_id, call_id): (u64, u32),
         context: Context,
-        permit: CallPermit,
+        permit: CallCharge,
     ) -> Self {
         let session = Arc::clone(session);
         Self { session, queue, lane_id, call_id, permit: Some(permit), context, responded: false }
@@ -135,7 +135,7 @@ impl Responder {
         let last = send_until_last(&self.session, &mut stream, head, reply.message.into_bytes()).await?;
         // The client may reuse the id and start another call as soon as it has received the end of the response.
         self.queue.free(self.call_id);
-        let memory = self.permit.take().map(CallPermit::into_memory);
+        let memory = self.permit.take().map(CallCharge::into_memory);
         stream.message(last).await?;
         // From here on, the client may have the complete response and stop reading, so an error does not matter.
         let _ = stream.finish();

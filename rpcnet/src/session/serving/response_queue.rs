@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use crate::{limits::CallPermit, service::Reply};
+use crate::{limits::CallCharge, service::Reply};
 
 /// A queue of responses for a lane. The limit of calls in flight also limits its size, because a call counts as in
 /// flight until its response has been passed to the carrier.
@@ -32,7 +32,7 @@ pub(crate) struct CompletedCalls {
     /// The ids of the calls, which can be reused once the frames are sent.
     pub(crate) call_ids: Vec<u32>,
     /// The permits that count the calls towards the limits.
-    pub(crate) permits: Vec<CallPermit>,
+    pub(crate) permits: Vec<CallCharge>,
 }
 
 impl ResponseQueue {
@@ -40,7 +40,7 @@ impl ResponseQueue {
     ///
     /// A call without a permit has already [freed](Self::free) its id. The id is not freed again, because a hostile
     /// client may already use it for another call.
-    pub(crate) fn push(&self, call_id: u32, reply: &Reply, permit: Option<CallPermit>) {
+    pub(crate) fn push(&self, call_id: u32, reply: &Reply, permit: Option<CallCharge>) {
         let message = reply.message.as_slice();
         let mut completed = self.completed.lock();
         if self.is_closed.load(Ordering::Relaxed) {

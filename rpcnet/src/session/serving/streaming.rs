@@ -14,10 +14,10 @@ use std::{
 use futures::poll;
 use tokio::time::timeout;
 
-use super::{Session, drain::OpenStream, outlet::Outlet};
+use super::{Session, drain::StreamRegistration, outlet::Outlet};
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{BUDGET_STEP_BYTES, ByteBudget, Queue, StreamingHandler, call_cancelled},
+    call::{BUDGET_STEP_BYTES, ByteBudget, MessageQueue, StreamingHandler, call_cancelled},
     carrier::FrameReceiver,
     codec::copy_if_small,
     dispatch::QUEUE_BYTES_MAX,
@@ -26,19 +26,19 @@ use crate::{
 };
 
 /// A streaming call whose handler has started.
-pub(super) struct StreamingCall<'a> {
+pub(super) struct ServedStream<'a> {
     pub(super) session: &'a Session,
     pub(super) frames: Box<FrameReceiver>,
     pub(super) send: Outlet,
-    pub(super) open: OpenStream<'a>,
+    pub(super) open: StreamRegistration<'a>,
     pub(super) handler: StreamingHandler,
     pub(super) _memory: Arc<MemoryReservation>,
     pub(super) _counted: CountGuard<'a>,
 }
 
 /// Moves messages in both directions until the call ends.
-pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
-    let StreamingCall { session, mut frames, send, open, ref handler, .. } = call;
+pub(super) async fn serve(call: ServedStream<'_>) -> Result<(), RpcError> {
+    let ServedStream { session, mut frames, send, open, ref handler, .. } = call;
     handler.context.expect_resumption(true);
     let (was_stopped, error) = tokio::select! {
         sent = send_responses(session, &send, &handler.responses) => match sent {
@@ -71,7 +71,7 @@ pub(super) async fn serve(call: StreamingCall<'_>) -> Result<(), RpcError> {
 }
 
 /// Sends the handler's responses until the last one.
-async fn send_responses(session: &Session, send: &Outlet, responses: &Queue) -> Result<(), RpcError> {
+async fn send_responses(session: &Session, send: &Outlet, responses: &MessageQueue) -> Result<(), RpcError> {
     let delivered = |before: usize, in_transit: usize| {
         session.share.progress.record(before.saturating_sub(in_transit));
         responses.set_in_transit(in_transit);
@@ -179,7 +179,7 @@ async fn read_requests(
 /// streams then no longer bounds them.
 struct RemainingRequests<'a> {
     share: &'a Arc<Share>,
-    requests: &'a Queue,
+    requests: &'a MessageQueue,
 }
 
 impl Drop for RemainingRequests<'_> {

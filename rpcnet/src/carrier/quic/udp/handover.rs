@@ -27,19 +27,19 @@ use super::{
 use crate::carrier::quic::connection_id::Tag;
 use relay::RelayReceiver;
 
-pub(crate) use relay::{Route, open_relay};
+pub(crate) use relay::{RelayRoute, open_relay};
 
 /// The hand-over settings of an endpoint.
 pub(crate) struct HandoverSettings {
     /// The relays to the endpoints of other processes, which still have connections on the port.
-    routes: Vec<Route>,
+    routes: Vec<RelayRoute>,
     /// Whether another process still reads the port. If so, the endpoint waits for [`ReadControl::read_port`].
     is_waiting: bool,
     commands: mpsc::UnboundedReceiver<Command>,
 }
 
 impl HandoverSettings {
-    pub(crate) fn new(routes: Vec<Route>, is_waiting: bool) -> (Self, ReadControl) {
+    pub(crate) fn new(routes: Vec<RelayRoute>, is_waiting: bool) -> (Self, ReadControl) {
         let (control, commands) = mpsc::unbounded_channel();
         (Self { routes, is_waiting, commands }, ReadControl(control))
     }
@@ -87,7 +87,7 @@ pub(super) struct SharedReceiver {
     socket: Arc<RawSocket>,
     steering: Steering,
     source: Source,
-    routes: Vec<Route>,
+    routes: Vec<RelayRoute>,
     /// The number of batches received since the relays were last checked.
     batches: u32,
 }
@@ -180,7 +180,7 @@ impl Receive for SharedReceiver {
                 self.batches = (self.batches + 1) % BATCHES_BETWEEN_CHECKS;
                 if self.batches == 0 {
                     // Removes relays whose endpoints have ended.
-                    self.routes.retain(Route::is_open);
+                    self.routes.retain(RelayRoute::is_open);
                 }
             }
             Source::Relay { relay, .. } => {

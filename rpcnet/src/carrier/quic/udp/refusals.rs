@@ -24,20 +24,20 @@ use crate::sys::error_queue;
 /// peer that it concerns.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    all: Mutex<Vec<(SocketAddr, Weak<Peer>)>>,
+    all: Mutex<Vec<(SocketAddr, Weak<PeerEntry>)>>,
     /// Whether one task reads the queue for all of them.
     has_reader: AtomicBool,
 }
 
 #[derive(Debug, Default)]
-struct Peer {
+struct PeerEntry {
     refused: Notify,
     /// The first error that prevented a packet from leaving this machine, or from reaching the peer's host.
     unreachable: SetOnce<io::Error>,
 }
 
 impl Peers {
-    fn add(&self, addr: SocketAddr) -> Arc<Peer> {
+    fn add(&self, addr: SocketAddr) -> Arc<PeerEntry> {
         let peer = Arc::default();
         let mut peers = self.all.lock();
         peers.retain(|(_, peer)| peer.strong_count() > 0);
@@ -88,7 +88,7 @@ fn is_permanent(kind: io::ErrorKind) -> bool {
 /// simulations use, never receives any.
 #[derive(Default)]
 pub(crate) struct Refusals {
-    peer: Arc<Peer>,
+    peer: Arc<PeerEntry>,
     /// The socket, if this handle reads its error queue. Only Linux has one.
     socket: Option<Arc<Socket>>,
 }

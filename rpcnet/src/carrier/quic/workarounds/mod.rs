@@ -66,7 +66,7 @@
 //! | Sessions cannot be resumed with rustls | the disabled tickets in `carrier/tls.rs` | `Session`, `poll_impl` in `rustls/session.rs` |
 //! | A client gets no error if its first packet is rejected | the advice for handshake timeouts in `errors.rs` | `handle_initial_packet` in `transport/endpoint/mod.rs`; `handle_initial_packet` in `transport/endpoint/initial.rs` |
 //! | The number of handshakes is reported only for clients without a token | `Slots` in `admission.rs` | `retry_token_dcid`, `connection_allowed` in `transport/endpoint/mod.rs` |
-//! | A dropped attempt to connect continues | `Attempt` in `client.rs` | `behaviour::dropped_attempt_to_connect_continues` |
+//! | A dropped attempt to connect continues | `HandshakeGuard` in `client.rs` | `behaviour::dropped_attempt_to_connect_continues` |
 //!
 //! # Endpoints
 //!

@@ -23,23 +23,23 @@ use super::{
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
-        qmux::{PROTOCOL, Peer},
+        qmux::{PROTOCOL, RemoteEnd},
         tcp::{Socket, client::open, prepare, socket_error, tls},
         tls::Versions,
     },
     config::Proxy,
-    target::Route,
+    target::TargetRoute,
 };
 
 /// Opens the WebSocket of a route. If the route has a proxy, `addr` is the proxy's address.
 pub(in crate::carrier::tcp) async fn connect(
-    route: &Route,
+    route: &TargetRoute,
     addr: SocketAddr,
     server_name: &str,
     config: &ClientConfig,
-    peer: &mut Peer,
+    peer: &mut RemoteEnd,
 ) -> Result<Socket, RpcError> {
-    let Route::WebSocket { is_secure, host, path } = route else { return Err(invalid_url("it is no WebSocket")) };
+    let TargetRoute::WebSocket { is_secure, host, path } = route else { return Err(invalid_url("it is no WebSocket")) };
     let web = &config.settings().web;
     let user_agent = web.headers.get(USER_AGENT).cloned().unwrap_or(DEFAULT_USER_AGENT);
     let mut socket = match config.proxy_for(route) {

@@ -142,7 +142,7 @@ impl BorrowedPool {
     /// Counts a slot that a stream takes over with its ticket.
     pub(super) fn lease_by_ticket(self: &Arc<Self>, method_id: u64) -> Lease {
         let mut lease = self.lease(method_id);
-        lease.call = Progress::NotBorrowed;
+        lease.call = LeaseProgress::NotBorrowed;
         lease
     }
 
@@ -150,7 +150,7 @@ impl BorrowedPool {
         Lease {
             pool: Arc::clone(self),
             method_id,
-            call: Progress::Unsent,
+            call: LeaseProgress::Unsent,
             #[cfg(feature = "metrics")]
             _counted: CLIENT_USED_SLOTS.count(&[]),
         }
@@ -209,12 +209,12 @@ impl Estimate {
 pub(crate) struct Lease {
     pool: Arc<BorrowedPool>,
     method_id: u64,
-    call: Progress,
+    call: LeaseProgress,
     #[cfg(feature = "metrics")]
     _counted: Counted,
 }
 
-enum Progress {
+enum LeaseProgress {
     /// The call has its stream's slot, which the connection does not hold.
     NotBorrowed,
     Unsent,
@@ -225,14 +225,14 @@ enum Progress {
 
 impl Lease {
     pub(crate) fn on_sent(&mut self) {
-        if matches!(self.call, Progress::Unsent) {
-            self.call = Progress::Sent(Instant::now());
+        if matches!(self.call, LeaseProgress::Unsent) {
+            self.call = LeaseProgress::Sent(Instant::now());
         }
     }
 
     pub(crate) fn end(mut self, status: Status) {
-        if let (Progress::Sent(at), Status::Ok | Status::Application(_)) = (&self.call, status) {
-            self.call = Progress::Returned(at.elapsed());
+        if let (LeaseProgress::Sent(at), Status::Ok | Status::Application(_)) = (&self.call, status) {
+            self.call = LeaseProgress::Returned(at.elapsed());
         }
     }
 }
@@ -241,10 +241,10 @@ impl Drop for Lease {
     fn drop(&mut self) {
         let mut state = self.pool.state.lock();
         match self.call {
-            Progress::NotBorrowed => return,
-            Progress::Unsent => state.borrower.release(),
-            Progress::Sent(_) => state.borrower.abandon(),
-            Progress::Returned(duration) => {
+            LeaseProgress::NotBorrowed => return,
+            LeaseProgress::Unsent => state.borrower.release(),
+            LeaseProgress::Sent(_) => state.borrower.abandon(),
+            LeaseProgress::Returned(duration) => {
                 let first = Estimate { mean: duration, deviation: Duration::ZERO };
                 state.durations.entry(self.method_id).or_insert(first).record(duration);
                 state.borrower.release();

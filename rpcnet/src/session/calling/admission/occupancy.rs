@@ -14,10 +14,10 @@ pub(super) type RouteId = usize;
 pub(super) struct Occupancy<T> {
     limit: usize,
     used: usize,
-    routes: BTreeMap<RouteId, Route<T>>,
+    routes: BTreeMap<RouteId, RouteOccupancy<T>>,
 }
 
-struct Route<T> {
+struct RouteOccupancy<T> {
     used: usize,
     calls: BTreeMap<Position, (usize, T)>,
 }
@@ -39,7 +39,7 @@ impl<T> Occupancy<T> {
             let Some((other, last)) = self.last_of_route_above(own) else { return false };
             self.remove(other, last);
         }
-        let route = self.routes.entry(id).or_insert_with(|| Route { used: 0, calls: BTreeMap::new() });
+        let route = self.routes.entry(id).or_insert_with(|| RouteOccupancy { used: 0, calls: BTreeMap::new() });
         route.calls.insert(position, (amount, call));
         route.used += amount;
         self.used += amount;

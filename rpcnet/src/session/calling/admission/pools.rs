@@ -10,7 +10,7 @@ use crate::{
     carrier::SendStream,
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
-    session::calling::{health::Health, own_slot::Lookups},
+    session::calling::{health::ConnectionHealth, own_slot::Lookups},
     slots::STUCK_AFTER,
     sys::Latch,
 };
@@ -53,7 +53,7 @@ impl Pools {
         self: Arc<Self>,
         control: SendStream,
         dropped: Arc<Latch>,
-        health: Arc<Health>,
+        health: Arc<ConnectionHealth>,
     ) -> Result<(), RpcError> {
         tokio::select! {
             biased;
@@ -63,7 +63,7 @@ impl Pools {
     }
 
     /// Counts all slots as stuck during a long silence, because a worker with a blocked event loop reports nothing.
-    async fn follow_silence(&self, health: &Health) -> Infallible {
+    async fn follow_silence(&self, health: &ConnectionHealth) -> Infallible {
         loop {
             health.silent().await;
             if timeout(STUCK_AFTER, health.heard()).await.is_err() {

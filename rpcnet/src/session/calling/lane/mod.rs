@@ -30,7 +30,7 @@ use crate::{
     proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel},
 };
 pub(crate) use driver::Driver;
-pub(crate) use pending::Timers;
+pub(crate) use pending::CallTimers;
 use pending::{CancelAction, Pending, ResponseResult};
 pub(crate) use pool::{LanePool, PooledLane, lane_count};
 pub use response_future::ResponseFuture;
@@ -75,7 +75,7 @@ struct UnsentBatches {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LaneRequest<'a> {
     pub(crate) method_id: u64,
-    pub(crate) timers: Timers,
+    pub(crate) timers: CallTimers,
     pub(crate) time_left_ms: u32,
     pub(crate) fields: &'a Fields,
     pub(crate) message: &'a [u8],
@@ -420,7 +420,7 @@ mod tests {
     use super::*;
 
     fn call<'a>(lane: &'a Lane, message: &[u8]) -> PendingCall<'a> {
-        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
         let request = LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message };
         let permit = lane.permits.try_acquire().expect("it is open");
         lane.submit(permit, &request, Waker::noop()).expect("it is open")
@@ -622,7 +622,7 @@ mod tests {
         let permit = lane.permits.try_acquire().expect("it is open");
         // This simulates the state while `close` is running: the reason is set, but the permits are still open.
         lane.state.lock().close_reason = Some(tasks_dropped());
-        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
         let request =
             LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
         let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");

@@ -25,7 +25,7 @@ pub(crate) type ResponseResult = Result<Response, RpcError>;
 /// The calls in flight on one lane.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    slots: Vec<Slot>,
+    slots: Vec<CallSlot>,
     free: Vec<u32>,
     /// The number of ids that have become free since the last call to [`Pending::take_freed`].
     freed: usize,
@@ -35,13 +35,13 @@ pub(crate) struct Pending {
 }
 
 #[derive(Debug)]
-struct Slot {
+struct CallSlot {
     caller: CallerState,
     /// Whether the server has not responded yet.
     is_outstanding: bool,
     /// The id of the stream on which the response is being received, if it has its own.
     stream: Option<u64>,
-    timers: Timers,
+    timers: CallTimers,
     method_id: u64,
     time_left_ms: u32,
     /// The position of the request in the data that the lane sends.
@@ -57,14 +57,14 @@ enum CallerState {
 
 /// The timers of a call in flight.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Timers {
+pub(crate) struct CallTimers {
     /// The time at which the call fails if no response has arrived.
     pub(crate) deadline: Instant,
     /// The time at which to wake the caller, so that it can consider a hedged attempt.
     pub(crate) wake_at: Option<Instant>,
 }
 
-impl Timers {
+impl CallTimers {
     /// Returns the deadline or `wake_at`, whichever is earlier.
     pub(crate) fn due(&self) -> Instant {
         self.wake_at.map_or(self.deadline, |wake_at| wake_at.min(self.deadline))
@@ -92,13 +92,13 @@ impl Pending {
     pub(crate) fn insert(
         &mut self,
         waker: &Waker,
-        timers: Timers,
+        timers: CallTimers,
         position: u64,
         (method_id, time_left_ms): (u64, u32),
     ) -> u32 {
         self.backlogs.on_request(method_id);
         let caller = CallerState::Waiting(waker.clone());
-        let slot = Slot { caller, is_outstanding: true, stream: None, timers, method_id, time_left_ms, position };
+        let slot = CallSlot { caller, is_outstanding: true, stream: None, timers, method_id, time_left_ms, position };
         self.earliest = Some(self.earliest.map_or(timers.due(), |earliest| earliest.min(timers.due())));
         match self.free.pop() {
             Some(id) => {
@@ -114,7 +114,7 @@ impl Pending {
 
     /// Returns the wakers of the callers that wait.
     pub(crate) fn wakers(&self) -> Vec<Waker> {
-        let waker = |slot: &Slot| match &slot.caller {
+        let waker = |slot: &CallSlot| match &slot.caller {
             CallerState::Waiting(waker) => Some(waker.clone()),
             CallerState::Done(_) | CallerState::Gone => None,
         };
@@ -205,7 +205,7 @@ impl Pending {
 
     #[cold]
     fn record_answer(&mut self, id: u32, status: Option<Status>) {
-        let Slot { method_id, time_left_ms, timers, .. } = self.slots[id as usize];
+        let CallSlot { method_id, time_left_ms, timers, .. } = self.slots[id as usize];
         let timeout = Duration::from_millis(time_left_ms.into());
         let answer = Answer { status, timeout, deadline: timers.deadline, at: Instant::now() };
         let requests = self.slots.iter().filter(|slot| slot.is_outstanding && slot.method_id == method_id);
@@ -323,7 +323,7 @@ impl Pending {
     }
 }
 
-impl Slot {
+impl CallSlot {
     /// Stops waiting for the response. Returns whether the handler may have run, and the remaining work.
     fn give_up(&mut self, taken: u64) -> (Executed, CancelAction) {
         if self.position < taken {
@@ -366,7 +366,8 @@ mod tests {
     }
 
     fn insert_timed(pending: &mut Pending, waker: &Waker, deadline: Option<Instant>, wake_at: Option<Instant>) -> u32 {
-        let timers = Timers { deadline: deadline.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)), wake_at };
+        let timers =
+            CallTimers { deadline: deadline.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)), wake_at };
         pending.insert(waker, timers, HERE, (1, 60_000))
     }
 
@@ -499,7 +500,7 @@ mod tests {
     fn a_failed_lane_reports_for_each_call_whether_it_was_sent() {
         let mut pending = Pending::default();
         let sent = insert(&mut pending, None);
-        let timers = Timers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
+        let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
         let unsent = pending.insert(Waker::noop(), timers, LATER, (1, 60_000));
         let lost = RpcError::new(ErrorKind::Connection, Executed::Maybe, "lost");
         pending.fail_all(&lost, LATER, &mut Vec::new());

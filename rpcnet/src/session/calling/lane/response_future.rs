@@ -9,12 +9,12 @@ use std::{
 
 use tokio::time::{Instant, Sleep};
 
-use super::{PendingCall, Timers};
+use super::{CallTimers, PendingCall};
 use crate::{
     RpcError,
     call::Response,
-    interceptors::Attempt,
-    session::calling::{Health, admission::Lease},
+    interceptors::RunningAttempt,
+    session::calling::{ConnectionHealth, admission::Lease},
     sys::any_executor::sleep_until,
 };
 
@@ -35,7 +35,7 @@ enum State<'a> {
     /// A call on its own QUIC stream. Boxed, because its future is large and few calls need it.
     Large(Pin<Box<dyn Future<Output = Result<Response, RpcError>> + Send + 'a>>),
     /// A response that passes through interceptors.
-    Intercepted(Box<Self>, Box<Attempt>),
+    Intercepted(Box<Self>, Box<RunningAttempt>),
     /// A call that holds a slot until its response arrives.
     InSlot(Box<Self>, Option<Box<Lease>>),
 }
@@ -54,7 +54,7 @@ impl<'a> ResponseFuture<'a> {
     }
 
     /// Waits for a call whose caller runs on a different runtime than the connection.
-    pub(crate) fn with_timer(pending: PendingCall<'a>, timers: Timers) -> Self {
+    pub(crate) fn with_timer(pending: PendingCall<'a>, timers: CallTimers) -> Self {
         let timer = Box::pin(sleep_until(timers.due()));
         Self(State::WithTimer(Box::new(TimedCall { pending, deadline: timers.deadline, timer })))
     }
@@ -70,7 +70,7 @@ impl<'a> ResponseFuture<'a> {
     }
 
     /// Passes the response through the interceptors of the attempt.
-    pub(crate) fn intercepted(self, attempt: Box<Attempt>) -> Self {
+    pub(crate) fn intercepted(self, attempt: Box<RunningAttempt>) -> Self {
         Self(State::Intercepted(Box::new(self.0), attempt))
     }
 
@@ -87,7 +87,7 @@ impl<'a> ResponseFuture<'a> {
     /// a timer for each call would cost as much as the rest of the call.
     pub async fn unless_late(
         &mut self,
-        health: &Health,
+        health: &ConnectionHealth,
         method_id: u64,
         wake_at: Option<Instant>,
     ) -> Option<Result<Response, RpcError>> {
@@ -109,7 +109,7 @@ impl<'a> ResponseFuture<'a> {
     /// Like [`ResponseFuture::unless_late`], for any `wake_at`.
     pub async fn unless_late_with_timer(
         &mut self,
-        health: &Health,
+        health: &ConnectionHealth,
         method_id: u64,
         wake_at: Option<Instant>,
     ) -> Option<Result<Response, RpcError>> {

@@ -10,7 +10,7 @@ use crate::{
     Context,
     call::CancelHandle,
     dispatch::{Arrival, Begun, ReplyFuture, Starter},
-    limits::{CallPermit, SMALL_MESSAGE_BYTES},
+    limits::{CallCharge, SMALL_MESSAGE_BYTES},
     proto::{LANE_MESSAGE_BYTES_MAX, ProtocolError, RequestHead},
     service::Reply,
     session::serving::{
@@ -111,7 +111,7 @@ impl<'a> Calls<'a> {
     /// Prepares to move a call to another task. Its id stays in use until its response arrives through the queue.
     fn responder(&mut self, call_id: u32, context: Context, request_bytes: usize) -> Responder {
         self.in_flight.insert(call_id, context.cancel_handle());
-        let permit = CallPermit::with_request(&self.session.share, request_bytes);
+        let permit = CallCharge::with_request(&self.session.share, request_bytes);
         let queue = Arc::clone(&self.response_queue);
         Responder::new(self.session, queue, (self.writer.stream_id(), call_id), context, permit)
     }

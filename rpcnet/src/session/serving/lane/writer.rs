@@ -11,7 +11,7 @@ use super::{BATCH_BYTES_MAX, UNCOUNTED_BYTES_MAX, free_if_large};
 use crate::{
     RpcError,
     carrier::{SendStream, quic::SentBuffers},
-    limits::{CallPermit, MemoryReservation, Resource},
+    limits::{CallCharge, MemoryReservation, Resource},
     proto::{FrameBuffer, put_load},
     service::Reply,
     session::serving::{Session, response_queue::CompletedCalls},
@@ -26,7 +26,7 @@ pub(super) struct Writer<'a> {
     /// The part of the last batch that the carrier has not accepted yet.
     unsent: Bytes,
     /// The permits of calls whose responses have not been passed to the carrier yet.
-    permits: Vec<CallPermit>,
+    permits: Vec<CallCharge>,
     /// The bytes of messages that have not been added to the server's total yet.
     message_bytes: usize,
     /// The batches that were passed to the carrier.

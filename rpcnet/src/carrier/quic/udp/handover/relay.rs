@@ -30,12 +30,12 @@ use crate::carrier::quic::{connection_id::Tag, settings::RECEIVE_BUFFER_BYTES};
 
 /// A relay for packets whose connection ids start with `tag`.
 #[derive(Clone)]
-pub(crate) struct Route {
+pub(crate) struct RelayRoute {
     pub(crate) tag: Tag,
     pub(crate) relay: Arc<OwnedFd>,
 }
 
-impl Route {
+impl RelayRoute {
     pub(crate) fn new(tag: Tag, relay: OwnedFd) -> Self {
         Self { tag, relay: Arc::new(relay) }
     }

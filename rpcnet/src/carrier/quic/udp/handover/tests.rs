@@ -8,7 +8,7 @@ use super::*;
 
 const TAGS: [Tag; 2] = [Tag([1; 4]), Tag([2; 4])];
 
-fn open(socket: &UdpSocket, routes: Vec<Route>, is_waiting: bool) -> (SharedReceiver, ReadControl) {
+fn open(socket: &UdpSocket, routes: Vec<RelayRoute>, is_waiting: bool) -> (SharedReceiver, ReadControl) {
     let socket = Arc::new(Socket::new(socket.try_clone().expect("a copy")).expect("a socket"));
     let (participation, control) = HandoverSettings::new(routes, is_waiting);
     (SharedReceiver::new(socket, participation, Steering::group(1).next().expect("one endpoint")), control)
@@ -52,7 +52,7 @@ async fn hands_port_over_and_back_without_packet_loss() {
     // This packet arrives before the hand-over and has not been read, so the successor must relay it.
     send(TAGS[0], 2);
     let (to_send, to_read) = open_relay().expect("a relay");
-    let route = Route::new(TAGS[0], to_send);
+    let route = RelayRoute::new(TAGS[0], to_send);
     let (mut new, new_control) = open(&port, vec![route], true);
     let mut switched = std::pin::pin!(control.read_relay(to_read));
     assert!(futures::poll!(&mut switched).is_pending());
@@ -73,7 +73,7 @@ async fn hands_port_over_and_back_without_packet_loss() {
 #[tokio::test]
 async fn route_closes_with_its_endpoint() {
     let (to_send, to_read) = open_relay().expect("a relay");
-    let route = Route::new(TAGS[0], to_send);
+    let route = RelayRoute::new(TAGS[0], to_send);
     let endpoint = RelayReceiver::new(to_read).expect("a runtime");
     assert!(route.is_open());
     drop(endpoint);
