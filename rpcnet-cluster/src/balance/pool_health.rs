@@ -162,7 +162,8 @@ fn typical_us(candidates: &Candidates, now: Time) -> f32 {
     usual().sum::<f32>() / usual().count() as f32
 }
 
-/// Returns the worst health with which a worker still receives calls, given the number of workers with each [`HealthLevel`].
+/// Returns the worst health with which a worker still receives calls, given the number of workers with each
+/// [`HealthLevel`].
 fn accepted([ready, doubtful, out, _draining]: [usize; 4]) -> HealthLevel {
     let all = ready + doubtful + out;
     match () {

@@ -37,8 +37,8 @@ struct State {
     /// The memory usage of all messages.
     bytes: usize,
     bytes_max: usize,
-    /// The total size of the messages that were pushed since [`MessageQueue::take_message_bytes`] was last called, without the
-    /// headers of their frames.
+    /// The total size of the messages that were pushed since [`MessageQueue::take_message_bytes`] was last called,
+    /// without the headers of their frames.
     message_bytes: usize,
     /// The number of bytes that were read from the queue but have not reached the peer, as reported by the reader.
     in_transit: usize,

@@ -10,8 +10,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::{CertifiedKey, SigningKey};
 
 use super::pem::{PemRole, PemText};
-use super::{ResetSecret, describe};
-use super::{spiffe, utc};
+use super::{ResetSecret, describe, spiffe, utc};
 use crate::ConfigError;
 
 /// A certificate chain with its private key. They match, and the certificate was valid when it was loaded.

@@ -13,8 +13,6 @@ mod pem_layout;
 mod reset_secret;
 mod server_name;
 pub(crate) mod spiffe;
-#[cfg(all(test, feature = "development"))]
-pub(crate) mod testing;
 mod trusted;
 pub(crate) mod utc;
 

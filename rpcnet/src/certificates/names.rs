@@ -23,7 +23,7 @@ mod tests {
     use rustls::pki_types::pem::PemObject;
 
     use super::*;
-    use crate::certificates::testing;
+    use crate::config::testing;
 
     fn certificate(names: Vec<SanType>) -> CertificateDer<'static> {
         let mut params = CertificateParams::default();

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use super::pem_layout::{self, BEGIN};
 use crate::ConfigError;
-use crate::input::conversions::conversions;
-use crate::input::files::{self, harmless_path};
+use crate::input::{
+    conversions::conversions,
+    files::{self, harmless_path},
+};
 
 /// A PEM file or PEM text with certificates or a private key.
 ///

@@ -189,7 +189,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::certificates::{PemRole, testing};
+    use crate::{certificates::PemRole, config::testing};
 
     #[test]
     fn stops_trusting_certificates_when_they_expire() {

@@ -12,10 +12,9 @@ use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::places::Places;
 use crate::ConfigError;
-use crate::certificates::Identity;
-use crate::certificates::Pem;
-use crate::certificates::{CurrentCertificates, IdentitySource, PeerKind, Sources, TrustSources};
-use crate::certificates::{check_server_name, spiffe};
+use crate::certificates::{
+    CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, TrustSources, check_server_name, spiffe,
+};
 
 /// A validated client configuration.
 ///

@@ -18,6 +18,8 @@ mod places;
 #[cfg(feature = "websocket")]
 mod proxy;
 mod server;
+#[cfg(all(test, feature = "development"))]
+pub(crate) mod testing;
 #[cfg(feature = "websocket")]
 mod web;
 #[cfg(feature = "websocket")]

@@ -13,11 +13,9 @@ use super::macros::setters;
 use super::places::Places;
 use crate::ConfigError;
 use crate::call::is_pattern;
-use crate::certificates::Identity;
-use crate::certificates::Pem;
-use crate::certificates::spiffe;
 use crate::certificates::{
-    CHECK_INTERVAL_MAX, CurrentCertificates, IdentitySource, PeerKind, Sources, Trust, TrustSources,
+    CHECK_INTERVAL_MAX, CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, Trust, TrustSources,
+    spiffe,
 };
 
 /// A validated server configuration.

@@ -1,7 +1,7 @@
 //! Admits calls and runs their handlers. This module does no IO.
 //!
-//! Each caller has a [`Gate`], whatever its entrance. The entrance describes a call as a [`CallRequest`], and delivers the
-//! reply. The steps between these are the same for all:
+//! Each caller has a [`Gate`], whatever its entrance. The entrance describes a call as a [`CallRequest`], and delivers
+//! the reply. The steps between these are the same for all:
 //!
 //! 1. [`admission`] checks the caller, its [`login`] and the limits, and sets the deadline.
 //! 2. [`start`] creates the context, and polls a fast handler once.

@@ -67,7 +67,7 @@ impl Drop for CertificateExpiry {
 mod tests {
     use metrics_exporter_prometheus::PrometheusBuilder;
 
-    use crate::{ClientConfig, Identity, Server, ServerConfig, certificates::testing};
+    use crate::{ClientConfig, Identity, Server, ServerConfig, config::testing};
 
     fn config(name: &str) -> ClientConfig {
         let identity = Identity::self_signed([name]).expect("a valid name");

@@ -12,11 +12,11 @@ use rustls::{AlertDescription, CertificateError, DigitallySignedStruct, Distingu
 
 use super::verifier::{signature_methods, verify_directly_trusted};
 use crate::call::PeerIdentity;
-use crate::certificates::TrustedCertificates;
-use crate::certificates::describe;
-use crate::certificates::first_issuers;
-use crate::certificates::spiffe::{self, InvalidSvid};
-use crate::certificates::{names, utc};
+use crate::certificates::{
+    TrustedCertificates, describe, first_issuers, names,
+    spiffe::{self, InvalidSvid},
+    utc,
+};
 use crate::{certificates::Trust, config::ServerConfig};
 
 /// The certificate chain of a connected client, and the names in it.

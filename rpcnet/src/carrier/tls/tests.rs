@@ -9,7 +9,7 @@ use s2n_quic::provider::tls::rustls::{Client as TlsClient, Server as TlsServer};
 use s2n_quic::{Client, Server, client::Connect};
 
 use super::*;
-use crate::certificates::testing::{self, Authority, CertifiedKey, self_signed};
+use crate::config::testing::{self, Authority, CertifiedKey, self_signed};
 use crate::proto::ALPN;
 use crate::{ClientConfigBuilder, Identity};
 

@@ -11,8 +11,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, Signatu
 
 use super::verification_error::{self, VerificationLog};
 use crate::call::PeerIdentity;
-use crate::certificates::{check_usage, first_issuers};
-use crate::certificates::{names, spiffe};
+use crate::certificates::{check_usage, first_issuers, names, spiffe};
 use crate::{
     certificates::{CurrentCertificates, Trust},
     config::ClientSettings,

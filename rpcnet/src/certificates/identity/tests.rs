@@ -3,7 +3,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::ServerConfig;
-use crate::certificates::testing::{self, Authority, CertifiedKey, self_signed};
+use crate::config::testing::{self, Authority, CertifiedKey, self_signed};
 
 /// Checks that the identity is rejected with a message that contains all `parts`.
 fn check(certificate: impl Into<Pem>, key: impl Into<Pem>, parts: &[&str]) {

@@ -228,7 +228,7 @@ fn pem_text_in_a_variable_may_have_comments_and_escaped_line_breaks() {
 
 #[test]
 fn errors_and_debug_output_contain_no_private_key() {
-    let pair = crate::certificates::testing::self_signed(&crate::certificates::testing::localhost());
+    let pair = crate::config::testing::self_signed(&crate::config::testing::localhost());
     let lines: Vec<_> = pair.key.lines().collect();
     let body = &lines[1..lines.len() - 1];
     let as_numbers = format!("{:?}", &body[0].as_bytes()[..16]).replace(['[', ']'], "");
