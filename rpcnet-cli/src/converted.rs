@@ -7,7 +7,7 @@ use rpcnet::{
     __internal::{
         self,
         channel::{Raw, UnaryCall},
-        dynamic::{JsonPosition, NextRequest},
+        dynamic::{AdvanceRequest, CallOptions, DynamicClient, JsonPosition},
     },
     CallError, Channel, Client, ErrorKind, RpcError,
     prelude::StreamExt,
@@ -35,9 +35,9 @@ pub(crate) async fn call(
     walk::arguments(service, &method.arguments, &mut arguments, &mut TensorForm::Message)?;
     let message = __internal::encoding::encode_message(&arguments)?;
     if method.streams_responses {
-        let next_request = next_request(method, arguments);
-        let items =
-            __internal::dynamic::call_encoded_stream(client, name, message, method.idempotent, next_request).await;
+        let options = CallOptions { is_idempotent: method.idempotent, ..CallOptions::default() };
+        let advance = advance_request(method, arguments);
+        let items = DynamicClient::new(client, name, &options).server_streaming(message, advance).await;
         let mut items = items.map_err(explain_stream)?;
         while let Some(item) = items.next().await {
             print_response(&item.map_err(explain_stream)?)?;
@@ -50,12 +50,12 @@ pub(crate) async fn call(
 }
 
 /// Returns the function that continues the stream of `method`, if it is resumable.
-fn next_request(method: &MethodDescription, arguments: Value) -> Option<NextRequest> {
+fn advance_request(method: &MethodDescription, arguments: Value) -> Option<AdvanceRequest> {
     let name = Value::Text(method.resume.clone()?);
     let Value::Map(mut arguments) = arguments else { return None };
     let first = arguments.iter().find(|(key, _)| *key == name).and_then(|(_, value)| serde_json::to_string(value).ok());
     let mut position = JsonPosition::new(first.as_deref(), method.cursor.as_deref())?;
-    Some(Box::new(move |item| {
+    Some(Box::new(move |_, item| {
         let next = serde_json::from_str(&position.after(&json(item).ok()?)?).ok()?;
         arguments.retain(|(key, _)| *key != name);
         arguments.push((name.clone(), next));
@@ -154,9 +154,10 @@ mod tests {
         method.resume = Some("from".into());
         for (cursor, item, expected) in [(None, "1", 6), (Some("item_id".into()), r#"{"itemId":40}"#, 40)] {
             method.cursor = cursor;
-            let mut next = next_request(&method, serde_json::from_str(r#"{"from":5,"to":9}"#)?).ok_or("no position")?;
+            let mut advance =
+                advance_request(&method, serde_json::from_str(r#"{"from":5,"to":9}"#)?).ok_or("no position")?;
             let item = __internal::encoding::encode_message(&serde_json::from_str::<Value>(item)?)?;
-            assert_eq!(json(&next(&item).ok_or("no request")?)?, format!(r#"{{"to":9,"from":{expected}}}"#));
+            assert_eq!(json(&advance(&[], &item).ok_or("no request")?)?, format!(r#"{{"to":9,"from":{expected}}}"#));
         }
         Ok(())
     }

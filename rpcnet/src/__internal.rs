@@ -7,7 +7,7 @@ pub mod channel {
             Encode, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
             UnaryCall, Verdict, visits::Fate,
         },
-        channel::{Channel, LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+        channel::{LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
         error::ABANDONED,
         proto::Outlook,
     };
@@ -17,9 +17,7 @@ pub mod channel {
 pub mod dynamic {
     #[cfg(feature = "json")]
     pub use crate::channel::JsonPosition;
-    pub use crate::channel::{
-        AdvanceRequest, CallOptions, DynamicClient, EncodedStream, NextRequest, call_encoded_stream,
-    };
+    pub use crate::channel::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream};
 }
 
 /// One connection to a server, and its replacement when it is lost.
@@ -32,7 +30,7 @@ pub mod connection {
 
 /// A caller's wait for permits and slots.
 pub mod queue {
-    pub use crate::session::calling::{CallPermit, Permit, Queue, StreamPermit, Supplier, Waiter};
+    pub use crate::session::calling::{CallPermit, Permit, Queue, Supplier, Waiter};
 }
 
 /// The encoded forms of messages, method names and schemas.

@@ -6,12 +6,11 @@ use bytes::Bytes;
 use rpcnet::{
     __internal::{
         channel::{
-            Channel, Encode, Outlook, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall,
-            Verdict,
+            Encode, Outlook, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
         },
         queue::Permit,
     },
-    ErrorKind, Executed, RpcError,
+    Channel, ErrorKind, Executed, RpcError,
 };
 
 use super::{
@@ -257,7 +256,7 @@ impl Channel for ClusterChannel {
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
         match verdict {
             Verdict::Resend => !is_last_refusal(error, call.failed_at().len()),
-            Verdict::Retry => self.may_retry_stream(call, error),
+            Verdict::Retry => self.try_retry_stream(call, error),
             Verdict::Fail => false,
         }
     }

@@ -106,8 +106,9 @@ impl ClusterChannel {
         }
     }
 
-    /// Returns whether a stream that has failed before any response has attempts, workers and budget left.
-    pub(super) fn may_retry_stream(&self, call: &mut StreamingCall, failure: &RpcError) -> bool {
+    /// Takes a retry from the budget for a stream that has failed before any response. Returns `false` if no attempt,
+    /// worker or budget is left. If only workers are missing, records an outage in `call`.
+    pub(super) fn try_retry_stream(&self, call: &mut StreamingCall, failure: &RpcError) -> bool {
         let (shared, Ok(group)) = (self.shared(), self.group()) else { return false };
         let has_attempts = (call.failed_at().len() as u32) < shared.settings.attempts_max;
         let tried = TriedWorkers::of_keys(call.failed_at());
@@ -153,7 +154,8 @@ impl StreamTracker {
         let began = handle.shared.now();
         let (timed, lasting) = count(worker, began, call.has_single_response());
         let begins_by = if call.has_single_response() { call.deadline() } else { Some(call.start_deadline()) };
-        let (worker, name) = (worker.clone(), worker.id().text());
+        let worker = worker.clone();
+        let name = worker.id().text();
         let method = call.method();
         let version_id = call.version_id();
         let number = call.attempt_count() + 1;

@@ -152,26 +152,6 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
     }
 }
 
-/// Returns the request with which a stream continues after an item, or `None` if it cannot continue.
-pub type NextRequest = Box<dyn FnMut(&[u8]) -> Option<Vec<u8>> + Send>;
-
-/// Calls a method that returns a stream, which is resumable if there is a `next_request`.
-///
-/// # Errors
-///
-/// Returns the errors of [`Client::call_server_streaming`](crate::Client::call_server_streaming).
-pub async fn call_encoded_stream(
-    channel: &impl Channel,
-    name: &str,
-    request: Vec<u8>,
-    is_idempotent: bool,
-    next_request: Option<NextRequest>,
-) -> Result<EncodedStream, CallError<Infallible>> {
-    let options = CallOptions { is_idempotent, ..CallOptions::default() };
-    let advance = next_request.map(|mut next| -> AdvanceRequest { Box::new(move |_, item| next(item)) });
-    DynamicClient::new(channel, name, &options).server_streaming(request, advance).await
-}
-
 struct EncodedPosition {
     request: Vec<u8>,
     advance: AdvanceRequest,

@@ -29,7 +29,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 pub use any::AnyChannel;
 pub use attempts::InterceptedAttempts;
 pub use caller::Caller;
-pub use dynamic::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream, NextRequest, call_encoded_stream};
+pub use dynamic::{AdvanceRequest, CallOptions, DynamicClient, EncodedStream};
 pub use intercepted::InterceptedChannel;
 #[cfg(feature = "json")]
 pub use json::{JsonClient, JsonStream};

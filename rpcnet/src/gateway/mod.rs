@@ -5,8 +5,6 @@ mod local_server;
 #[cfg(feature = "gateway")]
 mod tls;
 
-pub use crate::channel::LocalServer;
 pub use browsers::BrowserPolicy;
-pub use local_server::Attached;
 #[cfg(feature = "gateway")]
-pub use tls::{TlsClient, TlsServer};
+pub use tls::TlsServer;

@@ -35,7 +35,7 @@ pub use load_reports::LoadListener;
 pub(crate) use load_reports::{LateListener, LoadReports};
 pub use permits::CallPermit;
 pub(crate) use permits::CallPermits;
-pub use streaming::StreamPermit;
+pub(crate) use streaming::StreamPermit;
 pub(crate) use tasks::CallingSettings;
 
 use crate::{
