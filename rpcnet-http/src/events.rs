@@ -35,7 +35,9 @@ pub(crate) fn response<C: Channel>(
     guard: impl Send + 'static,
 ) -> Response<Body> {
     let (sender, events) = mpsc::channel(1);
-    let (state, mut in_flight, mut task) = (Arc::clone(state), state.drain.begin(), JoinSet::new());
+    let state = Arc::clone(state);
+    let mut in_flight = state.drain.begin();
+    let mut task = JoinSet::new();
     let guard = (guard, in_flight.clone(), meters::count(Gauge::Streams));
     // A client that reconnects by itself before the first item must not run the method again either.
     let start = (form == Form::Events && position.is_none()).then(|| Ok(format!("id: {NO_POSITION}\n\n").into()));

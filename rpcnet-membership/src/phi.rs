@@ -33,8 +33,15 @@ impl Heartbeats {
         let guess = interval.as_secs_f32();
         let intervals = VecDeque::from([guess * 0.75, guess * 1.25]);
         let deviation_min = deviation_min.as_secs_f64();
-        let postponed = Default::default();
-        Self { intervals, window, last_heartbeat: None, last: now, postponed, deviation_min, known: false }
+        Self {
+            intervals,
+            window,
+            last_heartbeat: None,
+            last: now,
+            postponed: Default::default(),
+            deviation_min,
+            known: false,
+        }
     }
 
     /// Notes that a scheduled probe was sent, and that the next one will be later than usual by `postponed`.

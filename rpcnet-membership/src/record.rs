@@ -155,9 +155,13 @@ impl Record {
             return self.clone();
         }
         let omitted = Omitted { version: self.version, digest: self.details_digest() };
-        let tags = Tags::default();
-        let unknown = Box::default();
-        Self { version: 0, tags, unknown, omitted: Some(Box::new(omitted)), ..self.clone() }
+        Self {
+            version: 0,
+            tags: Tags::default(),
+            unknown: Box::default(),
+            omitted: Some(Box::new(omitted)),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn encode(&self, writer: &mut Writer) {

@@ -39,8 +39,7 @@ impl Member {
     /// Creates the state of a node that joins now.
     pub(crate) fn new(now: Time, record: Arc<Record>) -> Self {
         let key = record.id.to_hash();
-        let state = MemberState::Alive;
-        Self { key, record, incarnation: 0, proof: None, state, since: now, joined: now }
+        Self { key, record, incarnation: 0, proof: None, state: MemberState::Alive, since: now, joined: now }
     }
 
     pub(crate) fn status(&self) -> Status {

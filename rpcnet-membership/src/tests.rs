@@ -489,7 +489,9 @@ fn payload_of(input: &Input) -> Option<Vec<u8>> {
             packet_of("n1", vec![claim])
         }
         Input::Message { kind, nonce } => {
-            let (nonce, number, digest) = (*nonce, u64::from(*nonce), 7);
+            let nonce = *nonce;
+            let number = u64::from(nonce);
+            let digest = 7;
             let message = match kind {
                 0 => Message::Ping { nonce, digest },
                 1 => Message::Ack { nonce, digest },

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn encodes_and_decodes_special_characters_in_paths() {
-        let (path, url) = ("/a b/100%/#é?", "file:///a%20b/100%25/%23%C3%A9%3F");
+        let path = "/a b/100%/#é?";
+        let url = "file:///a%20b/100%25/%23%C3%A9%3F";
         assert_eq!(from_path(path), url);
         assert_eq!(to_path(url), Some(path.into()));
     }

@@ -143,7 +143,8 @@ fn uncertain_changes(earlier: &[ServiceDescription], current: &[ServiceDescripti
 impl Differences {
     fn between(earlier: &[ServiceDescription], current: &[ServiceDescription]) -> Self {
         let code = |services: &[ServiceDescription]| services.iter().map(|service| format!("{service}\n\n")).collect();
-        let (earlier, current): (String, String) = (code(earlier), code(current));
+        let earlier: String = code(earlier);
+        let current: String = code(current);
         let diff = TextDiff::from_lines(&earlier, &current);
         Self { diff: diff.unified_diff().header("earlier", "new").to_string() }
     }
@@ -158,7 +159,8 @@ impl fmt::Display for Written {
 impl fmt::Display for BreakingChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |changes: &[String]| changes.iter().map(|change| format!("\n  {}", output::cell(change))).collect();
-        let (breaking, uncertain): (String, String) = (list(&self.breaking_changes), list(&self.uncertain_changes));
+        let breaking: String = list(&self.breaking_changes);
+        let uncertain: String = list(&self.uncertain_changes);
         match (breaking.is_empty(), uncertain.is_empty()) {
             (true, true) => f.write_str("compatible"),
             (true, false) => write!(f, "no change is known to break clients, but these are uncertain:{uncertain}"),

@@ -124,11 +124,17 @@ impl MembershipSyncService {
     /// Returns an error if the system's random number generator fails.
     pub fn new() -> Result<Self, std::io::Error> {
         let tickets = Tickets::new().map_err(std::io::Error::other)?;
-        let node = OnceLock::new();
-        let node_hash = Arc::default();
         let permits = Semaphore::new(REQUESTS_MAX);
-        let refused = AtomicU64::new(0);
-        Ok(Self { inner: Arc::new(Inner { node, node_hash, tickets, started: Instant::now(), permits, refused }) })
+        Ok(Self {
+            inner: Arc::new(Inner {
+                node: OnceLock::new(),
+                node_hash: Arc::default(),
+                tickets,
+                started: Instant::now(),
+                permits,
+                refused: AtomicU64::new(0),
+            }),
+        })
     }
 
     /// Returns how many messages were rejected because they were forged, expired or encrypted with an unknown key.

@@ -70,9 +70,19 @@ impl<'a> Attempts<'a> {
     ) -> Result<Self, RpcError> {
         let shared = channel.shared();
         let group = &**channel.group()?;
-        let state = RetryState::default();
         let now = shared.time(instant);
-        Ok(Self { shared, group, method, method_id, version_id, may_repeat, state, next: None, now, instant })
+        Ok(Self {
+            shared,
+            group,
+            method,
+            method_id,
+            version_id,
+            may_repeat,
+            state: RetryState::default(),
+            next: None,
+            now,
+            instant,
+        })
     }
 
     /// Restores the last error of a streaming call, and the workers at which it has already failed.

@@ -65,27 +65,20 @@ struct ManagedConnection {
 
 impl ConnectionManager {
     pub(super) fn new(shared: Arc<Shared>, known: KnownWorkers, pool: WorkerTracker) -> Self {
-        let workers = Vec::new();
-        let connections = HashMap::new();
-        let outliers = OutlierDetector::default();
-        let unreported = Vec::new();
         let events = mpsc::channel(EVENTS_MAX);
-        let open = Vec::new();
-        let ejected = HashSet::new();
-        let first_attempts = HashMap::new();
         Self {
             shared,
             known,
             has_list: false,
             pool,
-            outliers,
-            ejected,
-            workers,
-            connections,
-            first_attempts,
-            open,
+            outliers: OutlierDetector::default(),
+            ejected: HashSet::new(),
+            workers: Vec::new(),
+            connections: HashMap::new(),
+            first_attempts: HashMap::new(),
+            open: Vec::new(),
             last_id: 0,
-            unreported,
+            unreported: Vec::new(),
             events,
         }
     }

@@ -54,7 +54,6 @@ impl Driver {
         commands: mpsc::WeakSender<Command>,
     ) -> Self {
         let started = Instant::now();
-        let resyncs = Vec::new();
         let datagram = Vec::with_capacity(DATAGRAM_BYTES);
         let rejections = RejectionLog::default();
         Self {
@@ -69,7 +68,7 @@ impl Driver {
             commands,
             started,
             latest_bulk: 0,
-            resyncs,
+            resyncs: Vec::new(),
             datagram,
             rejections,
             is_behind: false,

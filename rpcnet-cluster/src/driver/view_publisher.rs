@@ -34,13 +34,18 @@ impl ViewPublisher {
     pub(super) fn new(core: &Membership, events: broadcast::Sender<ClusterEvent>) -> Self {
         let local = Node::new(Arc::clone(core.local()), MemberState::Alive);
         let view = View::new(Arc::new(local));
-        let pending_events = Vec::new();
         let version = core.version();
         let published_at = Instant::now();
-        let is_dirty = false;
-        let has_left = false;
-        let log_limit = LogLimit::default();
-        Self { view, events, pending_events, version, published_at, is_dirty, has_left, log_limit }
+        Self {
+            view,
+            events,
+            pending_events: Vec::new(),
+            version,
+            published_at,
+            is_dirty: false,
+            has_left: false,
+            log_limit: LogLimit::default(),
+        }
     }
 
     pub(super) fn view(&self) -> View {

@@ -109,8 +109,8 @@ mod tests {
     fn rejects_invalid_entries() {
         let valid = r#"{"addr":"10.0.0.1:7443"}"#;
         assert!(worker("/workers/", &entry("/workers/one", valid)).is_ok());
-        let (long_name, long_tag) =
-            ("n".repeat(65), format!(r#"{{"addr":"10.0.0.1:1","tags":{{"a":"{}"}}}}"#, "x".repeat(9000)));
+        let long_name = "n".repeat(65);
+        let long_tag = format!(r#"{{"addr":"10.0.0.1:1","tags":{{"a":"{}"}}}}"#, "x".repeat(9000));
         for (name, value) in
             [("", valid), (&long_name, valid), ("one", "10.0.0.1:7443"), ("one", &long_tag), ("one", "{}")]
         {

@@ -54,8 +54,7 @@ impl WorkerSource for EtcdWorkers {
     async fn run(self, workers: WorkerSink) {
         let reporter = Reporter::new(format!("workers in etcd at {}", self.prefix), workers);
         let client = self.etcd.client;
-        let workers = BTreeMap::new();
-        Watch { client, prefix: self.prefix, workers, latest: None, reporter }.run().await;
+        Watch { client, prefix: self.prefix, workers: BTreeMap::new(), latest: None, reporter }.run().await;
     }
 }
 

@@ -45,9 +45,8 @@ impl<'a> Watch<'a> {
     pub(super) fn new(client: Client, namespace: &str, name: &str, service: Service<'a>, reporter: Reporter) -> Self {
         let api = Api::namespaced(client, namespace);
         let selector = format!("kubernetes.io/service-name={name}");
-        let slices = Slices::default();
         let listed = Instant::now();
-        Self { api, selector, service, slices, version: None, listed, mistake: None, reporter }
+        Self { api, selector, service, slices: Slices::default(), version: None, listed, mistake: None, reporter }
     }
 
     /// Reports the workers whenever they change. Never returns.

@@ -315,8 +315,8 @@ fn one_host_cannot_fill_the_member_table() {
 
 #[test]
 fn invented_nodes_cannot_be_used_to_flood_an_address() {
-    let mut node = node("a", 1, GENERATION);
     let victim = node("victim", 666, GENERATION);
+    let mut node = node("a", 1, GENERATION);
     for number in 0..1000 {
         let id = NodeId::new(&format!("invented-{number}")).expect("short");
         node.introduce_soon(Time::ZERO, &Record { id, ..Record::clone(victim.local()) }, true);

@@ -215,7 +215,8 @@ fn a_live_node_keeps_its_name_despite_a_forged_record_with_its_address() {
 
 #[test]
 fn a_hostile_seed_cannot_reserve_the_names_of_live_nodes_for_long() {
-    let (a, forged) = (node("a", 1, GENERATION), node("a", 4, GENERATION));
+    let a = node("a", 1, GENERATION);
+    let forged = node("a", 4, GENERATION);
     // The second claim supersedes the first one, so the forged node is never contacted.
     let failed = claim("a", GENERATION, 0, MemberState::Failed);
     let mut joining = node_with_snapshot(vec![forged.own_claim(true), failed]);
@@ -227,7 +228,8 @@ fn a_hostile_seed_cannot_reserve_the_names_of_live_nodes_for_long() {
 
 #[test]
 fn a_hostile_seed_can_reserve_a_name_only_until_its_owner_was_contacted() {
-    let (a, forged) = (node("a", 1, GENERATION), node("a", 4, GENERATION));
+    let a = node("a", 1, GENERATION);
+    let forged = node("a", 4, GENERATION);
     // The forged node is not contacted at first: either the second claim supersedes the first one, or another node is
     // contacted at the same address.
     let superseding = vec![claim("a", GENERATION, 0, MemberState::Failed)];

@@ -41,13 +41,18 @@ impl Method {
     #[doc(hidden)]
     pub const fn new(name: &'static str, arguments: &'static [&'static str]) -> Self {
         let id = method_id(name);
-        let kind = MethodKind::Unary;
-        let idempotent = false;
-        let cancellable = true;
-        let timeout = None;
-        let resume = None;
-        let cursor = None;
-        Self { name, arguments, id, idempotent, cancellable, timeout, allowed_peers: &[], kind, resume, cursor }
+        Self {
+            name,
+            arguments,
+            id,
+            idempotent: false,
+            cancellable: true,
+            timeout: None,
+            allowed_peers: &[],
+            kind: MethodKind::Unary,
+            resume: None,
+            cursor: None,
+        }
     }
 
     /// Makes the method return a stream.

@@ -81,9 +81,17 @@ impl<T> Streaming<T> {
     pub(crate) fn new(streams: &CallStreams, decode: DecodeItem<T>) -> Self {
         let queue = Arc::clone(&streams.requests);
         let messages = streams.messages.clone();
-        let lists = ReceivedLists::default();
         let client = Context::client_memory();
-        Self { queue, decode, lists, messages, client, reserved: None, reserved_for_lists: None, ended: false }
+        Self {
+            queue,
+            decode,
+            lists: ReceivedLists::default(),
+            messages,
+            client,
+            reserved: None,
+            reserved_for_lists: None,
+            ended: false,
+        }
     }
 
     fn decode(&mut self, message: Bytes) -> Result<T, RpcError> {

@@ -194,7 +194,10 @@ impl ReplyFuture {
             return Poll::Ready(());
         };
         let stage = if self.has_started() { Stage::Continuing } else { Stage::Starting };
-        let core = self.core.get_or_insert_with(|| maybe_done(Box::pin(cores.acquire(share, stage)) as _));
+        let core = self.core.get_or_insert_with(|| {
+            let acquiring = Box::pin(cores.acquire(share, stage));
+            maybe_done(acquiring as _)
+        });
         Pin::new(core).poll(cx)
     }
 

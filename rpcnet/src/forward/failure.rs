@@ -21,7 +21,8 @@ pub(super) fn reply(error: &RpcError) -> Reply {
     {
         context.record_missed_method();
     }
-    let status = if error.executed() == Executed::Maybe { status.uncertain() } else { status }.of_worker();
+    let status = if error.executed() == Executed::Maybe { status.uncertain() } else { status };
+    let status = status.of_worker();
     if error.kind() == ErrorKind::DeadlineExceeded && !error.details().is_empty() {
         // The worker's report contains only times and the names of methods.
         return Reply::status(status, error.details().clone());

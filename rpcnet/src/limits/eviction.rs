@@ -145,7 +145,8 @@ impl Share {
         // Its data may have been read or discarded since it was counted.
         self.release_read();
         let remaining = self.used.charged(Resource::Memory);
-        if remaining >= counted / 2 {
+        let has_freed_most = remaining < counted / 2;
+        if !has_freed_most {
             self.evict("client disconnected: the server is out of memory, and this client uses the most");
         }
     }

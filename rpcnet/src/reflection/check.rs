@@ -153,11 +153,18 @@ impl ServerSchemas {
 
 impl Comparison {
     fn new(own: &'static Schema) -> Self {
-        let refused = OnceLock::new();
-        let next = OnceLock::new();
         let [unchecked, announced] = Default::default();
         let [is_running, has_failed] = Default::default();
-        Self { own, refused, is_running, has_failed, ended: Notify::new(), unchecked, announced, next }
+        Self {
+            own,
+            refused: OnceLock::new(),
+            is_running,
+            has_failed,
+            ended: Notify::new(),
+            unchecked,
+            announced,
+            next: OnceLock::new(),
+        }
     }
 
     /// Counts a call, and returns whether to start a comparison. The first call starts one. If it fails, the second,

@@ -48,12 +48,11 @@ impl Registry {
             Registered { descriptor, schema, first_method, versions }
         };
         let services = services.map(|service| service.map(&mut register)).collect();
-        let counts = PerThread::default();
         let comparisons = Comparisons::new();
         Self {
             services,
             versions,
-            counts,
+            counts: PerThread::default(),
             methods,
             comparisons,
             application: Handle::current(),

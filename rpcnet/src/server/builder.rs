@@ -45,15 +45,13 @@ pub struct ServerBuilder<I = ()> {
 
 impl ServerBuilder {
     pub(super) fn new(config: ServerConfig) -> Self {
-        let router = Router::default();
-        let started = Arc::default();
         Self {
             config,
             interceptors: Arc::new(()),
-            router,
+            router: Router::default(),
             pools: Vec::new(),
             node: Arc::default(),
-            started,
+            started: Arc::default(),
             error: None,
             login: LoginPolicy::default(),
             #[cfg(feature = "websocket")]
@@ -94,7 +92,6 @@ impl ServerBuilder {
         let local_addr = config.settings().bind_addr;
         let mut host = Host::new(&config, router, registry, node);
         host.login_policy = self.login.is_required().then(|| Arc::new(self.login));
-        let hooks = Hooks::default();
         let handed_over = watch::Sender::new(false);
         let shared = Arc::new(ServerShared {
             config,
@@ -105,7 +102,7 @@ impl ServerBuilder {
             #[cfg(feature = "websocket")]
             upgrade_hook: self.upgrade_hook,
             host: Arc::new(host),
-            hooks,
+            hooks: Hooks::default(),
             started_at: Instant::now(),
             handed_over,
             io_runtimes: Default::default(),
@@ -336,7 +333,11 @@ impl<I: Interceptor> ServerBuilder<I> {
     #[cfg(feature = "reflection")]
     pub fn reflection(self) -> Self {
         let started = Arc::clone(&self.started);
-        self.service(crate::reflection::server(move || Some(Arc::clone(&started.get()?.upgrade()?.host.registry))))
+        let registry = move || {
+            let server = started.get()?.upgrade()?;
+            Some(Arc::clone(&server.host.registry))
+        };
+        self.service(crate::reflection::server(registry))
     }
 
     /// Registers a handler for the method `name` that receives and returns raw bytes. Replaces an earlier raw handler

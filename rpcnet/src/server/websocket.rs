@@ -272,7 +272,9 @@ fn admit<B>(shared: &Arc<ServerShared>, mut request: Request<B>, peer: &RemoteEn
         ));
     }
     let peer = RemoteEnd { certificates: peer.certificates.clone(), ..RemoteEnd::new(Carrier::WebSocket, addr) };
-    match if uses_tls { AdmittedClient::new(shared, peer) } else { AdmittedClient::without_tls(shared, peer, None) } {
+    let admitted =
+        if uses_tls { AdmittedClient::new(shared, peer) } else { AdmittedClient::without_tls(shared, peer, None) };
+    match admitted {
         Ok(mut client) => {
             if shared.host.login_policy.is_some() {
                 let lines = headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));

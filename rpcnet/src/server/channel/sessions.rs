@@ -24,7 +24,10 @@ impl LocalSessions {
 
     pub(super) fn open(server: &Arc<ServerShared>, caller: Option<RemoteCaller>) -> Arc<LocalSession> {
         let Self { by_caller, stop_task } = &server.local_sessions;
-        stop_task.call_once(|| drop(server.host.application.spawn(cancel_when_stopped(Arc::clone(server)))));
+        stop_task.call_once(|| {
+            let task = cancel_when_stopped(Arc::clone(server));
+            server.host.application.spawn(task);
+        });
         let mut sessions = by_caller.lock();
         let existing = sessions.get(&caller).and_then(Weak::upgrade);
         if let Some(session) = existing.filter(|session| !session.is_evicted()) {

@@ -41,9 +41,13 @@ impl Socket {
     pub(super) fn new(socket: UdpSocket) -> io::Result<Self> {
         let local_addr = socket.local_addr()?;
         let state = UdpSocketState::new((&socket).into())?;
-        let peers = Peers::default();
-        let interface = AtomicU32::new(0);
-        Self::register(Arc::new(RawSocket { system: Arc::new(socket), state, local_addr, peers, interface }))
+        Self::register(Arc::new(RawSocket {
+            system: Arc::new(socket),
+            state,
+            local_addr,
+            peers: Peers::default(),
+            interface: AtomicU32::new(0),
+        }))
     }
 
     /// Registers the socket with tokio until the returned value is dropped.

@@ -100,7 +100,11 @@ impl Connection {
             return self.try_acquire_stream().map(Capacity::Stream);
         }
         let permits = &self.shared.permits;
-        let permit = permits.try_acquire().or_else(|| self.is_callback().then(|| permits.try_borrow())?)?;
+        let permit = match permits.try_acquire() {
+            Some(permit) => permit,
+            None if self.is_callback() => permits.try_borrow()?,
+            None => return None,
+        };
         Some(Capacity::Call(permit.detach(permits)))
     }
 

@@ -40,10 +40,17 @@ impl Driver {
         (receive, send): (ReceiveStream, SendStream),
         load_reports: LoadReports,
     ) -> Self {
-        let reader = FrameReader::default();
-        let exchange = Exchange::default();
         let unsent = Bytes::copy_from_slice(&[StreamKind::Lane.byte()]);
-        Self { lane, receive, send, reader, exchange, load_reports, unsent, timer: None }
+        Self {
+            lane,
+            receive,
+            send,
+            reader: FrameReader::default(),
+            exchange: Exchange::default(),
+            load_reports,
+            unsent,
+            timer: None,
+        }
     }
 
     /// Runs until the lane fails or the server ends it. All calls of the lane have ended when this method returns.

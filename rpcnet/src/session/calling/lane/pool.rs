@@ -35,9 +35,13 @@ pub(crate) type PooledLane = (u64, Arc<Lane>);
 
 impl LanePool {
     pub(crate) fn new(first: PooledLane) -> Self {
-        let others = OnceLock::new();
-        let next = AtomicUsize::new(0);
-        Self { first, others, next, overlapped: AtomicBool::new(false), overlap: Notify::new() }
+        Self {
+            first,
+            others: OnceLock::new(),
+            next: AtomicUsize::new(0),
+            overlapped: AtomicBool::new(false),
+            overlap: Notify::new(),
+        }
     }
 
     /// Returns the lane for the next call. Lanes are picked in round-robin order.
