@@ -33,6 +33,30 @@
 //!     Ok(())
 //! }
 //! ```
+//!
+//! # Where to start
+//!
+//! Most programs need only these items. The [`prelude`] imports nearly all of them.
+//!
+//! | purpose | items |
+//! |---|---|
+//! | define a service | [`#[rpcnet::service]`](macro@service) |
+//! | run a server | [`Server`], [`ServerConfig`] |
+//! | connect to it | [`Client`], [`ClientConfig`] |
+//! | read a call's deadline, metadata and caller in a handler | [`Context`] |
+//! | handle a failed call | [`CallError`], [`RpcError`], [`ErrorKind`] |
+//! | use streams | [`Streaming`] in a handler, [`ResponseStream`] in a caller |
+//! | test without a network | [`InProcess`] |
+//!
+//! # Further features
+//!
+//! - **Settings:** [`ServerConfigBuilder`] and [`ClientConfigBuilder`] list them by purpose.
+//! - **Logs, traces and tokens:** [`interceptors`] run around each call.
+//! - **Logins and expensive handlers:** [`ServerBuilder::authenticate`], [`ServerBuilder::slots`] and [`Batcher`].
+//! - **Operations:** [`health`] and [`ServerMonitor`]. The modules `metrics` and `reflection` require the features with
+//!   the same names.
+//! - **Other crates:** `rpcnet-cluster` balances calls among servers, `rpcnet-http` and `rpcnet-grpc` serve other
+//!   clients, and `rpcnet-admin` provides a dashboard.
 
 #[doc(hidden)]
 pub mod __internal;

@@ -15,6 +15,16 @@ use crate::{
 };
 
 /// A builder for [`ClusterClient`]. All settings have defaults. [`start`](Self::start) starts the client.
+///
+/// The first row has the settings that are changed most often.
+///
+/// | purpose | settings |
+/// |---|---|
+/// | **start here** | [`with_strategy`](Self::with_strategy), [`with_max_attempts`](Self::with_max_attempts) |
+/// | choice of workers | [`with_zone`](Self::with_zone), [`with_subset`](Self::with_subset) |
+/// | slow workers | [`with_hedging`](Self::with_hedging), [`with_max_hedge_ratio`](Self::with_max_hedge_ratio), [`with_connect_timeout`](Self::with_connect_timeout) |
+/// | overload | [`with_retry_budget`](Self::with_retry_budget), [`with_load_shedding`](Self::with_load_shedding) |
+/// | monitoring | [`with_observer`](Self::with_observer) |
 #[must_use = "the client does nothing until `start()` is called"]
 pub struct ClusterClientBuilder<S> {
     source: S,

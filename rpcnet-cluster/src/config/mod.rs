@@ -108,6 +108,17 @@ impl ClusterConfig {
 }
 
 /// A builder for [`ClusterConfig`]. [`build`](Self::build) validates all settings.
+///
+/// Most nodes need only the first row.
+///
+/// | purpose | settings |
+/// |---|---|
+/// | **start here** | [`with_server_addr`](Self::with_server_addr), [`with_seeds`](Self::with_seeds), [`with_key`](Self::with_key), [`with_tag`](Self::with_tag) |
+/// | identity and keys | [`with_node_id`](Self::with_node_id), [`with_identity_key`](Self::with_identity_key), [`with_keyring`](Self::with_keyring) |
+/// | addresses | [`with_gossip_port`](Self::with_gossip_port), [`with_advertise_server_addr`](Self::with_advertise_server_addr), [`with_advertise_gossip_addr`](Self::with_advertise_gossip_addr) |
+/// | timing; the profile sets the defaults | [`with_profile`](Self::with_profile), [`with_gossip_interval`](Self::with_gossip_interval), [`with_fanout`](Self::with_fanout), [`with_probe_timeout`](Self::with_probe_timeout), [`with_indirect_probes`](Self::with_indirect_probes), [`with_max_suspicion_timeout`](Self::with_max_suspicion_timeout), [`with_failure_detector`](Self::with_failure_detector) |
+/// | partitions | [`with_partition_majority_of`](Self::with_partition_majority_of) |
+/// | state transfers and events | [`with_membership_sync_client`](Self::with_membership_sync_client), [`with_max_buffered_events`](Self::with_max_buffered_events) |
 #[derive(Clone, Debug)]
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ClusterConfigBuilder {

@@ -219,6 +219,23 @@ impl ClientConfig {
 }
 
 /// Builds a [`ClientConfig`]. [`build`](Self::build) validates all settings.
+///
+/// Most clients need only the first row. Settings without a link require a feature.
+///
+/// | purpose | settings |
+/// |---|---|
+/// | **start here** | [`with_ca_cert`](Self::with_ca_cert), [`with_server_name`](Self::with_server_name), [`with_timeout`](Self::with_timeout), [`with_max_message_size`](Self::with_max_message_size) |
+/// | trusted servers and TLS | [`with_trust_domain`](Self::with_trust_domain), `with_system_roots`, [`with_cipher_suites`](Self::with_cipher_suites) |
+/// | the client's certificate | [`with_cert_and_key`](Self::with_cert_and_key), [`with_identity`](Self::with_identity), [`with_certificate_reload_interval`](Self::with_certificate_reload_interval) |
+/// | connecting | [`with_wait_for_ready`](Self::with_wait_for_ready), [`with_connect_timeout`](Self::with_connect_timeout), [`with_reconnect_backoff`](Self::with_reconnect_backoff), [`with_max_connection_age`](Self::with_max_connection_age), [`with_bind_addr`](Self::with_bind_addr), `with_tcp_fallback` |
+/// | WebSocket (`websocket`) | `with_websocket_header`, `with_websocket_proxy`, `with_websocket_tls12` |
+/// | silent servers | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_in_flight_probe_interval`](Self::with_in_flight_probe_interval) |
+/// | limits of calls | [`with_max_queued_calls`](Self::with_max_queued_calls), [`with_max_queued_bytes`](Self::with_max_queued_bytes), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection) |
+/// | performance | [`with_unary_stream_count`](Self::with_unary_stream_count), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
+/// | tests (`simulation`) | `with_simulated_network` |
+///
+/// Two settings set how long a peer may be silent. Use [`with_silence_timeout`](Self::with_silence_timeout), unless
+/// running calls should still move away from a silent peer early.
 #[derive(Debug, Clone)]
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ClientConfigBuilder {

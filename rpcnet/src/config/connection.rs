@@ -216,7 +216,8 @@ macro_rules! connection_setters {
                 => connection.timeout = Some(crate::config::Timeout::Silence(timeout));
 
             /// Sets the same timeout as [`with_silence_timeout`](Self::with_silence_timeout), but lets running calls
-            /// leave a silent peer as by default.
+            /// leave a silent peer as by default. Prefer `with_silence_timeout`, unless a fast failover matters more
+            /// than work that is done twice.
             ///
             /// Clients send [keep-alive packets](Self::with_keep_alive_interval), so the server disconnects unreachable
             /// clients, but not idle ones.

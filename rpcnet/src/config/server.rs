@@ -206,6 +206,26 @@ impl ServerConfig {
 }
 
 /// Builds a [`ServerConfig`]. [`build`](Self::build) validates all settings.
+///
+/// Most servers need only the first row. Settings without a link require a feature.
+///
+/// | purpose | settings |
+/// |---|---|
+/// | **start here** | [`with_bind_addr`](Self::with_bind_addr), [`with_cert_and_key`](Self::with_cert_and_key), [`with_max_message_size`](Self::with_max_message_size) |
+/// | certificates and TLS | [`with_identity`](Self::with_identity), [`with_certificate_reload_interval`](Self::with_certificate_reload_interval), [`with_cipher_suites`](Self::with_cipher_suites) |
+/// | client certificates | [`with_client_ca_cert`](Self::with_client_ca_cert), [`with_client_trust_domain`](Self::with_client_trust_domain), [`with_allowed_clients`](Self::with_allowed_clients), [`with_client_auth_optional`](Self::with_client_auth_optional) |
+/// | other carriers (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
+/// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
+/// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
+/// | limits of memory | [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
+/// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
+/// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
+/// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket) |
+/// | performance | [`with_io_threads`](Self::with_io_threads), [`with_inline_handlers`](Self::with_inline_handlers), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
+/// | tests (`simulation`) | `with_simulated_network` |
+///
+/// Two settings set how long a peer may be silent. Use [`with_silence_timeout`](Self::with_silence_timeout), unless
+/// running calls should still move away from a silent peer early.
 #[derive(Debug, Clone)]
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ServerConfigBuilder {
