@@ -2,6 +2,7 @@
 
 use std::{cell::Cell, sync::Arc, thread};
 
+use futures::future::LocalBoxFuture;
 use rpcnet::{Carrier, Server, ServerConfigBuilder, Target};
 use tokio::runtime::{Builder, Runtime};
 
@@ -24,16 +25,18 @@ thread_local!(static CURRENT: Cell<Option<(Carrier, bool)>> = const { Cell::new(
 /// Runs `test` for all carriers at once, each on a thread that has the name of its carrier. Runs it on both kinds of
 /// runtime, because a server has an IO thread only on a single-threaded one.
 pub fn on_each<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
-    run_on_each(false, &test);
+    run_on_each(false, &|| Box::pin(test()));
 }
 
 /// Like [`on_each`], and then again with [`Way::is_reverse`].
 pub fn in_both_directions<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
-    run_on_each(false, &test);
-    run_on_each(true, &test);
+    for is_reverse in [false, true] {
+        run_on_each(is_reverse, &|| Box::pin(test()));
+    }
 }
 
-fn run_on_each<F: Future<Output = ()>>(is_reverse: bool, test: &(impl Fn() -> F + Sync)) {
+/// Is not generic, so that the threads and runtimes are compiled once instead of once for each test.
+fn run_on_each<'a>(is_reverse: bool, test: &(dyn Fn() -> LocalBoxFuture<'a, ()> + Sync)) {
     for workers in [None, Some(2)] {
         thread::scope(|scope| {
             for &carrier in ALL {
