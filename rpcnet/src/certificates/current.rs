@@ -275,14 +275,17 @@ impl CurrentCertificates {
             Ok(has_changed) => {
                 checks.failure_logged = None;
                 if has_changed {
-                    tracing::info!(identity = ?self.load().identity, "certificates replaced");
+                    tracing::info!(target: LOG_TARGET, identity = ?self.load().identity, "certificates replaced");
                 }
             }
             Err(error) => {
                 // The files may stay invalid for a long time.
                 if checks.failure_logged.is_none_or(|logged| logged.elapsed() >= log_limit::INTERVAL_MAX) {
                     checks.failure_logged = Some(Instant::now());
-                    tracing::warn!("new certificates rejected, the previous ones stay in use: {error}");
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        "new certificates rejected, the previous ones stay in use: {error}"
+                    );
                 }
             }
         }
@@ -336,9 +339,15 @@ impl CurrentCertificates {
             let subject = &validity.subject;
             let identity = &current.identity;
             if left.is_zero() {
-                tracing::error!(subject, ?identity, "{what} has expired and handshakes that need it fail: replace it");
+                tracing::error!(
+                    target: LOG_TARGET,
+                    subject,
+                    ?identity,
+                    "{what} has expired and handshakes that need it fail: replace it"
+                );
             } else {
-                tracing::warn!(subject, ?identity, "{what} expires in {}: replace it", expiry::text(left));
+                let left = expiry::text(left);
+                tracing::warn!(target: LOG_TARGET, subject, ?identity, "{what} expires in {left}: replace it");
             }
         }
     }
@@ -351,3 +360,6 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// It is also the default maximum age of connections to a server that verifies client certificates, which limits how
 /// long the server trusts clients whose certificate authority was removed.
 pub(crate) const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+
+/// The released target of these log lines, which filters may name.
+const LOG_TARGET: &str = "rpcnet::config::certificates";

@@ -240,6 +240,7 @@ fn check_chain(chain: &[CertificateDer<'static>], origin: &str) -> Result<(), Co
         if let Some(reason) = check_certificate(issuer, &format!("{origin} (number {number} of the chain)"), now)? {
             let subject = describe::subject(issuer);
             tracing::warn!(
+                target: LOG_TARGET,
                 "clients that need certificate number {number} in {origin} ({subject}) to verify this identity will \
                  refuse it: the certificate {reason}"
             );
@@ -385,3 +386,6 @@ fn contains(haystack: &[u8], needle: &[u8]) -> bool {
 
 const BEGIN_CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----";
 const END_CERTIFICATE: &str = "-----END CERTIFICATE-----";
+
+/// The released target of these log lines, which filters may name.
+const LOG_TARGET: &str = "rpcnet::carrier::tls::certificate";

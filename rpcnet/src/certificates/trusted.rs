@@ -104,6 +104,7 @@ impl TrustedCertificates {
         if count > 1 {
             self.ambiguity_warning.call_once(|| {
                 tracing::warn!(
+                    target: LOG_TARGET,
                     "each of {count} trusted authorities can issue the SPIFFE IDs of the others: bind them to their \
                      trust domains with `with_client_trust_domain` on servers and `with_trust_domain` on clients"
                 );
@@ -133,7 +134,7 @@ impl Authorities {
             if let Ok(Some(reason)) = check_certificate(&certificate, &pem.origin, now) {
                 let subject = describe::subject(&certificate);
                 let error = format!("the certificate in {} {reason}", pem.origin);
-                tracing::warn!("ignoring trusted certificate {subject}: {error}");
+                tracing::warn!(target: LOG_TARGET, "ignoring trusted certificate {subject}: {error}");
                 outdated.get_or_insert(error);
                 continue;
             }
@@ -203,3 +204,6 @@ mod tests {
         assert_eq!(trusted.roots_at(in_2101).map(|roots| roots.len()), Ok(1));
     }
 }
+
+/// The released target of these log lines, which filters may name.
+const LOG_TARGET: &str = "rpcnet::carrier::tls::trusted";
