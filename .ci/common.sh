@@ -23,9 +23,9 @@ missing() {
   done
 }
 
-# Runs `.ci/install` with these arguments in the background, so that the build goes on.
+# Runs `.ci/install` for `run` or `release` in the background, so that the build goes on.
 start_installation() {
-  .ci/install "$@" >"$scratch/installation" 2>&1 &
+  .ci/install "$1" >"$scratch/installation" 2>&1 &
   installation=$!
 }
 
