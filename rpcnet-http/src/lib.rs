@@ -25,7 +25,7 @@
 //! # impl Greeting for MyGreeting {
 //! #     async fn greet(&self, name: String) -> Result<String, String> { Ok(format!("Hello, {name}!")) }
 //! # }
-//! use rpcnet::{Client, ClientConfig, Server, ServerConfig};
+//! use rpcnet::{Server, ServerConfig};
 //! use rpcnet_http::Gateway;
 //!
 //! # #[tokio::main]
@@ -35,8 +35,7 @@
 //!     .reflection()
 //!     .start()
 //!     .await?;
-//! let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
-//! let gateway = Gateway::builder(client)
+//! let gateway = Gateway::builder(server.channel())
 //! #   .with_bind_addr(([127, 0, 0, 1], 0))
 //!     .start()
 //!     .await?;

@@ -162,9 +162,8 @@ fn lowest_cost(
     least_loaded::cheaper(candidates, candidates.draw_two(count, index_of, request), request, cost)
 }
 
-/// If there are at most this many workers, all of them are compared. With 50 simulated workers and 20 clients, p99 is
-/// 2.6 times that of an oracle when comparing two workers and 1.6 times when comparing all (BALANCING.md). Beyond 64
-/// workers, comparing all costs more than it gains.
+/// If there are at most this many workers, all of them are compared, because a sample often misses the idle ones
+/// (BALANCING.md). Beyond 64 workers, comparing all costs more than it gains.
 const SCANNED_MAX: usize = 64;
 /// How many random draws to make before the fallback compares all workers.
 const DRAWS: usize = 16;

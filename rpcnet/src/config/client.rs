@@ -363,8 +363,8 @@ impl ClientConfigBuilder {
         ///
         /// Keep-alive packets prevent the connection from being closed by the idle timeout. They also refresh its state
         /// in firewalls and NAT devices, which often expires after 30 s. Takes a `Duration` of at least 1 ms and less
-        /// than an idle timeout that is set, or `None` to let idle connections close. From 30 s on, the default idle
-        /// timeout is three intervals. Packets are sent more often if the server's idle timeout requires it.
+        /// than an idle timeout that is set, or `None` to let idle connections close. Packets are sent more often if
+        /// the server's idle timeout requires it.
         pub fn with_keep_alive_interval(interval: impl Into<Option<Duration>>)
             => connection.keep_alive_interval = Some(interval.into());
 

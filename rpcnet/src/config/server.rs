@@ -368,9 +368,10 @@ impl ServerConfigBuilder {
         /// Sets the interval of keep-alive packets on an idle connection.
         ///
         /// Takes a `Duration` of at least 1 ms and less than an idle timeout that is set, or `None` to send none. By
-        /// default, the server leaves them to its clients. It only pings a WebSocket client from which nothing has arrived for half
-        /// the idle timeout, because browsers throttle the timers of hidden tabs, and a [peer](crate::Peer) that it can
-        /// call after a third of it. From 30 s on, the default idle timeout is three intervals.
+        /// default, the server leaves them to its clients. It only pings a WebSocket client from which nothing has
+        /// arrived for half the idle timeout, because browsers throttle the timers of hidden tabs, and a
+        /// [peer](crate::Peer) that it can call after a third of it. From 30 s on, the default idle timeout is three
+        /// intervals.
         pub fn with_keep_alive_interval(interval: impl Into<Option<Duration>>)
             => connection.keep_alive_interval = Some(interval.into());
 
