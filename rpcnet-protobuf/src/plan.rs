@@ -95,7 +95,7 @@ pub(crate) enum Node {
     Entry(Box<[Field; 2]>),
     Tuple(Vec<Node>),
     Struct(Struct),
-    Oneof(Oneof),
+    Oneof(Box<Oneof>),
     Time(Time),
 }
 

@@ -74,7 +74,7 @@ impl Binder<'_> {
             _ => Tagging::Untagged,
         };
         let other = other(declared.full_name(), shape);
-        Node::Oneof(Oneof { name: declared.name().to_owned(), tagging, variants, other })
+        Node::Oneof(Box::new(Oneof { name: declared.name().to_owned(), tagging, variants, other }))
     }
 
     /// Reports the untagged variants that would lose fields, because serde reads them as an earlier variant.

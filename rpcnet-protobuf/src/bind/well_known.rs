@@ -48,6 +48,6 @@ impl Binder<'_> {
             };
             variants.push(Variant { name: Name::new(field.name()), field: scope.take(&field, codec), has_data: true });
         }
-        Node::Oneof(Oneof { name: "kind".to_owned(), tagging: Tagging::Json, variants, other: None })
+        Node::Oneof(Box::new(Oneof { name: "kind".to_owned(), tagging: Tagging::Json, variants, other: None }))
     }
 }

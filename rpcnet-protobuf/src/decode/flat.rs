@@ -83,7 +83,7 @@ impl Decoder<'_> {
             count += 1;
         }
         header.finish(&mut self.out, count);
-        records.0.is_empty().then_some(())
+        (records.0.is_empty() && self.out.len() <= self.bytes_max).then_some(())
     }
 
     #[inline(always)]
