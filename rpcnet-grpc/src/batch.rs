@@ -1,9 +1,6 @@
 //! Converts the ready items of a stream together, so that a small item needs no allocation of its own.
 
-use std::{
-    iter,
-    task::{Poll, ready},
-};
+use std::task::{Poll, ready};
 
 use connectrpc::envelope::{HEADER_SIZE, flags};
 use futures::{
@@ -21,29 +18,41 @@ pub(crate) struct Batch {
     bytes: Vec<u8>,
     /// The starts of all items but the first.
     splits: Vec<usize>,
+    /// The number of items that were converted.
+    taken: usize,
+    /// Whether the stream is known to end without an error after this batch.
+    pub(crate) is_last: bool,
 }
 
 impl Batch {
-    /// Appends each item as a message in its envelope, which all three protocols share. Stops at an invalid item.
-    pub(crate) fn append_envelopes(
-        &self,
+    pub(crate) fn is_empty(&self) -> bool {
+        self.taken > self.splits.len()
+    }
+
+    /// Converts the next item, and appends its message in an envelope, which all three protocols share. Returns the
+    /// size of the message. After an error, `out` is unchanged.
+    #[inline]
+    pub(crate) fn append_envelope(
+        &mut self,
         method: &BoundMethod,
         format: Format,
         out: &mut Vec<u8>,
-    ) -> Result<(), TranscodeError> {
-        out.reserve(HEADER_SIZE + self.bytes.len());
-        let mut start = 0;
-        for end in self.splits.iter().copied().chain(iter::once(self.bytes.len())) {
-            let header = out.len();
-            out.extend_from_slice(&[flags::DATA; HEADER_SIZE]);
-            method.append_response(&self.bytes[start..end], format, out).inspect_err(|_| out.truncate(header))?;
-            let message = header + HEADER_SIZE;
-            // A longer message exceeds any budget of memory, and is never sent.
-            let length = u32::try_from(out.len() - message).unwrap_or(u32::MAX);
-            out[header + 1..message].copy_from_slice(&length.to_be_bytes());
-            start = end;
-        }
-        Ok(())
+    ) -> Result<usize, TranscodeError> {
+        /// The room beyond an item's size with which its conversion starts.
+        const SPARE_BYTES: usize = 16;
+        let start = self.taken.checked_sub(1).map_or(0, |previous| self.splits[previous]);
+        let end = self.splits.get(self.taken).copied().unwrap_or(self.bytes.len());
+        self.taken += 1;
+        out.reserve(HEADER_SIZE + self.bytes.len() - start + SPARE_BYTES);
+        let header = out.len();
+        out.extend_from_slice(&[flags::DATA; HEADER_SIZE]);
+        method.append_response(&self.bytes[start..end], format, out).inspect_err(|_| out.truncate(header))?;
+        let message = header + HEADER_SIZE;
+        let message_bytes = out.len() - message;
+        // A longer message exceeds any budget of memory, and is never sent.
+        let length = u32::try_from(message_bytes).unwrap_or(u32::MAX);
+        out[header + 1..message].copy_from_slice(&length.to_be_bytes());
+        Ok(message_bytes)
     }
 
     fn push(&mut self, item: &[u8]) {
@@ -69,7 +78,7 @@ pub(crate) fn collect(mut items: EncodedStream) -> Items {
             None => ready!(items.poll_next_unpin(cx)),
         };
         let mut batch = match first {
-            Some(Ok(bytes)) => Batch { bytes, splits: Vec::new() },
+            Some(Ok(bytes)) => Batch { bytes, splits: Vec::new(), taken: 0, is_last: false },
             Some(Err(CallError::Rpc(error))) => return Poll::Ready(Some(Err(error))),
             None => return Poll::Ready(None),
         };
@@ -83,6 +92,7 @@ pub(crate) fn collect(mut items: EncodedStream) -> Items {
                 Poll::Pending => break,
             }
         }
+        batch.is_last = matches!(ahead, Some(None));
         Poll::Ready(Some(Ok(batch)))
     });
     batches.boxed()

@@ -32,7 +32,7 @@ use crate::{
     batch::{self, Batch, Items},
     details::{self, Details},
     errors::{self, refused, with_executed},
-    exchange::Exchange,
+    exchange::{Exchange, counted},
     items::{self, Responses},
     metadata::{self, ResponseFields},
 };
@@ -47,6 +47,14 @@ pub(crate) struct Call<C> {
     arguments_memory: Charge,
     /// The error with which the stream of requests has cancelled the call.
     request_error: Option<Arc<OnceLock<ConnectError>>>,
+}
+
+/// The position in a stream of responses.
+enum Progress {
+    InBatch(Batch),
+    BetweenBatches,
+    /// The end is returned after the messages before it.
+    Ended(Result<(), ConnectError>),
 }
 
 type StreamResult = Result<Response<EncodedStream>, ConnectError>;
@@ -218,31 +226,50 @@ impl<C: Channel> Call<C> {
             Some(stalled) => items::evictable(items, Arc::clone(stalled)),
             None => items,
         };
-        // The end of the items, while the messages before it are returned.
-        let mut end = None;
+        let mut progress = Progress::BetweenBatches;
         Box::pin(stream::poll_fn(move |cx| {
             let mut envelopes = Vec::new();
-            while end.is_none() && envelopes.len() < WRITE_BYTES {
-                let Poll::Ready(batch) = items.poll_next_unpin(cx) else { break };
-                end = match batch {
-                    Some(batch) => self.append_envelopes(batch, &mut envelopes).err().map(Err),
-                    None => Some(Ok(())),
-                };
-            }
-            if !envelopes.is_empty() {
-                match self.counted(envelopes) {
-                    Ok(envelopes) => return Poll::Ready(Some(Ok(envelopes))),
-                    Err(error) => end = Some(Err(error)),
+            let mut memory = None;
+            // A message that needs memory is larger than `WRITE_BYTES`, and so the last one.
+            while envelopes.len() < WRITE_BYTES {
+                match &mut progress {
+                    Progress::InBatch(batch) => match self.append_envelope(batch, &mut envelopes) {
+                        Ok(charge) => {
+                            memory = charge;
+                            if batch.is_empty() {
+                                progress = Progress::BetweenBatches;
+                            }
+                        }
+                        Err(error) => progress = Progress::Ended(Err(error)),
+                    },
+                    Progress::BetweenBatches => match items.poll_next_unpin(cx) {
+                        Poll::Ready(Some(Ok(batch))) => progress = Progress::InBatch(batch),
+                        Poll::Ready(Some(Err(error))) => progress = Progress::Ended(Err(self.status(&error))),
+                        Poll::Ready(None) => progress = Progress::Ended(Ok(())),
+                        Poll::Pending => break,
+                    },
+                    Progress::Ended(_) => break,
                 }
             }
-            let Some(end) = end.take() else { return Poll::Pending };
-            Poll::Ready(self.finish(end, mem::take(&mut trailers)).err().map(Err))
+            if !envelopes.is_empty() {
+                return Poll::Ready(Some(Ok(counted(envelopes, memory))));
+            }
+            let Progress::Ended(end) = &mut progress else { return Poll::Pending };
+            Poll::Ready(self.finish(mem::replace(end, Ok(())), mem::take(&mut trailers)).err().map(Err))
         }))
     }
 
-    fn append_envelopes(&self, batch: Result<Batch, RpcError>, out: &mut Vec<u8>) -> Result<(), ConnectError> {
-        let batch = batch.map_err(|error| self.status(&error))?;
-        batch.append_envelopes(&self.method, self.format, out).map_err(|error| self.invalid_response(&error))
+    /// Appends the next item of a batch, and returns the memory for it. After an error, `out` has the earlier items.
+    #[inline]
+    fn append_envelope(&self, batch: &mut Batch, out: &mut Vec<u8>) -> Result<Option<Charge>, ConnectError> {
+        let start = out.len();
+        let appended = batch.append_envelope(&self.method, self.format, out);
+        let memory = appended.map_err(|error| self.invalid_response(&error)).and_then(|bytes| self.reserve(bytes));
+        if memory.is_err() {
+            out.truncate(start);
+            out.shrink_to_fit();
+        }
+        memory
     }
 
     /// Gives the end of a stream its trailers.
@@ -263,15 +290,19 @@ impl<C: Channel> Call<C> {
 
     fn message(&self, value: &[u8]) -> Result<EncodedBody, ConnectError> {
         let message = self.method.response(value, self.format).map_err(|error| self.invalid_response(&error))?;
-        self.counted(message).map(EncodedBody::from)
+        let memory = self.reserve(message.len())?;
+        Ok(counted(message, memory).into())
     }
 
     fn invalid_response(&self, error: &TranscodeError) -> ConnectError {
         with_executed(errors::of_response(&self.method, error), Executed::Yes)
     }
 
-    fn counted(&self, messages: Vec<u8>) -> Result<Bytes, ConnectError> {
-        self.exchange.counted(messages).map_err(|exhausted| with_executed(errors::no_memory(exhausted), Executed::Yes))
+    #[inline]
+    fn reserve(&self, message_bytes: usize) -> Result<Option<Charge>, ConnectError> {
+        self.exchange
+            .reserve(message_bytes)
+            .map_err(|exhausted| with_executed(errors::no_memory(exhausted), Executed::Yes))
     }
 
     fn with_trailers(&self, mut error: ConnectError, mut trailers: HeaderMap) -> ConnectError {

@@ -61,14 +61,14 @@ impl Exchange {
         }))
     }
 
-    /// Returns a message whose memory counts until it is written.
-    pub(crate) fn counted(&self, message: Vec<u8>) -> Result<Bytes, Exhausted> {
-        if message.len() < EXCHANGE_BYTES {
-            return Ok(message.into());
+    /// Reserves the memory of a response's message. A small one needs none.
+    #[inline]
+    pub(crate) fn reserve(&self, message_bytes: usize) -> Result<Option<Charge>, Exhausted> {
+        if message_bytes < EXCHANGE_BYTES {
+            return Ok(None);
         }
-        let text_bytes = if self.mode == Mode::Text { base64::encoded_len(message.len(), true) } else { None };
-        let memory = self.memory.charge(message.len() + text_bytes.unwrap_or_default())?;
-        Ok(guarded(message, memory))
+        let text_bytes = if self.mode == Mode::Text { base64::encoded_len(message_bytes, true) } else { None };
+        self.memory.charge(message_bytes + text_bytes.unwrap_or_default()).map(Some)
     }
 
     /// Returns the body with a single envelope that connectrpc gets. Keeps a large message that is not compressed.
@@ -87,6 +87,14 @@ impl Exchange {
     /// is queued.
     pub(crate) fn until_written(self: &Arc<Self>, data: Bytes) -> Bytes {
         guarded(data, Arc::clone(self))
+    }
+}
+
+/// Returns data whose `memory` counts until it is written.
+pub(crate) fn counted(data: Vec<u8>, memory: Option<Charge>) -> Bytes {
+    match memory {
+        Some(memory) => guarded(data, memory),
+        None => data.into(),
     }
 }
 

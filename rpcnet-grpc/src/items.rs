@@ -47,7 +47,11 @@ pub(crate) fn evictable(mut items: Items, stalled: Arc<StalledStreams>) -> Items
         loop {
             let Some(Ok(room)) = stalled.wait(sender.reserve()).await else { return Pump::Evicted };
             let Some(batch) = items.next().await else { return Pump::Complete };
+            let is_last = batch.as_ref().map_or(true, |batch| batch.is_last);
             room.send(batch);
+            if is_last {
+                return Pump::Complete;
+            }
         }
     });
     let eviction = async move {

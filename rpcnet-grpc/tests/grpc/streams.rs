@@ -1,6 +1,6 @@
 //! Streams whose items are ready at the same time.
 
-use futures::{Stream, stream};
+use futures::{Stream, StreamExt, stream};
 use prost::Message;
 use rpcnet::InProcess;
 use rpcnet_grpc::{GrpcGateway, Proto};
@@ -57,5 +57,38 @@ async fn all_items_before_an_invalid_one_arrive() -> TestResult {
         assert_eq!(answer.next().await?, None);
         assert_eq!(answer.trailers["grpc-status"], (Code::Internal as i32).to_string());
     }
+    Ok(())
+}
+
+#[rpcnet::service]
+trait Texts {
+    async fn read(&self) -> impl Stream<Item = String>;
+}
+
+/// Has a text of each of these lengths.
+struct Lengths(Vec<usize>);
+
+impl Texts for Lengths {
+    async fn read(&self) -> impl Stream<Item = String> {
+        stream::iter(self.0.clone()).map(|length| "a".repeat(length))
+    }
+}
+
+#[tokio::test]
+async fn small_items_need_no_memory_and_precede_the_refusal_of_a_large_one() -> TestResult {
+    let proto = "syntax = 'proto3'; message Empty {} message Text { string value = 1; }
+        service Texts { rpc Read(Empty) returns (stream Text); }";
+    let small = [4100; 10];
+    let channel = InProcess::new(TextsServer::new(Lengths([&small[..], &[20_000]].concat())));
+    let gateway = GrpcGateway::builder(channel, Proto::parse(proto)?).with_service(TextsServer::forward);
+    // An address gets half of this, and the request itself 16 KiB.
+    let gateway = gateway.with_max_memory_for_messages(48 * 1024).start(ANY_PORT).await?;
+    let client = Http2::connect(gateway.local_addr()).await?;
+    let mut answer = client.call("Texts/Read", "").await?;
+    for length in small {
+        assert_eq!(answer.next().await?.ok_or("too few items")?, "a".repeat(length).encode_to_vec());
+    }
+    assert_eq!(answer.next().await?, None);
+    assert_eq!(answer.trailers["grpc-status"], (Code::ResourceExhausted as i32).to_string());
     Ok(())
 }
