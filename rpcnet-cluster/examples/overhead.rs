@@ -13,7 +13,6 @@ use bytes::Bytes;
 use echo::EchoClient;
 use rpcnet::{Channel, Client, ClientConfig};
 use rpcnet_cluster::{ClusterClient, StaticWorkers};
-use rustix::time::{ClockId, clock_gettime};
 use tokio::task::JoinSet;
 
 /// The elapsed time and the CPU time of one round.
@@ -76,9 +75,15 @@ fn print(name: &str, pairs: &[(Round, Round)]) {
 }
 
 /// Returns the CPU time of this process, which runs both the client and the server.
+#[cfg(unix)]
 fn cpu_time() -> Duration {
-    let now = clock_gettime(ClockId::ProcessCPUTime);
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
+}
+
+#[cfg(not(unix))]
+fn cpu_time() -> Duration {
+    panic!("this benchmark reads the CPU time of its process, which it can do only on Unix")
 }
 
 const IN_FLIGHT: usize = 64;

@@ -1,12 +1,11 @@
 //! Tests of membership on real sockets: joining, updating, leaving, failing and restarting.
 
-use std::{net::SocketAddr, pin::pin, sync::Arc};
+use std::{net::SocketAddr, sync::Arc};
 
-use futures::poll;
 use rpcnet::{Server, ServerConfig};
 use rpcnet_cluster::{
     ClusterConfigBuilder, ClusterEvent, ClusterMembership, ClusterSnapshot, JoinError, LeftError, MemberState,
-    MembershipSyncService, Node, Profile, Quorum, ServerBuilderExt as _,
+    MembershipSyncService, Node, Quorum, ServerBuilderExt as _,
 };
 
 use crate::common::{all_alive, cluster, config, event, id, reserved_addr, start, within};
@@ -112,6 +111,10 @@ async fn restarted_node_gets_a_new_generation() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn killed_node_joins_at_another_address_without_a_conflict() {
+    use futures::poll;
+    use rpcnet_cluster::Profile;
+    use std::pin::pin;
+
     // With the default profile, no node is suspected within the first second.
     let config = |id| config(id).with_profile(Profile::Lan);
     let nodes = [start(config("node-0")).await, start(config("node-1")).await];

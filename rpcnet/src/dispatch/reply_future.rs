@@ -341,7 +341,9 @@ mod tests {
     struct Task;
 
     impl Wake for Task {
-        fn wake(self: Arc<Self>) {}
+        fn wake(self: Arc<Self>) {
+            drop(self);
+        }
     }
 
     fn route() -> Arc<MethodRoute> {

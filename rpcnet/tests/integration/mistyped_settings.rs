@@ -5,7 +5,7 @@ use std::{
     fs,
 };
 
-use rpcnet::{__internal::gateway::BrowserPolicy, ClientConfig, Server, ServerConfig};
+use rpcnet::{__internal::gateway::BrowserPolicy, ClientConfig, ServerConfig};
 
 #[track_caller]
 fn refused(result: Result<impl Debug, impl Display>, expected: &str) {
@@ -46,7 +46,7 @@ async fn a_url_as_the_path_of_a_socket_is_only_an_error_if_it_cannot_be_bound() 
         let start = |path: &str| {
             ServerConfig::without_tls().with_unix_socket(path).with_handover_socket(path).build().expect(path);
             fs::write(&file, format!("[server]\ndevelopment = true\n{key} = '{path}'")).expect("written");
-            Server::builder(ServerConfig::from_file(&file).expect(path).build().expect(path)).start()
+            rpcnet::Server::builder(ServerConfig::from_file(&file).expect(path).build().expect(path)).start()
         };
         for path in ["unix:a.sock", "FILE:a.sock"] {
             let _server = start(path).await.expect(path);

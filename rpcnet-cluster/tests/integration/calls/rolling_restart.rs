@@ -3,9 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use super::workers::{EventCounter, EventCounts, WorkClient, WorkServer, Worker, client_config, connected, join};
-use crate::common::{config, start, within};
+use crate::common::{config, start};
 use rpcnet::{CallError, Identity, ShutdownOutcome, prelude::*};
-use rpcnet_cluster::{ClusterChannel, ClusterClient, ServerBuilderExt, StaticWorkers, WorkerInfo};
+use rpcnet_cluster::{ClusterChannel, ClusterClient, StaticWorkers, WorkerInfo};
 use tokio::{sync::Semaphore, task::JoinSet};
 
 #[derive(Clone, Copy, Debug)]
@@ -127,6 +127,9 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn member_that_takes_over_a_port_joins_while_its_predecessor_drains() {
+    use crate::common::within;
+    use rpcnet_cluster::ServerBuilderExt;
+
     let (director, directory) = (start(config("director")).await, tempfile::tempdir().expect("a directory"));
     let socket = directory.path().join("handover.sock");
     let (mut members, mut addr, mut gossip_port) = (Vec::new(), "127.0.0.1:0".to_owned(), 0);

@@ -3,10 +3,10 @@
 use std::error::Error;
 
 use rpcnet::{Server, ServerConfig, ServerConfigBuilder};
-use rpcnet_cluster::{ClusterClient, DialIn, DialInWorkers, DnsWorkers, LoadBalancingStrategy, StaticWorkers};
+use rpcnet_cluster::{ClusterClient, DialIn, DialInWorkers, DnsWorkers, StaticWorkers};
 
 use super::workers::client_config;
-use crate::common::{until, within};
+use crate::common::until;
 
 type TestResult<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -28,6 +28,9 @@ fn with_tcp() -> ServerConfigBuilder {
 #[cfg(unix)]
 #[tokio::test]
 async fn static_workers_are_called_on_the_carriers_of_their_targets() -> TestResult {
+    use crate::common::within;
+    use rpcnet_cluster::LoadBalancingStrategy;
+
     let directory = tempfile::tempdir()?;
     let socket = directory.path().join("worker");
     let server = serve(with_tcp().with_unix_socket(&socket)).await?;
