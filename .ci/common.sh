@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
-tools=${RPCNET_TOOLS:-${XDG_CACHE_HOME:-~/.cache}/rpcnet/tools}
+tools=${TOOLS:-${XDG_CACHE_HOME:-~/.cache}/rpcnet/tools}
 export PATH=$PATH:$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin
 
 scratch=$(mktemp -d)
