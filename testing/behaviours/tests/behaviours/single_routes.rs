@@ -58,6 +58,8 @@ struct Director {
 /// The director's memory for messages, of which one client gets half.
 const MEMORY_BYTES: usize = 1 << 20;
 const MESSAGE_BYTES_MAX: usize = MEMORY_BYTES / 8;
+/// Unread data counts as memory too. As with the defaults, a full window is well within a client's share.
+const WINDOW_BYTES: u32 = MEMORY_BYTES as u32 / 8;
 
 impl Director {
     async fn start(queue: impl FnOnce(ClientConfigBuilder) -> ClientConfigBuilder) -> Self {
@@ -65,6 +67,7 @@ impl Director {
         let config = settings::server(Start::Task)
             .with_calls_to_clients(true)
             .with_max_message_size(MESSAGE_BYTES_MAX)
+            .with_connection_window_size(WINDOW_BYTES)
             .with_max_memory_for_messages(MEMORY_BYTES);
         let server = Server::builder(config.build().expect("valid settings")).service(workers.service());
         let config = queue(rpcnet::ClientConfig::development()).build().expect("valid settings");
