@@ -79,7 +79,8 @@ impl ServiceOptions {
                 "client" => options.items.client = item_name(&meta, key, errors),
                 "handler" => options.items.handler = item_name(&meta, key, errors),
                 "methods" => options.items.methods = item_name(&meta, key, errors),
-                _ => options.items.server = item_name(&meta, key, errors),
+                "server" => options.items.server = item_name(&meta, key, errors),
+                _ => unreachable!("`{key}` is in `SERVICE_OPTIONS`, but is not read"),
             }
         }
         options
@@ -98,7 +99,8 @@ impl MethodOptions {
                 "no_cancel" => options.no_cancel = flag(&meta, key, "rpc", errors).is_some(),
                 "resume" => options.resume = identifier(&meta, key, "an argument", "from", errors),
                 "cursor" => options.cursor = identifier(&meta, key, "a field of the items", "id", errors),
-                _ => options.rename = wire_name(&meta, key, "placeOrder", errors),
+                "rename" => options.rename = wire_name(&meta, key, "placeOrder", errors),
+                _ => unreachable!("`{key}` is in `METHOD_OPTIONS`, but is not read"),
             }
         }
         options
