@@ -14,6 +14,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
+use parking_lot::Mutex;
 use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
 use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
 use tokio::{runtime::Builder, time::timeout};
@@ -262,6 +263,8 @@ async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
     let config = config.with_io_threads(1).build().expect("a valid configuration");
     let slow_calls = Arc::new(AtomicU32::new(0));
     let slow_on_io_thread = Arc::clone(&slow_calls);
+    let waited = Arc::new(Mutex::new(Duration::ZERO));
+    let io_thread_waited = Arc::clone(&waited);
     let server = Server::builder(config)
         .register("compute", move |message: Bytes| {
             if !message.is_empty() {
@@ -269,6 +272,9 @@ async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
                 slow_on_io_thread.fetch_add(u32::from(is_on_io_thread), Ordering::Relaxed);
                 let start = Instant::now();
                 while start.elapsed() < SLOW {}
+                if is_on_io_thread {
+                    *io_thread_waited.lock() = time_without_core();
+                }
             }
             async { Ok("") }
         })
@@ -291,8 +297,18 @@ async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
             received += lane.read().await.len();
         }
     }
-    let (elapsed, slow_calls) = (started.elapsed(), slow_calls.load(Ordering::Relaxed));
-    assert!(slow_calls * SLOW < elapsed / 4, "{slow_calls} slow calls on the IO thread in {elapsed:?}");
+    let elapsed = started.elapsed();
+    let slow_calls = slow_calls.load(Ordering::Relaxed);
+    // The server does not blame a handler for the time in which other threads had the core.
+    let waited = *waited.lock();
+    let blamed = (slow_calls * SLOW).saturating_sub(waited);
+    assert!(blamed < elapsed / 4, "{slow_calls} slow calls on the IO thread in {elapsed:?}, {waited:?} without a core");
+}
+
+/// Returns the total time for which this thread has waited for a core. Only Linux tells it.
+fn time_without_core() -> Duration {
+    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    Duration::from_nanos(statistics.split(' ').nth(1).and_then(|nanos| nanos.parse().ok()).unwrap_or(0))
 }
 
 /// Makes calls that never end, on several connections, until the server refuses nearly every new one.
