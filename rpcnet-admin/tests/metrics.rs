@@ -135,6 +135,8 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
         text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).collect();
     let documented: Vec<_> = all().map(MetricDefinition::prometheus_name).collect();
     let documented: BTreeSet<_> = documented.iter().map(String::as_str).collect();
+    let unused: Vec<_> = documented.difference(&exported).collect();
+    assert!(unused.is_empty(), "{unused:?} are not exported: cause their events in this test");
     assert_eq!(exported, documented, "{text}");
     let served = |status: &str| {
         let labels = [r#"rpc_method="Greeting.greet""#, &format!(r#"rpc_response_status_code="{status}""#)];
