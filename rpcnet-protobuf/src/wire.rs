@@ -1,6 +1,6 @@
 //! Reads and writes the records of Protobuf's wire format.
 
-use prost::encoding::{WireType, encode_varint, encoded_len_varint};
+use prost::encoding::{WireType, decode_varint, encode_varint, encoded_len_varint};
 
 use crate::{
     error::{TranscodeError, Transcoded, invalid},
@@ -124,17 +124,7 @@ impl<'a> Records<'a> {
 
     #[inline(always)]
     pub(crate) fn next_varint(&mut self) -> Option<u64> {
-        let mut number = 0;
-        for index in 0..VARINT_BYTES_MAX {
-            let byte = *self.0.get(index)?;
-            number |= u64::from(byte & !CONTINUES) << (index as u32 * VARINT_BITS);
-            if byte < CONTINUES {
-                self.0 = &self.0[index + 1..];
-                // The last of ten bytes has room for one bit.
-                return (index + 1 < VARINT_BYTES_MAX || byte <= 1).then_some(number);
-            }
-        }
-        None
+        decode_varint(&mut self.0).ok()
     }
 
     #[inline(always)]
