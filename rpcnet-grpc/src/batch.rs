@@ -30,7 +30,7 @@ impl Batch {
     }
 
     /// Converts the next item, and appends its message in an envelope, which all three protocols share. Returns the
-    /// size of the message. After an error, `out` is unchanged.
+    /// size of the message. After an error, `out` may end with a part of it.
     #[inline]
     pub(crate) fn append_envelope(
         &mut self,
@@ -38,15 +38,14 @@ impl Batch {
         format: Format,
         out: &mut Vec<u8>,
     ) -> Result<usize, TranscodeError> {
-        /// The room beyond an item's size with which its conversion starts.
-        const SPARE_BYTES: usize = 16;
         let start = self.taken.checked_sub(1).map_or(0, |previous| self.splits[previous]);
         let end = self.splits.get(self.taken).copied().unwrap_or(self.bytes.len());
         self.taken += 1;
-        out.reserve(HEADER_SIZE + self.bytes.len() - start + SPARE_BYTES);
+        let later_items_bytes = self.bytes.len() - end;
+        out.reserve(later_items_bytes);
         let header = out.len();
         out.extend_from_slice(&[flags::DATA; HEADER_SIZE]);
-        method.append_response(&self.bytes[start..end], format, out).inspect_err(|_| out.truncate(header))?;
+        method.append_response(&self.bytes[start..end], format, out)?;
         let message = header + HEADER_SIZE;
         let message_bytes = out.len() - message;
         // A longer message exceeds any budget of memory, and is never sent.

@@ -115,4 +115,4 @@ impl<D: AsRef<[u8]>, G> AsRef<[u8]> for Guarded<D, G> {
 }
 
 /// The memory that counts for each request: its state, its headers and a small response.
-const EXCHANGE_BYTES: usize = 16 * 1024;
+pub(crate) const EXCHANGE_BYTES: usize = 16 * 1024;

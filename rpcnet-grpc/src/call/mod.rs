@@ -1,8 +1,9 @@
 //! Makes the four kinds of call on a channel, and transcodes their messages.
 
+mod responses;
+
 use std::{
     convert::Infallible,
-    mem,
     pin::Pin,
     sync::{Arc, OnceLock},
     task::{Poll, ready},
@@ -29,7 +30,7 @@ use rpcnet_protobuf::{BoundMethod, Format, TranscodeError};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::{
-    batch::{self, Batch, Items},
+    batch::{self, Items},
     details::{self, Details},
     errors::{self, refused, with_executed},
     exchange::{Exchange, counted},
@@ -47,14 +48,6 @@ pub(crate) struct Call<C> {
     arguments_memory: Charge,
     /// The error with which the stream of requests has cancelled the call.
     request_error: Option<Arc<OnceLock<ConnectError>>>,
-}
-
-/// The position in a stream of responses.
-enum Progress {
-    InBatch(Batch),
-    BetweenBatches,
-    /// The end is returned after the messages before it.
-    Ended(Result<(), ConnectError>),
 }
 
 type StreamResult = Result<Response<EncodedStream>, ConnectError>;
@@ -220,70 +213,6 @@ impl<C: Channel> Call<C> {
         Ok(Response { headers, ..Response::new(body(self.responses(items, trailers), exchange)) })
     }
 
-    /// Returns the items in envelopes. They end with `trailers`, and with the metadata that the handler has added later.
-    fn responses(self, items: Items, mut trailers: HeaderMap) -> Responses<Bytes> {
-        let mut items = match &self.exchange.state.stalled {
-            Some(stalled) => items::evictable(items, Arc::clone(stalled)),
-            None => items,
-        };
-        let mut progress = Progress::BetweenBatches;
-        Box::pin(stream::poll_fn(move |cx| {
-            let mut envelopes = Vec::new();
-            let mut memory = None;
-            // A message that needs memory is larger than `WRITE_BYTES`, and so the last one.
-            while envelopes.len() < WRITE_BYTES {
-                match &mut progress {
-                    Progress::InBatch(batch) => match self.append_envelope(batch, &mut envelopes) {
-                        Ok(charge) => {
-                            memory = charge;
-                            if batch.is_empty() {
-                                progress = Progress::BetweenBatches;
-                            }
-                        }
-                        Err(error) => progress = Progress::Ended(Err(error)),
-                    },
-                    Progress::BetweenBatches => match items.poll_next_unpin(cx) {
-                        Poll::Ready(Some(Ok(batch))) => progress = Progress::InBatch(batch),
-                        Poll::Ready(Some(Err(error))) => progress = Progress::Ended(Err(self.status(&error))),
-                        Poll::Ready(None) => progress = Progress::Ended(Ok(())),
-                        Poll::Pending => break,
-                    },
-                    Progress::Ended(_) => break,
-                }
-            }
-            if !envelopes.is_empty() {
-                return Poll::Ready(Some(Ok(counted(envelopes, memory))));
-            }
-            let Progress::Ended(end) = &mut progress else { return Poll::Pending };
-            Poll::Ready(self.finish(mem::replace(end, Ok(())), mem::take(&mut trailers)).err().map(Err))
-        }))
-    }
-
-    /// Appends the next item of a batch, and returns the memory for it. After an error, `out` has the earlier items.
-    #[inline]
-    fn append_envelope(&self, batch: &mut Batch, out: &mut Vec<u8>) -> Result<Option<Charge>, ConnectError> {
-        let start = out.len();
-        let appended = batch.append_envelope(&self.method, self.format, out);
-        let memory = appended.map_err(|error| self.invalid_response(&error)).and_then(|bytes| self.reserve(bytes));
-        if memory.is_err() {
-            out.truncate(start);
-            out.shrink_to_fit();
-        }
-        memory
-    }
-
-    /// Gives the end of a stream its trailers.
-    fn finish(&self, end: Result<(), ConnectError>, mut trailers: HeaderMap) -> Result<(), ConnectError> {
-        trailers.extend(ResponseFields::of(&self.response_metadata.at_end()).into_trailers());
-        if let Err(error) = end {
-            return Err(self.with_trailers(error, trailers));
-        }
-        if !trailers.is_empty() {
-            self.exchange.trailers.get_or_init(|| trailers);
-        }
-        Ok(())
-    }
-
     fn response_fields(&self) -> ResponseFields {
         ResponseFields::of(&self.response_metadata.get())
     }
@@ -335,9 +264,6 @@ fn body(envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
     let in_flight = exchange.state.drain.begin();
     items::bypass(items::until(DrainPhase::Cancelling, in_flight, envelopes), exchange)
 }
-
-/// The size from which the ready messages of a stream are written.
-const WRITE_BYTES: usize = 12 * 1024;
 
 /// How long the headers of a bidirectional call wait for the arguments, without which its handler cannot start.
 const ARGUMENTS_WAIT: Duration = Duration::from_millis(100);
