@@ -40,7 +40,7 @@ async fn second_server_on_a_port_fails_for_any_number_of_io_threads() {
     }
 }
 
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 #[test]
 fn sockets_grow_with_the_workers_and_exclude_other_servers() {
     for (workers, sockets) in [(1, 1), (2, 1), (8, 7), (64, 32)] {
@@ -59,7 +59,7 @@ fn sockets_grow_with_the_workers_and_exclude_other_servers() {
 }
 
 /// Counts the sockets that are bound to `addr`. The system's list can skip entries while other tests close sockets.
-#[cfg(target_os = "linux")]
+#[cfg(linux)]
 fn udp_sockets_on(addr: SocketAddr) -> usize {
     let SocketAddr::V4(addr) = addr else { panic!("{addr} is no IPv4 address") };
     let local = format!(": {:08X}:{:04X} ", u32::from_ne_bytes(addr.ip().octets()), addr.port());
