@@ -1,11 +1,13 @@
 //! A server with a cookie login, whose responses, items and pushes name their user.
 
 use std::{
+    collections::BTreeSet,
     env,
     io::{self, Write},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use parking_lot::Mutex;
 use rpcnet::{Credentials, RpcError, ServerMonitor, User, prelude::*, stream};
 use tokio::time::sleep;
 
@@ -13,6 +15,9 @@ use crate::{Outcome, behaviour::CallbackClient};
 
 /// The duration of a call, and the time between two items or pushes.
 const INTERVAL: Duration = Duration::from_millis(10);
+
+/// The cookies that have been logged out. A browser may still send one with a handshake that it has started earlier.
+static ENDED_SESSIONS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 struct Session {
     name: String,
@@ -58,6 +63,9 @@ fn caller(owner: &str) -> Result<String, String> {
 /// Reads the cookie `session=NAME.EXPIRY`, with milliseconds since 1970. Such a session outlasts a restart.
 fn user_of(caller: &Credentials) -> Option<User> {
     let cookie = caller.cookie("session")?;
+    if ENDED_SESSIONS.lock().contains(cookie) {
+        return None;
+    }
     let (name, expiry) = cookie.split_once('.')?;
     let expiry = UNIX_EPOCH + Duration::from_millis(expiry.parse().ok()?);
     let time_left = expiry.duration_since(SystemTime::now()).ok()?;
@@ -73,10 +81,11 @@ async fn push(server: ServerMonitor, name: &'static str) {
     }
 }
 
-/// Disconnects the session of each cookie on stdin.
+/// Ends the session of each cookie on stdin, and disconnects it.
 fn read_logouts(server: &ServerMonitor) -> io::Result<()> {
     for line in io::stdin().lines() {
         let cookie = line?;
+        ENDED_SESSIONS.lock().insert(cookie.clone());
         server.disconnect_users(move |session: &Session| session.cookie == cookie);
     }
     Ok(())
