@@ -86,6 +86,7 @@ async function certificateOf(url) {
 }
 
 let failures = 0;
+let testsRun = 0;
 
 /** Runs all suites on a platform. `call` runs a function of suites.js there. */
 async function test(platform, call) {
@@ -103,7 +104,10 @@ async function test(platform, call) {
   for (const suite of lines.map((line) => line.split(/[ :]/)[1])) counts[suite] = (counts[suite] ?? 0) + 1;
   failed.forEach((line) => console.log(`${platform}: ${line}`));
   console.log(`${platform}: ${lines.length - failed.length} passed, ${failed.length} failed`, JSON.stringify(counts));
-  failures += failed.length + Number(lines.length === 0);
+  failures += failed.length;
+  testsRun += lines.length;
+  // A filter may select the tests of one platform.
+  if (lines.length === 0 && filters.length === 0) throw new Error(`no test has run in ${platform}`);
 }
 
 const node = await import("./node.js");
@@ -135,4 +139,5 @@ try {
 } finally {
   await browser.close();
 }
+if (testsRun === 0) throw new Error(`no name of a test contains ${filters.join(" or ")}`);
 process.exit(failures === 0 ? 0 : 1);
