@@ -121,12 +121,14 @@ impl BoundMethod {
     ///
     /// # Errors
     ///
-    /// Fails like [`Self::response`], and may leave a part of the response in `out`.
+    /// Fails like [`Self::response`], and leaves `out` unchanged.
     pub fn append_response(&self, value: &[u8], format: Format, out: &mut Vec<u8>) -> Result<(), TranscodeError> {
-        match format {
+        let start = out.len();
+        let appended = match format {
             Format::Binary => encode::append(&self.plan, self.method.response, value, out),
             Format::Json => self.response(value, format).map(|json| out.extend(json)),
-        }
+        };
+        appended.inspect_err(|_| out.truncate(start))
     }
 
     /// Converts the error of a handler. If its detail cannot be converted, the message says so.
