@@ -29,7 +29,7 @@ pub(crate) fn until<T: 'static>(phase: DrainPhase, mut in_flight: InFlight, mut 
 }
 
 /// Leaves the `envelopes` in the exchange for the response's body, and gives connectrpc only their end. It takes one
-/// message at a time, with an allocation and a frame for each.
+/// message at a time, each in a buffer of its own.
 pub(crate) fn bypass(mut envelopes: Responses<Bytes>, exchange: Arc<Exchange>) -> EncodedStream {
     Box::pin(stream::poll_fn(move |cx| {
         let Some(data) = ready!(envelopes.poll_next_unpin(cx)) else { return Poll::Ready(None) };
