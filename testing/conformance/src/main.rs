@@ -33,7 +33,7 @@ const USAGE: &str = "usage:
   conformance client --list
   conformance host [CASE...]            run the basic cases against a program that dials in
   conformance host --list
-  conformance pair PROGRAM [CASE...]    run the cluster and hand-over cases with another build of this program
+  conformance pair PROGRAM [CASE...]    run the cluster, hand-over and login cases with another build of this program
   conformance pair --list";
 
 #[tokio::main]
@@ -63,14 +63,16 @@ async fn run(arguments: &[&str]) -> Outcome<ExitCode> {
         #[cfg(feature = "carriers")]
         ["host", ref names @ ..] => return host::run(names).await,
         #[cfg(not(feature = "basic"))]
-        ["pair", "--list"] => runner::list(pair::CASES)?,
+        ["pair", "--list"] => runner::list(&pair::all())?,
         #[cfg(not(feature = "basic"))]
-        ["pair", program, ref names @ ..] => return runner::run(pair::CASES, names, program.into()).await,
-        // The cases of `pair` start processes with these two roles.
+        ["pair", program, ref names @ ..] => return runner::run(&pair::all(), names, program.into()).await,
+        // The cases of `pair` start processes with these roles.
         #[cfg(not(feature = "basic"))]
         ["node", seed] => pair::run_node(seed).await?,
         #[cfg(not(feature = "basic"))]
         ["handover-server", socket] => pair::run_handover_server(socket).await?,
+        #[cfg(feature = "logins")]
+        ["login-server", director] => pair::run_login_server(director).await?,
         _ => return Err(USAGE.into()),
     }
     Ok(ExitCode::SUCCESS)

@@ -1,5 +1,5 @@
 //! Runs the cases on the carriers besides QUIC, which `testing/compatibility/protocol` covers, and on all carriers in
-//! the reverse direction.
+//! the reverse direction. Also runs the cases for logins, which choose their carriers.
 
 use std::{
     io::{BufRead, BufReader},
@@ -21,6 +21,17 @@ fn all_cases_pass_on_each_carrier_if_the_called_side_connects() {
     for carrier in ["quic", "tcp", "wss", "stream"].into_iter().chain(cfg!(unix).then_some("unix")) {
         run_cases(carrier, "reverse");
     }
+}
+
+#[test]
+fn login_cases_pass_with_the_same_build() {
+    let program = env!("CARGO_BIN_EXE_conformance");
+    let list = Command::new(program).args(["pair", "--list"]).output().expect("a process");
+    let names = String::from_utf8_lossy(&list.stdout);
+    let cases = names.lines().filter(|name| name.starts_with("login_"));
+    let pair = Command::new(program).args(["pair", program]).args(cases).output().expect("a process");
+    let [out, errors] = [&pair.stdout, &pair.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(pair.status.success() && out.contains("pass login_of_connection"), "{out}{errors}");
 }
 
 fn run_cases(carrier: &str, direction: &str) {

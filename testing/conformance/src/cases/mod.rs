@@ -67,7 +67,7 @@ fn fails_with<T>(result: Result<T, CallError<Failure>>, expected: Failure) -> Ou
 }
 
 /// Returns the error of a call, which must be of the given kind.
-fn error_of_kind<T, E: Debug>(result: Result<T, CallError<E>>, kind: ErrorKind) -> Outcome<RpcError> {
+pub(crate) fn error_of_kind<T, E: Debug>(result: Result<T, CallError<E>>, kind: ErrorKind) -> Outcome<RpcError> {
     match result {
         Err(CallError::Rpc(error)) => {
             ensure(error.kind() == kind, format!("expected {kind:?}, got {:?}: {error}", error.kind()))?;

@@ -2,6 +2,8 @@
 
 mod cluster;
 mod handover;
+#[cfg(feature = "logins")]
+mod logins;
 mod process;
 
 use std::path::PathBuf;
@@ -10,8 +12,19 @@ pub(crate) use cluster::run_node;
 use cluster::{cluster_calls, cluster_join, cluster_leave, cluster_probes, cluster_resync, cluster_tags};
 use handover::handover;
 pub(crate) use handover::run_handover_server;
+#[cfg(feature = "logins")]
+pub(crate) use logins::run_login_server;
 
 use crate::runner::{Case, cases};
 
-pub(crate) const CASES: &[Case<PathBuf>] =
+const CASES: &[Case<PathBuf>] =
     cases![cluster_join, cluster_probes, cluster_tags, cluster_resync, cluster_calls, cluster_leave, handover];
+
+pub(crate) fn all() -> Vec<Case<PathBuf>> {
+    [
+        CASES,
+        #[cfg(feature = "logins")]
+        logins::CASES,
+    ]
+    .concat()
+}
