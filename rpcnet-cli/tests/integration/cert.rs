@@ -89,12 +89,13 @@ async fn released_files_work_with_a_new_certificate_of_their_authority() -> Test
     let folder = Folder::new()?;
     fs::create_dir(folder.path(""))?;
     for file in ["ca.pem", "ca-key.pem"] {
-        fs::copy(released(&format!("certs/{file}")), folder.path(file))?;
+        fs::copy(released(&format!("2a1e2e93/certs/{file}")), folder.path(file))?;
     }
     folder.cert(&["--client", "bob"])?;
-    let config = ServerConfig::from_file(released("certs/server.toml"))?.with_bind_addr("127.0.0.1:0").build()?;
+    let config =
+        ServerConfig::from_file(released("2a1e2e93/certs/server.toml"))?.with_bind_addr("127.0.0.1:0").build()?;
     let server = Server::builder(config).register("echo", |message| async { Ok(message) }).start().await?;
-    for settings in [released("certs/client.toml"), folder.path("client.toml")] {
+    for settings in [released("2a1e2e93/certs/client.toml"), folder.path("client.toml")] {
         let client = rpcnet::Client::connect(server.local_addr(), ClientConfig::from_file(settings)?.build()?).await?;
         assert_eq!(client.call("echo", "hello").await?, "hello");
     }

@@ -52,7 +52,7 @@ pub(crate) fn check(args: &[&str], code: i32, expected: &str) -> TestResult {
     Ok(())
 }
 
-/// Returns the path of a file that the command of commit 2a1e2e93 has written.
+/// Returns the path of a file that a released CLI has written. `file` starts with the commit of the release.
 pub(crate) fn released(file: &str) -> String {
-    format!("{}/../testing/compatibility/stored/2a1e2e93/{file}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../testing/compatibility/stored/{file}", env!("CARGO_MANIFEST_DIR"))
 }

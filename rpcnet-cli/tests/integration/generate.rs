@@ -97,6 +97,28 @@ fn gen_proto_updates_only_its_own_file() -> TestResult {
 
 #[test]
 fn a_released_proto_file_needs_no_change() -> TestResult {
-    let [lock, proto] = ["arrays.lock", "arrays.proto"].map(released);
-    check(&["gen", "proto", "--input", &lock, "--output", &proto, "--check"], 0, "")
+    for files in
+        [["2a1e2e93/arrays.lock", "2a1e2e93/arrays.proto"], ["a0e7e6cb/schema.lock", "a0e7e6cb/greeting.proto"]]
+    {
+        let [lock, proto] = files.map(released);
+        check(&["gen", "proto", "--input", &lock, "--output", &proto, "--check"], 0, "")?;
+    }
+    Ok(())
+}
+
+#[test]
+fn clients_get_the_doc_comments_of_a_released_lock() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let lock = released("a0e7e6cb/schema.lock");
+    for (language, file) in [("python", "api.py"), ("typescript", "api.ts")] {
+        let output = folder.path().join(file);
+        check(
+            &["gen", language, "--input", &lock, "--output", output.to_str().ok_or("the path is not UTF-8")?],
+            0,
+            "",
+        )?;
+        let code = fs::read_to_string(output)?;
+        assert!(code.contains("Greets people.") && code.contains("Greets one person."), "{code}");
+    }
+    Ok(())
 }

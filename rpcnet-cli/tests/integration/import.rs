@@ -2,6 +2,8 @@
 
 use std::{fs, path::Path, process::Command};
 
+use crate::common::released;
+
 type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Returns whether the command succeeds in `folder`, and its output.
@@ -34,6 +36,28 @@ fn drift_is_found_and_edits_are_never_lost() -> TestResult {
     assert!(import("")?.1.contains("would be lost"));
     assert_eq!(fs::read_to_string(&source)?, edited);
     assert!(import(" --force")?.0 && import(" --check")?.0);
+    Ok(())
+}
+
+#[test]
+fn released_source_is_current_and_is_replaced_only_while_unedited() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let (proto, source) = (folder.path().join("orders.proto"), folder.path().join("api.rs"));
+    let import = |more: &str| run(folder.path(), &format!("import orders.proto -o api.rs{more}"));
+    let declarations = fs::read_to_string(released("a0e7e6cb/import/orders.proto"))?;
+    let written = fs::read_to_string(released("a0e7e6cb/import/api.rs"))?;
+    fs::write(&proto, &declarations)?;
+    fs::write(&source, &written)?;
+    assert_eq!(import(" --check")?.1, "api.rs is up to date\n");
+
+    fs::write(&source, format!("{written}struct Mine;\n"))?;
+    assert_eq!(import(" --check")?.1, "api.rs has changes of its own, and embeds the current files\n");
+    fs::write(&proto, declarations + "message Refund {}\n")?;
+    assert!(import("")?.1.contains("would be lost"));
+
+    fs::write(&source, written)?;
+    assert_eq!(import("")?.1, "wrote api.rs\n");
+    assert!(fs::read_to_string(source)?.contains("pub struct Refund"));
     Ok(())
 }
 

@@ -121,9 +121,14 @@ fn replaces_an_earlier_runtime_and_keeps_added_files() -> TestResult {
 
 #[test]
 fn updates_a_released_project() -> TestResult {
+    updates_the_project_of("2a1e2e93")?;
+    updates_the_project_of("a0e7e6cb")
+}
+
+fn updates_the_project_of(commit: &str) -> TestResult {
     let project = Project::new()?;
     let current = project.read("web/rpcnet/src/proxy.ts")?;
-    let stored = PathBuf::from(released("sync"));
+    let stored = PathBuf::from(released(&format!("{commit}/sync")));
     for file in files_in(&stored)? {
         fs::copy(&file, project.folder.join(file.strip_prefix(&stored)?).with_extension(""))?;
     }

@@ -5,9 +5,12 @@
 //!
 //! | file | origin |
 //! |---|---|
+//! | `a0e7e6cb/schema.lock` | `rpcnet new`, with `"documented": true`, for the service in `greeting.rs` |
+//! | `a0e7e6cb/greeting.proto` | `rpcnet gen proto` for that lock file |
+//! | `a0e7e6cb/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
 //! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
 //! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
-//! | `2a1e2e93/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
+//! | `*/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
 //! | `a9b6a053/schema.lock` | `rpcnet schema lock` for the server of `testing/languages` |
 //! | `642d6944/schema.lock` | the test that `#[rpcnet::service(lock = "…")]` generates, for the service in `shop.rs` |
 //! | `snapshot.json` | `ClusterSnapshot::to_json` of a running cluster, with a different number in each counter |
@@ -23,6 +26,11 @@
 
 #![cfg(test)]
 
+mod greeting;
+mod import;
+#[rustfmt::skip]
+#[path = "../a0e7e6cb/import/api.rs"]
+mod imported;
 mod keys;
 mod lock;
 mod metrics;

@@ -150,6 +150,13 @@ fn every_key_that_2a1e2e93_has_added_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_a0e7e6cb_has_added_is_loaded() -> TestResult {
+    let server = ServerConfig::development().with_inline_handlers(false);
+    assert_same(&ServerConfig::from_file(path("a0e7e6cb/rpcnet.toml"))?, &server);
+    Ok(())
+}
+
+#[test]
 fn every_key_of_a_node_is_loaded() -> TestResult {
     let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
     keyring.install(read("5fea051/cluster.key")?.parse()?)?;
