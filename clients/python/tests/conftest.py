@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from relay import Relay
 
 import rpcnet
 
@@ -104,3 +105,22 @@ def api(generate, targets):
 @pytest.fixture(scope="session")
 def config(targets):
     return rpcnet.Config(ca_file=targets["ca"])
+
+
+@pytest.fixture(scope="session")
+def conformance_address():
+    with started("conformance", "server", "127.0.0.1:0", CARRIER="tcp") as (_, address):
+        yield address
+
+
+@pytest.fixture(scope="session")
+def stubs(generate, conformance_address):
+    """The module of the conformance server."""
+    return generate("conformance_stubs", conformance_address, "--service", "Conformance", "--timeout", "60s")
+
+
+@pytest.fixture
+def conformance_relay(conformance_address):
+    """A relay to the conformance server, whose certificate is self-signed."""
+    with Relay(f"tcp://{conformance_address}") as relay:
+        yield relay

@@ -21,6 +21,8 @@ from .codec import Codec
 
 Requests = AsyncIterable[Any] | Iterable[Any]
 Consumer = asyncio.Task[Any] | threading.Thread | None
+# Requests that are ready within this time share a write.
+_COALESCING_TIME = 0.001
 
 
 class Attempt(ABC):
@@ -226,11 +228,18 @@ class StreamAttempt(Attempt):
         call = self.call
         stream = self._reader.stream
         requests = self._requests
+        flush_at = -inf
         try:
             async for request in requests if isinstance(requests, AsyncIterable) else _asynchronous(requests):
                 message = call.method.encode(codec, request)
                 self.connection.check_size(message)
                 stream.write(wire.message_frames(message))
+                if monotonic() >= flush_at:
+                    await stream.flush(len(message))
+                    flush_at = monotonic() + _COALESCING_TIME
+                    # The timer needs several iterations of the loop, and a further request could block each of them.
+                    if monotonic() >= call.deadline:
+                        return
                 if not await stream.drain():
                     return
             stream.write(wire.frame(wire.END))

@@ -383,11 +383,12 @@ class Incoming:
         stream = self._reader.stream
         async with aclosing(items) if hasattr(items, "aclose") else nullcontext():
             async for item in items:
+                message = b""
                 if not self._status:
                     self._start()
-                    stream.write(wire.message_frames(self._encode(method, method.response, item)))
-                # The item leaves even if the generator never waits.
-                await asyncio.sleep(0)
+                    message = self._encode(method, method.response, item)
+                    stream.write(wire.message_frames(message))
+                await stream.flush(len(message))
                 if not self._status and not await stream.drain():
                     self._status = self._status or Status.CANCELLED
                 if self._status and not method.no_cancel:

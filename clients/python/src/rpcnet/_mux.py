@@ -12,7 +12,7 @@ from time import monotonic
 from . import _qmux as qmux
 from ._errors import CloseCode, Executed, RpcError, Status, TransportCode, Violation, from_status, lost
 from ._liveness import Liveness
-from ._pacing import Pacing
+from ._pacing import SMALL_BYTES, Pacing
 from ._qmux import OF_SERVER, RECORD_BYTES, UNIDIRECTIONAL, Parameters, read_varint, varints
 from ._signal import Signal
 
@@ -79,6 +79,15 @@ class Stream:
             self.writable.clear()
             await self.writable.wait()
         return not self.is_reset
+
+    async def flush(self, item_bytes: int) -> None:
+        """Lets the event loop run, and send the latest item, because the source of the next one may block the loop."""
+        await asyncio.sleep(0)
+        # Small items queue on a full link. One at a time, they would use up the reserve that `Pacing` has for calls.
+        if item_bytes > SMALL_BYTES:
+            await self.drain(0)
+        while self.outbox and self.mux.will_flush(self):
+            await asyncio.sleep(0)
 
     def reset(self) -> None:
         if not self.is_end_sent:
@@ -373,6 +382,10 @@ class Mux:
         if not self._is_flush_due and not self.error:
             self._is_flush_due = True
             self.loop.call_soon(self._flush)
+
+    def will_flush(self, stream: Stream) -> bool:
+        """Returns whether a flush is due in which the stream has a turn."""
+        return self._is_flush_due and stream in self._scheduled
 
     def can_flush_now(self) -> bool:
         """Returns whether `flush_after` may be used."""

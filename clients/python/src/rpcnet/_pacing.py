@@ -13,7 +13,7 @@ _PINGS_PER_WINDOW = 4
 # The window holds the data of two round trips plus this time.
 _QUEUE_TIME = 0.25
 # A stream with at most this much to send may exceed the window by the reserve.
-_SMALL_BYTES = 4 << 10
+SMALL_BYTES = 4 << 10
 _SMALL_RESERVE = 64 << 10
 
 
@@ -44,7 +44,7 @@ class Pacing:
 
     def allowance(self, queued: int) -> int:
         """Returns how much a stream with `queued` bytes may send."""
-        reserve = _SMALL_RESERVE if queued <= _SMALL_BYTES else 0
+        reserve = _SMALL_RESERVE if queued <= SMALL_BYTES else 0
         limit = self._confirmed.bytes + self._window + reserve
         return limit - self.sent if limit > self.sent else 0
 
