@@ -15,7 +15,7 @@ from time import monotonic
 from types import MethodType
 from typing import Any, Protocol, TypeVar, overload
 
-from ._call import CURRENT, keep_slot
+from ._call import CURRENT, Context, keep_slot
 from ._places import Place, place_of
 from ._signal import Signal, wait
 from ._threads import on_thread
@@ -91,8 +91,8 @@ def batched(
                 return await entry.outcome
             except asyncio.CancelledError:
                 entry.queue.cancel(entry, keep_slot())
-                if entry.is_running() and (context := CURRENT.get()):
-                    context._is_in_batch = entry.is_running
+                if entry.context and entry.running_batch():
+                    entry.context._batch_entry = entry
                 raise
 
         batcher.decorated = call
@@ -128,9 +128,12 @@ class Entry:
     starts_by: float
     weight: int
     trace: BatchTrace | None
+    context: Context | None
 
-    def is_running(self) -> bool:
-        return self in self.queue._running
+    def running_batch(self) -> list["Entry"]:
+        """Returns all calls of this call's batch while it runs, and otherwise an empty list."""
+        running = self.queue._running
+        return running if self in running else []
 
 
 class _Batcher:
@@ -193,7 +196,7 @@ class _Queue:
 
     def add(self, inputs: tuple[object, ...], weight: int) -> Entry:
         starts_by = monotonic() + self._batcher.delay
-        entry = Entry(self, inputs, self._loop.create_future(), starts_by, weight, BATCH_TRACE.get())
+        entry = Entry(self, inputs, self._loop.create_future(), starts_by, weight, BATCH_TRACE.get(), CURRENT.get())
         self._waiting_weight += weight
         self._waiting[entry] = None
         if self._batcher.delay and self._is_full():

@@ -7,7 +7,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from math import inf
 from time import monotonic
-from typing import Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._errors import (
     ApplicationError,
@@ -39,6 +39,9 @@ from ._owner import Owner
 from ._reading import decode
 from ._retry import ATTEMPTS_MAX, KEEPS_LOSING, Verdict, verdict_for
 from .codec import Codec, Fields, Mismatch
+
+if TYPE_CHECKING:
+    from ._batching import Entry
 
 T = TypeVar("T")
 CURRENT: ContextVar["Context | None"] = ContextVar("rpcnet.context", default=None)
@@ -133,7 +136,7 @@ class Context:
 
     def __post_init__(self) -> None:
         self._runs_to_end = False
-        self._is_in_batch: Callable[[], bool] | None = None
+        self._batch_entry: Entry | None = None  # Set if the handler has stopped waiting for a running batch.
         self._keep_slot: Callable[[], Callable[[], None]] | None = None
 
     @staticmethod

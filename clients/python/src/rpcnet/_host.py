@@ -41,12 +41,14 @@ class Handler:
 class Host:
     """The services of a worker or client. Raises `ValueError` if `slots` or `Config.public` does not fit them."""
 
-    def __init__(self, services: Iterable[Service], config: Config, slots: Slots | None = None) -> None:
+    def __init__(
+        self, services: Iterable[Service], config: Config, slots: Slots | None = None, stuck_after: float | None = None
+    ) -> None:
         self.handlers: dict[int, Handler] = {}
         self.interceptors: list[WorkerInterceptor] = []
         self.pools: list[Pool] = []
         self.unanswered = 0
-        self.abandoned = AbandonedWork()
+        self.abandoned = AbandonedWork(stuck_after)
         # The handler of a `no_cancel` method can outlast its connection.
         self.tasks: set[asyncio.Task[None]] = set()
         for service in services:

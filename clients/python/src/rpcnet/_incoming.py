@@ -107,18 +107,17 @@ class Incoming:
         if self._handler and not self._is_watched:
             self._is_watched = True
             slot = self._stream_call._slot if self._stream_call else self._slot
-            name = self._handler.method.name
-            work = Work(name, self._context.deadline, slot, self._is_working, self._is_in_batch, self._stack)
+            work = Work(self._handler.method.name, self._context, slot, self._is_working, self._batch, self._stack)
             self._session.host.abandoned.add(work)
 
     def _is_working(self) -> bool:
         if use := self._stream_call or self._slot:
             return use.is_used()
-        return self._stage is not _Stage.ENDED or self._is_in_batch()
+        return self._stage is not _Stage.ENDED or bool(self._batch())
 
-    def _is_in_batch(self) -> bool:
-        is_running = self._entry.is_running if self._entry else self._context._is_in_batch
-        return is_running is not None and is_running()
+    def _batch(self) -> list[Entry]:
+        entry = self._entry or self._context._batch_entry
+        return entry.running_batch() if entry else []
 
     def _stack(self) -> str:
         return stack_of_call(self._context, self._task)
@@ -138,6 +137,7 @@ class Incoming:
             self._entry = handler.submit(*self._decode(handler.method, self._message))
         except Exception:  # noqa: BLE001 - `serve_lane` meets the same failure, and reports it.
             return None
+        self._entry.context = self._context
         self._stage = _Stage.RUNNING
         self._slot = handler.pool.request(self._session) if handler.pool else None
         return self._entry.outcome

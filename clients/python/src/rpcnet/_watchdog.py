@@ -13,6 +13,8 @@ from ._stacks import stack_of_thread
 from ._threads import call_soon
 
 log = logging.getLogger("rpcnet")
+# How long the event loop may be blocked before it is stuck.
+_BLOCKED_MAX = 5.0
 _LOG_INTERVAL = 30.0
 
 
@@ -37,7 +39,7 @@ class Watchdog:
         self._stopped.set()
 
     def is_loop_blocked(self) -> bool:
-        return self._blocked_for >= _stuck.STUCK_AFTER
+        return self._blocked_for >= _BLOCKED_MAX
 
     def _watch(self) -> None:
         stuck_for = 0.0
@@ -60,4 +62,4 @@ class Watchdog:
         if self.is_loop_blocked() and not was_blocked and monotonic() >= self._logged_at + _LOG_INTERVAL:
             self._logged_at = monotonic()
             text = "the event loop of %s is stuck: it has not answered for %g s; put blocking code into a `def`\n%s"
-            log.warning(text, self._name, _stuck.STUCK_AFTER, stack_of_thread(self._loop_thread))
+            log.warning(text, self._name, _BLOCKED_MAX, stack_of_thread(self._loop_thread))

@@ -116,6 +116,9 @@ class Worker:
 
     `slots` is the number of calls that run at once, for all directors together. Further calls wait at the directors. A
     mapping has a pool of slots for each key: `"Service"`, `"Service.method"`, or a tuple of such names.
+
+    Work is stuck if it still runs `stuck_after` seconds after its deadline, or after the end of a call without one. The
+    default is 30 s. Choose more than the longest healthy computation, so that no caller's timeout affects readiness.
     """
 
     def __init__(
@@ -131,13 +134,16 @@ class Worker:
         probe_address: tuple[str, int] | None = None,
         shutdown_timeout: float = 30.0,
         slots: Slots | None = None,
+        stuck_after: float | None = None,
     ) -> None:
         self._targets = [Target(it) for it in ([directors] if isinstance(directors, str) else directors)]
         self._config = config or Config()
         services = list(services)
         if not self._targets or not services:
             raise ValueError("a worker needs at least one director and one service")
-        self._host = Host(services, self._config, slots)
+        if stuck_after is not None and not _is_duration(stuck_after):
+            raise ValueError("invalid `stuck_after`: use a number of seconds above 0")
+        self._host = Host(services, self._config, slots, stuck_after)
         self._directors: list[_Director] = []
         self._host.interceptors = list(interceptors)
         check_interceptors(self._host.interceptors)
@@ -355,3 +361,7 @@ class Worker:
             director.reported = reason
             director.log.failed(reason)
         return max(director.backoff.next_pause(), REPEAT_MIN) * jitter()
+
+
+def _is_duration(value: object) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool) and value > 0
