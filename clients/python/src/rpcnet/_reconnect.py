@@ -20,8 +20,12 @@ from ._watch import Health
 # An attempt without an answer gets company after this time, or after two handshakes if that is longer.
 _HEDGE_DELAY = 0.5
 _ATTEMPTS_MAX = 8
-# While the server is down, a call waits for this time plus two handshakes.
+# While the server is down, a call waits for this time plus twice the duration of the last successful attempt.
 _TRY_TIME = 1.0
+# An attempt that a retransmission has completed includes a part of the outage. So a handshake counts as at most this
+# time plus these round trips of the new connection.
+_HANDSHAKE_WORK = 0.1
+_HANDSHAKE_ROUND_TRIPS = 4
 
 
 class Reconnector:
@@ -45,6 +49,7 @@ class Reconnector:
         self._attempts_started = 0
         self._newest_failed = 0  # The number of an attempt, counted from 1.
         self._handshake = 0.0
+        self._attempt_duration = 0.0  # Of the last success. Unlike `_handshake`, it includes a slow lookup or proxy.
         self._waiting_calls = 0
 
     def usable(self) -> Connection | None:
@@ -71,6 +76,10 @@ class Reconnector:
             return connection
         finally:
             self._waiting_calls -= 1
+
+    async def wait_until_usable(self, timeout: float) -> None:
+        """Waits for a connection or the timeout. Unlike `ready`, it does not hasten the attempts."""
+        await wait(self._changed.until(self.usable), timeout)
 
     def restart(self) -> None:
         """Gives up the connection and the attempts in progress, because their credentials may be stale."""
@@ -122,7 +131,7 @@ class Reconnector:
         def is_decided() -> bool:
             return self._action() is not Action.TRY or self._newest_failed > earlier_attempts
 
-        await self._changed.until_awake_for(_TRY_TIME + 2 * self._handshake, is_decided)
+        await self._changed.until_awake_for(_TRY_TIME + 2 * self._attempt_duration, is_decided)
         if self._action() is Action.TRY and self.failure:
             raise self.failure.with_executed(Executed.NO)
 
@@ -146,7 +155,7 @@ class Reconnector:
     async def _pause(self, since: float) -> None:
         pause = self.lifecycle.next_pause(monotonic())
         share = jitter()
-        await wait(self._changed.until(self.usable), since + share * pause.wanted - monotonic())
+        await self.wait_until_usable(since + share * pause.wanted - monotonic())
         is_over = self._changed.until(lambda: self.usable() or self._waiting_calls)
         await wait(is_over, since + share * pause.idle - monotonic())
 
@@ -174,7 +183,8 @@ class Reconnector:
         except RpcError as error:
             self._on_failure(number, error)
             return
-        handshake = monotonic() - started_at
+        duration = monotonic() - started_at
+        handshake = min(duration, _HANDSHAKE_WORK + _HANDSHAKE_ROUND_TRIPS * connection.mux.liveness.round_trip)
         try:
             if self.connection and self.lifecycle.state is State.SILENT:
                 # If the silent connection answers, this task is cancelled.
@@ -184,6 +194,7 @@ class Reconnector:
             connection.abandon()
             raise
         self._handshake = handshake
+        self._attempt_duration = duration
         self._adopt(connection)
 
     def _new_connection(self) -> Connection:

@@ -311,7 +311,7 @@ class Worker:
             try:
                 connection = await director.reconnector.ready()
             except RpcError as error:
-                await asyncio.sleep(self._on_failure(director, error))
+                await director.reconnector.wait_until_usable(self._on_failure(director, error))
             else:
                 await self._stay_registered(director, connection)
                 director.name.lost_director.set()

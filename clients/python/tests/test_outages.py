@@ -1,0 +1,61 @@
+"""A server that is back is used at once."""
+
+import asyncio
+import time
+from typing import Any
+
+import pytest
+from conftest import until
+from relay import Relay
+from test_handlers import UNARY
+
+import rpcnet
+
+OUTAGE = 3.0
+CONFIG = rpcnet.Config(development=True, silence_timeout=0.1)
+
+
+@pytest.fixture
+def relay(conformance_relay: Relay) -> Relay:
+    return conformance_relay
+
+
+async def test_outage_does_not_count_as_the_duration_of_a_handshake(stubs: Any, relay: Relay) -> None:
+    async with rpcnet.Client(relay.target, CONFIG) as client:
+        calls = stubs.ConformanceClient(client)
+        relay.pause()
+        stalled = asyncio.create_task(calls.add(1, 2))
+        await until(lambda: len(relay.links) > 1)
+        await asyncio.sleep(OUTAGE)
+        relay.links[1].flows.set()
+        returned_at = time.monotonic()
+        await calls.add(1, 2)
+        assert time.monotonic() - returned_at < OUTAGE / 2
+
+        # The attempts of the next outage are not spaced by the length of this one.
+        earlier = len(relay.links)
+        relay.links[1].cut()
+        cut_at = time.monotonic()
+        await until(lambda: not client.is_connected)
+        waiting = asyncio.create_task(calls.add(1, 2))
+        await until(lambda: len(relay.links) >= earlier + 2)
+        assert time.monotonic() - cut_at < OUTAGE
+        relay.resume()
+        await asyncio.gather(stalled, waiting)
+
+
+async def test_worker_registers_as_soon_as_it_is_connected(
+    relay: Relay, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    registers = asyncio.Event()
+
+    def metadata() -> dict[str, str]:
+        registers.set()
+        return {}
+
+    monkeypatch.setattr("rpcnet._worker.REPEAT_MIN", 600)
+    relay.stop()
+    async with rpcnet.Worker("returning", relay.target, [rpcnet.Service([(UNARY, int)])], CONFIG, metadata=metadata):
+        await until(lambda: "cannot connect" in caplog.text)
+        relay.start()
+        await asyncio.wait_for(registers.wait(), 10)
