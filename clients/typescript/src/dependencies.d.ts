@@ -23,3 +23,6 @@ declare module "proxy-from-env" {
 declare module "node:process" {
   export function nextTick(task: () => void): void;
 }
+declare module "node:timers" {
+  export function setImmediate(task: () => void): void;
+}

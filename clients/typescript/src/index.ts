@@ -33,7 +33,12 @@ const enum Max {
   openDelay = 5000, // Chromium delays new WebSockets by up to this time after many have failed.
 }
 
-const PLATFORM: Platform = { open: (url) => new WebSocket(url, SUBPROTOCOL), openDelayMax: Max.openDelay, defer };
+const PLATFORM: Platform = {
+  open: (url) => new WebSocket(url, SUBPROTOCOL),
+  openDelayMax: Max.openDelay,
+  defer,
+  nextTurn: defer,
+};
 
 /** Returns a client that connects at its first call. Throws an `RpcError` if an option is invalid. */
 export function createClient(url: UrlSource, options: ClientOptions = {}): Client {

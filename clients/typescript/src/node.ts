@@ -2,6 +2,7 @@
 
 import { HttpsProxyAgent } from "https-proxy-agent";
 import { nextTick } from "node:process";
+import { setImmediate } from "node:timers";
 import { type UpgradeRequest, WebSocket } from "ws";
 
 import { Client } from "./client.js";
@@ -39,6 +40,7 @@ function platformFor(options: ClientOptions): Platform {
     explain,
     openDelayMax: 0,
     defer: nextTick,
+    nextTurn: setImmediate,
     keepAlive: keepAlive(),
   };
 }

@@ -5,8 +5,9 @@ import { messageOf, RpcError, tooLarge } from "./errors.js";
 import { encode } from "./method.js";
 import type { Call } from "./session/call.js";
 import type { Exchange } from "./session/caller.js";
-import { PART_BYTES_MAX, putMessage } from "./session/frames.js";
+import { PART_BYTES_MAX } from "./session/frames.js";
 import { type Items, iteratorOf } from "./session/handler.js";
+import { ItemWriter } from "./session/items.js";
 
 /** The parts of a `Blob` or `File` that a call uses. */
 type BlobLike = { size: number; slice(start: number, end: number): { arrayBuffer(): Promise<ArrayBuffer> } };
@@ -33,8 +34,10 @@ export class Requests {
 
   /** Writes requests until there are no more, or the stream has ended. Aborts the call if the source fails. */
   async send(call: Call, { stream, caller }: Exchange): Promise<void> {
+    const writer = new ItemWriter(stream, caller.connection.settings.platform);
     try {
-      while ((await stream.writable()) && this.#source) {
+      await stream.writable();
+      while (!stream.end && this.#source) {
         this.#next ??= this.#source.next();
         const { done, value } = await this.#next;
         if (done || stream.end) return;
@@ -42,7 +45,8 @@ export class Requests {
         this.hasStarted = true;
         const message = encode(this.#codec, value, "no");
         if (message.length > caller.peer.maxMessageSize) throw tooLarge(caller.peer.maxMessageSize, "no");
-        putMessage(stream, message);
+        const flushing = writer.put(message);
+        if (flushing) await flushing;
       }
     } catch (error) {
       // The server must not take a part of the requests for all of them.

@@ -36,7 +36,10 @@ export interface ClientOptions {
   silenceTimeout?: number;
   /** Ends a connection on which nothing has arrived for this time, even if that is less than 30 s. */
   idleTimeout?: number;
-  /** The shortest and the longest delay between attempts to reconnect. The default is 20 ms and 10 s. */
+  /**
+   * The shortest and the longest delay between attempts to reconnect, also while earlier ones have no answer. The
+   * default is 20 ms and 10 s.
+   */
   reconnectBackoff?: [number, number];
   /**
    * Makes calls wait until their deadline while the server is unreachable. `connect` waits for `connectTimeout` if
@@ -78,6 +81,8 @@ export interface Platform {
   openDelayMax: number;
   /** Runs a task after all pending promise callbacks. */
   defer(task: () => void): void;
+  /** Runs a task after the event loop has had a turn for its timers and sockets. */
+  nextTurn(task: () => void): void;
 }
 
 /** @internal */

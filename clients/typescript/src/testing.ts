@@ -23,6 +23,7 @@ export function createTestClient(services: Service[], options: Omit<ClientOption
     open: () => new MemorySocket(serverSettings) as unknown as WebSocket,
     openDelayMax: 0,
     defer,
+    nextTurn: defer,
     keepAlive: keepAlive(),
   };
   const serverSettings = settingsOf(ADDRESS, platform, { ...options, services });

@@ -3,6 +3,7 @@
 import * as application from "./application.js";
 import * as arrays from "./arrays.js";
 import * as behaviour from "./behaviour.js";
+import * as computed from "./computed.js";
 import * as conformance from "./conformance.js";
 import * as faults from "./faults.js";
 import * as forms from "./forms.js";
@@ -40,6 +41,7 @@ export async function runSuites(settings) {
     plain,
     behaviour,
     application,
+    computed,
     faults,
     forms,
     links,

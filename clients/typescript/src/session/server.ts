@@ -25,6 +25,7 @@ import {
   StreamKind,
 } from "./frames.js";
 import { Invocation, iteratorOf } from "./handler.js";
+import { ItemWriter } from "./items.js";
 
 const enum TimeLeft {
   unlimited = 0,
@@ -200,13 +201,15 @@ export class Server {
 
   async #sendItems(call: Invocation, { definition }: Method, stream: Stream, items: unknown): Promise<void> {
     const iterator = iteratorOf(items);
+    const writer = new ItemWriter(stream, this.#connection.settings.platform);
     const fields = call.takeFields();
     putFrame(stream, FrameKind.started, fields.length).push(fields);
     try {
-      while (await stream.writable()) {
+      while (!stream.end) {
         const { done, value } = await iterator.next();
         if (done) return call.reply(Status.ok);
-        putMessage(stream, this.#limited(call, encode(definition.response, value, "yes")));
+        const flushing = writer.put(this.#limited(call, encode(definition.response, value, "yes")));
+        if (flushing) await flushing;
       }
     } finally {
       await iterator.return?.();
