@@ -20,9 +20,16 @@ export const USER_CHANGED = new RpcError("unauthenticated", "no", "the login has
 
 const enum Limit {
   tryTime = 1000, // With the time for an answer, the longest wait of a call while the server is down.
-  overlapMin = 500, // The time after which an attempt without an answer is joined by another one.
+  overlap = 500, // The time after which an attempt without an answer is joined by another one.
+  overlapMin = 50, // The longest pause of `reconnectBackoff` lowers that time, down to this one.
   attempts = 4, // At the same time.
   contestTime = 5000, // The server waits 10 s for the hello of the serving half.
+}
+
+/** Limits the duration of a handshake, because an attempt that a retransmission has completed includes the outage. */
+const enum HandshakeMax {
+  work = 100,
+  roundTrips = 4,
 }
 
 /** How much a client needs a connection, apart from its waiting calls. `urgent` shortens the pauses. */
@@ -53,7 +60,8 @@ export class Connector {
   #current?: Connection; // The one that is ready or silent.
   #challenger?: { connection: Connection; patience: Patience }; // It replaces the current one unless that answers.
   #latestFailed = 0; // The highest number of an attempt that has failed.
-  #handshake?: number; // The duration of the last successful attempt.
+  #attemptDuration = 0; // Of the last successful attempt, including a slow function for the URL or the headers.
+  #handshake = 0; // The part of it that `HandshakeMax` permits.
   #pause?: Pause & { since: number; factor: number };
   #pauseTimer?: Timer;
   #error?: RpcError; // Why there is no connection.
@@ -110,7 +118,8 @@ export class Connector {
         if (action === "fail") throw CLOSED;
         if (action === "try") {
           if (this.#latestFailed > earlierAttempts) throw this.unreachable();
-          patience ??= new Patience(Limit.tryTime + this.#answerTime, () => call.interrupt?.(this.unreachable()));
+          const tryTime = Limit.tryTime + this.#answerTime(this.#attemptDuration);
+          patience ??= new Patience(tryTime, () => call.interrupt?.(this.unreachable()));
         }
         const woken = call.wait(this.#waiters);
         if (this.#waiters.size === 1) this.start();
@@ -141,9 +150,15 @@ export class Connector {
     this.#connections.forEach((connection) => connection.close(withExecuted(CLOSED, "maybe")));
   }
 
-  /** Returns the time in which an attempt should have an answer. */
-  get #answerTime(): number {
-    return 2 * (this.#handshake ?? 0) + this.#settings.platform.openDelayMax;
+  /** Returns the time in which an attempt should have an answer, given the duration of an earlier one. */
+  #answerTime(duration: number): number {
+    return 2 * duration + this.#settings.platform.openDelayMax;
+  }
+
+  /** Returns the time after which an attempt without an answer is joined by another one. */
+  get #overlapTime(): number {
+    const wanted = Math.min(Limit.overlap, this.#settings.backoffMax);
+    return Math.max(wanted, Limit.overlapMin, this.#answerTime(this.#handshake));
   }
 
   /** Starts the next attempt when it is due. */
@@ -152,12 +167,12 @@ export class Connector {
     if (!this.#lifecycle.needsConnection || this.#challenger) return;
     const demand = this.#waiters.size > 0 ? Demand.urgent : this.#events.demand();
     if (demand === Demand.none) return;
-    const isFirst = this.#handshake === undefined;
+    const isFirst = this.started === 1 && !this.#settings.waitForReady;
     if (isFirst && this.#attempts.size > 0) return; // Nothing shows yet how long a handshake should take.
     const now = performance.now();
     this.#pause ??= { ...this.#lifecycle.nextPause(now), since: now, factor: jitter() };
     let pause = this.#pause.factor * (demand === Demand.urgent ? this.#pause.wanted : this.#pause.idle);
-    if (this.#attempts.size > 0) pause = Math.max(pause, Limit.overlapMin, this.#answerTime);
+    if (this.#attempts.size > 0) pause = Math.max(pause, this.#overlapTime);
     const left = this.#pause.since + pause - now;
     if (left > 0) this.#pauseTimer = backgroundTimer(() => this.#schedule(), Math.ceil(left));
     else this.#attempt(now);
@@ -226,7 +241,10 @@ export class Connector {
   }
 
   #onGreeted(connection: Connection, startedAt: number): void {
-    this.#handshake = performance.now() - startedAt;
+    const now = performance.now();
+    const roundTrip = now - (connection.helloSentAt ?? startedAt);
+    this.#attemptDuration = now - startedAt;
+    this.#handshake = Math.min(this.#attemptDuration, HandshakeMax.work + HandshakeMax.roundTrips * roundTrip);
     this.#cancelAttempts();
     if (!this.#current) return this.#adopt(connection);
     this.#current.mux.ping();

@@ -12,6 +12,7 @@ import * as links from "./links.js";
 import * as msgpack from "./msgpack.js";
 import * as native from "./native.js";
 import * as onePass from "./one-pass.js";
+import * as outages from "./outages.js";
 import * as patterns from "./patterns.js";
 import * as plain from "./plain.js";
 import * as qmux from "./qmux.js";
@@ -45,6 +46,7 @@ export async function runSuites(settings) {
     faults,
     forms,
     links,
+    outages,
     ...platform.suites,
   };
   for (const [suite, tests] of Object.entries(suites)) {

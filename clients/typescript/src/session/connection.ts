@@ -37,6 +37,7 @@ const enum Max {
 export class Connection implements MuxEvents, SocketEvents {
   readonly mux: Mux;
   caller?: Caller; // Set when the hellos are exchanged.
+  helloSentAt?: number;
   #server?: Server;
   #liveness?: Liveness; // Set together with `caller`.
   #firstRoundTrip?: number;
@@ -171,6 +172,7 @@ export class Connection implements MuxEvents, SocketEvents {
   nextRecord(): Uint8Array {
     if (this.mux.error) return EMPTY;
     const now = performance.now();
+    this.helloSentAt ??= now;
     const record = this.mux.nextRecord(now);
     if (record.length > 0 && this.#liveness) {
       this.#liveness.sent(now);
