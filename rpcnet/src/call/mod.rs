@@ -18,6 +18,7 @@ mod method;
 mod outcome;
 mod outgoing;
 pub(crate) mod owner;
+pub(crate) mod pace;
 mod peer_identity;
 mod queue;
 mod reply;

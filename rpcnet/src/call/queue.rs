@@ -34,6 +34,8 @@ pub(crate) trait Shortcut: fmt::Debug + Send + Sync {
 struct State {
     /// The messages with their memory usage.
     messages: VecDeque<(Bytes, usize)>,
+    /// The frames that follow `messages`, and to which the writer still adds. They do not count towards `bytes`.
+    batch: Vec<u8>,
     /// The memory usage of all messages.
     bytes: usize,
     bytes_max: usize,
@@ -77,6 +79,12 @@ pub(crate) trait ByteBudget: fmt::Debug + Send + Sync {
 
     /// Called once, when a message of the queue exceeds the limit. The queue discards this message and all later ones.
     fn on_overflow(&self) {}
+}
+
+/// The state of a queue's batch after an addition.
+pub(crate) struct Batch {
+    pub(crate) bytes: usize,
+    pub(crate) has_woken_reader: bool,
 }
 
 /// The error returned when writing to a queue whose reader was dropped.
@@ -133,6 +141,34 @@ impl MessageQueue {
         }
     }
 
+    /// Adds frames to the batch, which the reader takes as soon as it has read all earlier messages. The writer must
+    /// [close](Self::close_batch) a large batch. Frames are discarded as by [`MessageQueue::push`].
+    pub(crate) fn add_to_batch(&self, frames: &[u8], message_bytes: usize) -> Batch {
+        let mut state = self.state.lock();
+        if !state.accepts_messages() {
+            return Batch { bytes: frames.len(), has_woken_reader: false };
+        }
+        state.batch.extend_from_slice(frames);
+        state.message_bytes += message_bytes;
+        let batch = Batch { bytes: state.batch.len(), has_woken_reader: state.reader.is_some() };
+        wake(state.reader.take(), state);
+        batch
+    }
+
+    pub(crate) fn batch_bytes(&self) -> usize {
+        self.state.lock().batch.len()
+    }
+
+    /// Turns the batch into a message, so that it counts towards the limits.
+    pub(crate) fn close_batch(&self) {
+        self.state.lock().close_batch();
+    }
+
+    /// Returns whether the next message wakes the reader.
+    pub(crate) fn has_waiting_reader(&self) -> bool {
+        self.state.lock().reader.is_some()
+    }
+
     /// Offers a shortcut to the writer. Only the first one is used.
     pub(crate) fn set_shortcut(&self, shortcut: Arc<dyn Shortcut>) {
         let _ = self.shortcut.set(shortcut);
@@ -167,22 +203,11 @@ impl MessageQueue {
 
     fn append(&self, message: Bytes, overhead: usize, message_bytes: usize) {
         let mut state = self.state.lock();
-        if state.closed || state.overflowed || state.end.is_some() {
-            return;
+        state.close_batch();
+        if state.append(message, overhead) {
+            state.message_bytes += message_bytes;
+            wake(state.reader.take(), state);
         }
-        let cost = cost(&message) + overhead;
-        state.bytes += cost;
-        if !state.update_budget() {
-            state.bytes -= cost;
-            state.overflowed = true;
-            if let Some(budget) = &state.budget {
-                budget.on_overflow();
-            }
-            return;
-        }
-        state.message_bytes += message_bytes;
-        state.messages.push_back((message, cost));
-        wake(state.reader.take(), state);
     }
 
     /// Keeps a value, such as a memory reservation, until the messages in the queue have been read or discarded.
@@ -241,7 +266,7 @@ impl MessageQueue {
     /// Returns the next message. After the last one, returns `None`, or the error with which the queue has ended.
     pub(crate) fn poll_next(&self, cx: &task::Context<'_>) -> Poll<Option<Result<Bytes, RpcError>>> {
         let mut state = self.state.lock();
-        if let Some((message, cost)) = state.messages.pop_front() {
+        if let Some((message, cost)) = state.messages.pop_front().or_else(|| Some((state.take_batch()?, 0))) {
             state.bytes -= cost;
             if state.budget.is_some() {
                 state.in_transit += message.len();
@@ -267,6 +292,7 @@ impl MessageQueue {
         let mut state = self.state.lock();
         state.closed = true;
         let messages = std::mem::take(&mut state.messages);
+        state.batch = Vec::new();
         state.bytes = 0;
         state.in_transit = 0;
         state.held = 0;
@@ -278,6 +304,39 @@ impl MessageQueue {
 }
 
 impl State {
+    fn accepts_messages(&self) -> bool {
+        !self.closed && !self.overflowed && self.end.is_none()
+    }
+
+    /// Appends a message. Returns `false` if it is discarded.
+    fn append(&mut self, message: Bytes, overhead: usize) -> bool {
+        if !self.accepts_messages() {
+            return false;
+        }
+        let cost = cost(&message) + overhead;
+        self.bytes += cost;
+        if !self.update_budget() {
+            self.bytes -= cost;
+            self.overflowed = true;
+            if let Some(budget) = &self.budget {
+                budget.on_overflow();
+            }
+            return false;
+        }
+        self.messages.push_back((message, cost));
+        true
+    }
+
+    fn take_batch(&mut self) -> Option<Bytes> {
+        (!self.batch.is_empty()).then(|| std::mem::take(&mut self.batch).into())
+    }
+
+    fn close_batch(&mut self) {
+        if let Some(frames) = self.take_batch() {
+            self.append(frames, 0);
+        }
+    }
+
     fn has_room(&self) -> bool {
         let bytes_max = if self.full { self.bytes_max / 2 } else { self.bytes_max };
         // The delivery of a small number of bytes is not tracked, so nothing would wake a writer that waits for it.

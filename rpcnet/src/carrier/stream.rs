@@ -107,13 +107,16 @@ impl SendStream {
         poll_fn(|cx| self.poll_acknowledged(cx))
     }
 
-    /// Waits until everything has reached the peer's process, or the stream has failed.
-    pub(crate) async fn delivered(&mut self) {
-        self.acknowledged().await;
-        // On a byte stream, acknowledged data has only reached the socket.
+    /// Waits until the acknowledged data has reached the peer's process, or the stream has failed. On a byte stream,
+    /// such data has only reached the socket.
+    pub(crate) fn confirm_delivery(&self) -> impl Future<Output = ()> + Send + use<> {
         #[cfg(feature = "tcp")]
-        if let Self::QMux(stream) = self {
-            stream.delivered().await;
+        let delivered = if let Self::QMux(stream) = self { Some(stream.delivered()) } else { None };
+        async move {
+            #[cfg(feature = "tcp")]
+            if let Some(delivered) = delivered {
+                delivered.await;
+            }
         }
     }
 

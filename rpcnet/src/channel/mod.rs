@@ -15,6 +15,7 @@ mod json;
 mod json_position;
 mod local_server;
 mod local_stream;
+mod outbox;
 pub(crate) mod plain;
 mod pump;
 mod receiver;

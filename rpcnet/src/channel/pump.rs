@@ -4,17 +4,24 @@ use std::{
     future::poll_fn,
     pin::Pin,
     sync::{Arc, OnceLock},
-    task::{Poll, ready},
+    task::{Context, Poll, ready},
 };
 
 use super::{RequestSink, streaming::EncodeRequest};
-use crate::{Requests, RpcError, call::CountedMessages, codec::SentLists};
+use crate::{
+    Requests, RpcError,
+    call::{
+        CountedMessages,
+        pace::{Pace, Turn},
+    },
+    codec::SentLists,
+    sys::yield_task,
+};
 
 /// The error of a caller's stream of requests. Shared with the receiver, which returns it to the caller.
 pub(super) type RequestError = Arc<OnceLock<RpcError>>;
 
-/// Sends all requests. Requests that are ready at the same time are sent in one batch, which does not wait for later
-/// requests.
+/// Sends all requests. None waits for a later one: see [`pace`](crate::call::pace).
 ///
 /// `messages` counts the requests. Returns early if the server accepts no more requests. Its response contains the
 /// reason.
@@ -31,35 +38,33 @@ pub(super) async fn pump<T, R: Requests<T>>(
 ) -> Result<(), RpcError> {
     let mut requests = std::pin::pin!(requests);
     let mut lists = SentLists::new(sink.encoding);
+    let mut pace = Pace::Busy;
     let mut ended = false;
     poll_fn(|cx| {
-        let mut flushes = 0;
+        let turn = Turn::begin();
         loop {
-            if ended || sink.is_full() {
-                if ready!(sink.poll_flush(cx)).is_err() || ended {
-                    return Poll::Ready(Ok(()));
-                }
-                flushes += 1;
-                if flushes > FLUSHES_PER_POLL_MAX {
-                    cx.waker().wake_by_ref();
-                    return Poll::Pending;
-                }
+            if ended {
+                return sink.poll_flush(cx).map(|_| Ok(()));
+            }
+            if ready!(sink.poll_hand_over(cx)).is_err() {
+                return Poll::Ready(Ok(()));
             }
             match Pin::as_mut(&mut requests).poll_request(cx) {
                 Poll::Ready(Some(request)) => {
                     sink.push(|out| encode(&request?, &mut lists, out))?;
                     messages.count_sent();
+                    if turn.ends_with_item(&mut pace) {
+                        yield_task(cx);
+                        return flush_and_pause(sink, cx);
+                    }
                 }
                 Poll::Ready(None) => {
                     sink.end();
                     ended = true;
                 }
                 Poll::Pending => {
-                    // If the flush is also pending, the transport wakes this task when the flush can continue.
-                    return match sink.poll_flush(cx) {
-                        Poll::Ready(Err(_)) => Poll::Ready(Ok(())),
-                        _ => Poll::Pending,
-                    };
+                    pace = Pace::Waiting;
+                    return flush_and_pause(sink, cx);
                 }
             }
         }
@@ -67,5 +72,11 @@ pub(super) async fn pump<T, R: Requests<T>>(
     .await
 }
 
-/// The maximum number of batches to send before other tasks can run.
-const FLUSHES_PER_POLL_MAX: usize = 8;
+/// Returns `Pending`, unless the server accepts no more requests. If the flush is incomplete, the transport wakes the
+/// task when it can continue.
+fn flush_and_pause(sink: &mut RequestSink, cx: &mut Context<'_>) -> Poll<Result<(), RpcError>> {
+    match sink.poll_flush(cx) {
+        Poll::Ready(Err(_)) => Poll::Ready(Ok(())),
+        Poll::Ready(Ok(())) | Poll::Pending => Poll::Pending,
+    }
+}

@@ -2,18 +2,18 @@
 
 use std::{
     sync::Arc,
-    task::{self, Poll, ready},
+    task::{self, Poll},
 };
 
-use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use super::LocalStream;
+use super::{LocalStream, outbox::Outbox};
 use crate::{
     Executed, RpcError,
     call::{Closed, call_cancelled, debug_fields},
     carrier::SendStream,
     proto::{Encoding, begin_message, end_message, put_end},
+    sys::release_woken_task,
 };
 
 /// Sends the requests of a streaming call. Dropping it before [`RequestSink::finish`] cancels the call.
@@ -23,16 +23,13 @@ pub struct RequestSink {
     /// The encoding that the request head has selected.
     pub(super) encoding: Encoding,
     message_bytes_max: usize,
-    /// Whether data was sent. If so, the handler may have run.
-    has_sent: bool,
 }
 
 enum SinkTarget {
     Stream {
-        send: SendStream,
-        /// Complete frames that have not been passed to the carrier yet.
-        batch: Vec<u8>,
-        unsent: Bytes,
+        outbox: Outbox,
+        /// The buffer into which a request is encoded, outside of the outbox's lock.
+        frame: Vec<u8>,
         /// The permits for [`SendStream::end_request`].
         undelivered: Arc<Semaphore>,
     },
@@ -49,19 +46,19 @@ impl RequestSink {
         message_bytes_max: usize,
         undelivered: Arc<Semaphore>,
     ) -> Self {
-        let target = SinkTarget::Stream { send, batch: head, unsent: Bytes::new(), undelivered };
-        Self { target, encoding, message_bytes_max, has_sent: false }
+        let target = SinkTarget::Stream { outbox: Outbox::new(send, head), frame: Vec::new(), undelivered };
+        Self { target, encoding, message_bytes_max }
     }
 
     pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
-        let target = SinkTarget::InProcess(LocalHandler { stream, is_finished: false });
-        Self { target, encoding, message_bytes_max: usize::MAX, has_sent: true }
+        let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: false, is_finished: false });
+        Self { target, encoding, message_bytes_max: usize::MAX }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.
     pub(super) async fn delivered(&mut self) {
-        if let SinkTarget::Stream { send, .. } = &mut self.target {
-            send.delivered().await;
+        if let SinkTarget::Stream { outbox, .. } = &self.target {
+            outbox.delivered().await;
         }
     }
 
@@ -70,27 +67,34 @@ impl RequestSink {
     /// # Errors
     ///
     /// Returns an error if the request can't be encoded, or is larger than the server accepts. No part of the request
-    /// is sent then.
+    /// is sent then, and the call must be cancelled.
     pub(super) fn push(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Result<(), RpcError> {
-        let executed = if self.has_sent { Executed::Maybe } else { Executed::No };
-        self.append(encode).map_err(|error| error.with_executed(executed))
+        self.append(encode).map_err(|error| {
+            let has_sent = match &mut self.target {
+                SinkTarget::Stream { outbox, .. } => outbox.abandon(),
+                SinkTarget::InProcess(_) => true,
+            };
+            error.with_executed(if has_sent { Executed::Maybe } else { Executed::No })
+        })
     }
 
     fn append(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Result<(), RpcError> {
         match &mut self.target {
-            SinkTarget::Stream { batch, .. } => {
-                let start = begin_message(batch);
+            SinkTarget::Stream { outbox, frame, .. } => {
+                let start = begin_message(frame);
                 let encoded =
-                    encode(batch).and_then(|()| check_size(batch.len() - start.message(), self.message_bytes_max));
+                    encode(frame).and_then(|()| check_size(frame.len() - start.message(), self.message_bytes_max));
                 match encoded {
-                    Ok(()) => end_message(batch, start),
-                    Err(_) => batch.truncate(start.frame()),
+                    Ok(()) => end_message(frame, start),
+                    Err(_) => frame.clear(),
                 }
+                outbox.add(frame);
                 encoded
             }
-            SinkTarget::InProcess(LocalHandler { stream, .. }) => {
+            SinkTarget::InProcess(LocalHandler { stream, was_waiting, .. }) => {
                 let mut message = Vec::new();
                 encode(&mut message)?;
+                *was_waiting = stream.handler.requests.has_waiting_reader();
                 stream.push_request(message.into())
             }
         }
@@ -99,16 +103,25 @@ impl RequestSink {
     /// Appends the end-of-requests marker, which is sent by [`RequestSink::poll_flush`].
     pub(super) fn end(&mut self) {
         match &mut self.target {
-            SinkTarget::Stream { batch, .. } => put_end(batch),
+            SinkTarget::Stream { outbox, frame, .. } => {
+                put_end(frame);
+                outbox.add(frame);
+            }
             SinkTarget::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.end(Ok(())),
         }
     }
 
-    /// Returns whether the sink should be flushed before the next request.
-    pub(super) fn is_full(&self) -> bool {
-        match &self.target {
-            SinkTarget::Stream { batch, .. } => batch.len() >= BATCH_BYTES,
-            SinkTarget::InProcess(_) => true,
+    /// Makes sure that the requests arrive while this thread computes the next one. Waits and fails like
+    /// [`RequestSink::poll_flush`].
+    pub(super) fn poll_hand_over(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Closed>> {
+        match &mut self.target {
+            SinkTarget::Stream { outbox, .. } => outbox.poll_hand_over(cx),
+            SinkTarget::InProcess(LocalHandler { stream, was_waiting, .. }) => {
+                if std::mem::take(was_waiting) {
+                    release_woken_task();
+                }
+                stream.handler.requests.poll_room(cx)
+            }
         }
     }
 
@@ -120,16 +133,7 @@ impl RequestSink {
     /// [`ResponseReceiver`](super::ResponseReceiver) then returns the response or the connection error.
     pub(super) fn poll_flush(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<(), Closed>> {
         match &mut self.target {
-            SinkTarget::Stream { send, batch, unsent, .. } => loop {
-                if unsent.is_empty() {
-                    if batch.is_empty() {
-                        return Poll::Ready(Ok(()));
-                    }
-                    *unsent = std::mem::take(batch).into();
-                }
-                self.has_sent = true;
-                ready!(send.poll_send(unsent, cx)).map_err(|_| Closed)?;
-            },
+            SinkTarget::Stream { outbox, .. } => outbox.poll_flush(cx),
             SinkTarget::InProcess(LocalHandler { stream, .. }) => stream.handler.requests.poll_room(cx),
         }
     }
@@ -137,7 +141,7 @@ impl RequestSink {
     /// Drops the sink after the final response, without cancelling the call.
     pub(super) fn finish(self) {
         match self.target {
-            SinkTarget::Stream { send, undelivered, .. } => send.end_request(true, &undelivered),
+            SinkTarget::Stream { outbox, undelivered, .. } => outbox.finish(&undelivered),
             SinkTarget::InProcess(mut handler) => handler.is_finished = true,
         }
     }
@@ -146,6 +150,8 @@ impl RequestSink {
 /// The handler of an in-process call. Dropping it before the final response cancels the call.
 struct LocalHandler {
     stream: Arc<LocalStream>,
+    /// Whether the last request has woken the handler.
+    was_waiting: bool,
     is_finished: bool,
 }
 
@@ -162,6 +168,3 @@ fn check_size(length: usize, bytes_max: usize) -> Result<(), RpcError> {
 }
 
 debug_fields!(RequestSink {});
-
-/// The size of a batch of requests in bytes: about ten packets, so that one system call sends many requests.
-const BATCH_BYTES: usize = 16 * 1024;

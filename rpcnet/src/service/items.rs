@@ -2,6 +2,7 @@
 
 use std::{
     future::Future,
+    mem,
     pin::Pin,
     sync::Arc,
     task::{self, Poll, ready},
@@ -13,61 +14,64 @@ use tokio::time::{Sleep, sleep};
 
 use crate::{
     Context,
-    call::{BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply, signature::EncodeItem},
+    call::{
+        BUDGET_STEP_BYTES, CallStreams, CountedMessages, MessageQueue, Reply,
+        pace::{Pace, Turn},
+        signature::EncodeItem,
+    },
     codec::SentLists,
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
-    sys::RECHECK_INTERVAL,
+    sys::{RECHECK_INTERVAL, release_woken_task, yield_task},
 };
 
 pin_project_lite::pin_project! {
-    /// Polls a handler's stream until it ends. Items that are ready at the same time are sent in one batch. A batch
-    /// does not wait for later items.
+    /// Polls a handler's stream until it ends. Each item is in the queue before the stream is polled again, and the
+    /// [pace](crate::call::pace) decides who sends it.
     pub(crate) struct SendItems<St, R> {
         #[pin]
         items: St,
         encode: EncodeItem<R>,
         lists: SentLists,
-        responses: Arc<MessageQueue>,
         messages: CountedMessages,
         item_bytes_max: usize,
-        batch: Vec<u8>,
-        // The complete messages in the batch. A panic during encoding may leave an incomplete message after them.
-        complete: Complete,
-        // Ends a pause while there is no memory for a large batch.
-        retry: Option<Pin<Box<Sleep>>>,
-        // The final reply while the last batch waits for memory.
-        ending: Option<Box<Reply>>,
-    }
-
-    impl<St, R> PinnedDrop for SendItems<St, R> {
-        // Earlier items are sent before the final response, however the handler has ended.
-        fn drop(this: Pin<&mut Self>) {
-            let this = this.project();
-            truncate(this.batch, this.complete.frame_bytes);
-            push(this.responses, this.batch, this.complete);
-        }
+        writer: Writer,
+        pace: Pace,
+        step: Step,
     }
 }
 
-/// The size of the complete messages in a batch.
-#[derive(Default)]
-struct Complete {
-    /// The size with frame headers.
-    frame_bytes: usize,
-    /// The size without frame headers.
-    message_bytes: usize,
+/// The next action of [`SendItems`].
+enum Step {
+    /// The next item is produced only when there is room, because its memory would not be counted while it waits.
+    WaitForRoom,
+    Produce,
+    /// Pushes the batch and the last item, once they fit into the memory limit.
+    Push {
+        ends_turn: bool,
+    },
+    /// Returns the final reply, once the batch fits into the memory limit.
+    End(Box<Reply>),
 }
 
 impl<St, R> SendItems<St, R> {
     pub(crate) fn new(items: St, encode: EncodeItem<R>, encoding: Encoding, streams: CallStreams) -> Self {
-        // The start of the response is sent immediately, so that the caller gets its stream before the first item.
-        let metadata = Context::take_current_response_metadata();
-        let batch = Vec::from(started(metadata.map_or_else(Bytes::new, |metadata| metadata.encode())));
-        let complete = Complete { frame_bytes: batch.len(), message_bytes: 0 };
         let CallStreams { responses, messages, response_bytes_max, .. } = streams;
-        let item_bytes_max = response_bytes_max;
-        let lists = SentLists::new(encoding);
-        Self { items, encode, lists, responses, messages, item_bytes_max, batch, complete, retry: None, ending: None }
+        // The caller gets its stream before the first item.
+        let metadata = Context::take_current_response_metadata();
+        let start = started(metadata.map_or_else(Bytes::new, |metadata| metadata.encode()));
+        if responses.add_to_batch(&start, 0).has_woken_reader {
+            release_woken_task();
+        }
+        Self {
+            items,
+            encode,
+            lists: SentLists::new(encoding),
+            messages,
+            item_bytes_max: response_bytes_max,
+            writer: Writer { responses, frame: Vec::new(), message_bytes: None, retry: None },
+            pace: Pace::Busy,
+            step: Step::Produce,
+        }
     }
 }
 
@@ -77,121 +81,173 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut task::Context<'_>) -> Poll<Reply> {
         let mut this = self.project();
+        let writer = this.writer;
+        let turn = Turn::begin();
         let mut polled_bytes = 0;
-        let mut reply = loop {
-            if let Some(ending) = this.ending.take() {
-                break *ending;
-            }
-            if this.batch.is_empty() {
-                // The next item is produced only when there is room, because its memory would not be counted while it
-                // waits. `poll_room` fails if the reader was dropped. The handler of a `no_cancel` method then still
-                // runs to its end.
-                let _ = ready!(this.responses.poll_room(cx));
-            }
-            if this.batch.len() >= BATCH_BYTES {
-                ready!(poll_fits(this.responses, this.batch.len(), this.retry, cx));
-                polled_bytes += this.batch.len();
-                push(this.responses, this.batch, this.complete);
-                if this.responses.has_overflowed() {
-                    return Poll::Ready(Reply::status(Status::ResponseDiscarded, ""));
+        loop {
+            match this.step {
+                Step::WaitForRoom => {
+                    // This fails if the reader was dropped. The handler of a `no_cancel` method still runs to its end.
+                    let _ = ready!(writer.responses.poll_room(cx));
+                    *this.step = Step::Produce;
                 }
-                if polled_bytes >= BYTES_PER_POLL_MAX {
-                    cx.waker().wake_by_ref();
-                    return Poll::Pending;
+                Step::Produce => {
+                    let Poll::Ready(item) = this.items.as_mut().poll_next(cx) else {
+                        if *this.pace == Pace::Busy && writer.responses.batch_bytes() >= BUDGET_STEP_BYTES {
+                            // The batch must count towards the memory limit while the stream waits.
+                            *this.step = Step::Push { ends_turn: false };
+                            continue;
+                        }
+                        *this.pace = Pace::Waiting;
+                        writer.free_large_buffer();
+                        return Poll::Pending;
+                    };
+                    let encode = |item| writer.encode(|out| (this.encode)(item, this.lists, out), *this.item_bytes_max);
+                    if let Err(reply) = item.map_or_else(|| Err(Reply::status(Status::Ok, "")), encode) {
+                        *this.step = Step::End(Box::new(reply));
+                        continue;
+                    }
+                    this.messages.count_sent();
+                    polled_bytes += writer.frame.len();
+                    let ends_turn = turn.ends_with_item(this.pace) || polled_bytes >= BYTES_PER_POLL_MAX;
+                    *this.step = if ends_turn { Step::Push { ends_turn } } else { writer.add_to_batch() };
                 }
-                continue;
-            }
-            let Poll::Ready(item) = this.items.as_mut().poll_next(cx) else {
-                if !this.batch.is_empty() {
-                    ready!(poll_fits(this.responses, this.batch.len(), this.retry, cx));
-                    push(this.responses, this.batch, this.complete);
-                    if this.responses.has_overflowed() {
+                &mut Step::Push { ends_turn } => {
+                    ready!(writer.poll_fits(cx));
+                    writer.push();
+                    if writer.responses.has_overflowed() {
                         return Poll::Ready(Reply::status(Status::ResponseDiscarded, ""));
                     }
+                    *this.step = Step::WaitForRoom;
+                    if ends_turn {
+                        yield_task(cx);
+                        return Poll::Pending;
+                    }
+                    release_woken_task();
                 }
-                return Poll::Pending;
-            };
-            let added = item
-                .map(|item| put_item(|batch| (this.encode)(item, this.lists, batch), *this.item_bytes_max, this.batch));
-            match added {
-                Some(Ok(bytes)) => {
-                    this.complete.frame_bytes = this.batch.len();
-                    this.complete.message_bytes += bytes;
-                    this.messages.count_sent();
-                }
-                Some(Err(reply)) => break reply,
-                None => break Reply::status(Status::Ok, ""),
+                Step::End(reply) => return writer.poll_end(reply, cx),
             }
-        };
+        }
+    }
+}
+
+/// Passes encoded items to the queue of responses.
+struct Writer {
+    responses: Arc<MessageQueue>,
+    /// The item that is not in the queue yet.
+    frame: Vec<u8>,
+    /// The size of that item without its header. `None` if there is none, or a panic has left it incomplete.
+    message_bytes: Option<usize>,
+    /// Ends a pause while there is no memory for a large batch.
+    retry: Option<Pin<Box<Sleep>>>,
+}
+
+impl Writer {
+    /// Encodes the next item. If this fails, no part of it is kept.
+    #[inline]
+    fn encode(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>) -> Result<(), Reply>,
+        bytes_max: usize,
+    ) -> Result<(), Reply> {
+        self.message_bytes = Some(put_item(encode, bytes_max, &mut self.frame)?);
+        Ok(())
+    }
+
+    /// Adds the item to the queue's batch, unless it is large enough to be pushed without a copy.
+    #[inline]
+    fn add_to_batch(&mut self) -> Step {
+        let frame_bytes = self.frame.len();
+        if frame_bytes >= BATCH_BYTES {
+            return Step::Push { ends_turn: false };
+        }
+        let batch = self.responses.add_to_batch(&self.frame, self.message_bytes.take().unwrap_or(0));
+        self.frame.clear();
+        if batch.has_woken_reader {
+            release_woken_task();
+        }
+        match batch.bytes {
+            BATCH_BYTES.. => Step::Push { ends_turn: false },
+            // The item has begun a new batch.
+            bytes if bytes == frame_bytes => Step::WaitForRoom,
+            _ => Step::Produce,
+        }
+    }
+
+    /// Closes the queue's batch, and appends the item.
+    fn push(&mut self) {
+        match self.message_bytes.take() {
+            Some(message_bytes) => self.responses.push_frames(take_frames(&mut self.frame), message_bytes),
+            None => self.responses.close_batch(),
+        }
+    }
+
+    fn poll_end(&mut self, reply: &mut Reply, cx: &mut task::Context<'_>) -> Poll<Reply> {
         // A large error does not wait, because its memory would not be counted in the meantime.
         let may_wait = reply.message.as_slice().len() < BUDGET_STEP_BYTES;
-        if may_wait && poll_fits(this.responses, this.batch.len(), this.retry, cx).is_pending() {
+        if may_wait && self.poll_fits(cx).is_pending() {
             reply.shrink();
-            *this.ending = Some(Box::new(reply));
             return Poll::Pending;
         }
-        push(this.responses, this.batch, this.complete);
-        let is_discarded = this.responses.has_overflowed();
-        Poll::Ready(if is_discarded { Reply::status(Status::ResponseDiscarded, "") } else { reply })
+        self.push();
+        let discarded = Reply::status(Status::ResponseDiscarded, "");
+        Poll::Ready(if self.responses.has_overflowed() { discarded } else { mem::replace(reply, discarded) })
+    }
+
+    /// Waits until the batch and the item fit into the memory limit. An empty queue always has room, even for large
+    /// items.
+    fn poll_fits(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
+        loop {
+            let bytes = self.responses.batch_bytes() + self.frame.len();
+            if bytes < BUDGET_STEP_BYTES || self.responses.fits(bytes) {
+                return Poll::Ready(());
+            }
+            let timer = self.retry.get_or_insert_with(|| Box::pin(sleep(RECHECK_INTERVAL)));
+            ready!(timer.as_mut().poll(cx));
+            self.retry = None;
+        }
+    }
+
+    fn free_large_buffer(&mut self) {
+        if self.frame.capacity() > KEPT_BYTES_MAX {
+            self.frame = Vec::new();
+        }
     }
 }
 
-/// Waits until a batch of `bytes` fits into the memory limit. An empty queue always has room, even for large items.
-fn poll_fits(
-    responses: &MessageQueue,
-    bytes: usize,
-    retry: &mut Option<Pin<Box<Sleep>>>,
-    cx: &mut task::Context<'_>,
-) -> Poll<()> {
-    while bytes >= BUDGET_STEP_BYTES && !responses.fits(bytes) {
-        let timer = retry.get_or_insert_with(|| Box::pin(sleep(RECHECK_INTERVAL)));
-        ready!(timer.as_mut().poll(cx));
-        *retry = None;
+impl Drop for Writer {
+    /// Earlier items are sent before the final response, however the handler has ended.
+    fn drop(&mut self) {
+        self.push();
     }
-    Poll::Ready(())
 }
 
-/// Appends an item, and returns its size in bytes. If this fails, the batch is unchanged.
+/// Encodes an item into the empty `frame`, and returns its size in bytes. If this fails, the buffer is freed.
 fn put_item(
     encode: impl FnOnce(&mut Vec<u8>) -> Result<(), Reply>,
     bytes_max: usize,
-    batch: &mut Vec<u8>,
+    frame: &mut Vec<u8>,
 ) -> Result<usize, Reply> {
-    let start = begin_message(batch);
-    let encoded = encode(batch).and_then(|()| {
-        let length = batch.len() - start.message();
+    let start = begin_message(frame);
+    let encoded = encode(frame).and_then(|()| {
+        let length = frame.len() - start.message();
         if length <= bytes_max { Ok(length) } else { Err(Reply::too_large(length, bytes_max)) }
     });
     match encoded {
-        Ok(_) => end_message(batch, start),
-        Err(_) => truncate(batch, start.frame()),
+        Ok(_) => end_message(frame, start),
+        Err(_) => *frame = Vec::new(),
     }
     encoded
 }
 
-/// Shortens a batch, and frees the rest of its memory, because only its length counts towards the memory limit.
-fn truncate(batch: &mut Vec<u8>, bytes: usize) {
-    batch.truncate(bytes);
-    batch.shrink_to_fit();
-}
-
-fn push(responses: &MessageQueue, batch: &mut Vec<u8>, complete: &mut Complete) {
-    let Complete { message_bytes, .. } = std::mem::take(complete);
-    if !batch.is_empty() {
-        responses.push_frames(take_frames(batch), message_bytes);
+/// Empties `frame`. A small buffer is kept for the next item.
+fn take_frames(frame: &mut Vec<u8>) -> Bytes {
+    if frame.capacity() > KEPT_BYTES_MAX {
+        return mem::take(frame).into();
     }
-}
-
-/// Empties a batch, and prepares its buffer for the next one.
-fn take_frames(batch: &mut Vec<u8>) -> Bytes {
-    if batch.capacity() <= KEPT_BYTES_MAX {
-        let frames = Bytes::copy_from_slice(batch);
-        batch.clear();
-        return frames;
-    }
-    // Only busy streams allocate a large buffer for the next batch.
-    let room = if batch.len() < BATCH_BYTES { 0 } else { BATCH_BYTES + BATCH_BYTES / 8 };
-    std::mem::replace(batch, Vec::with_capacity(room)).into()
+    let frames = Bytes::copy_from_slice(frame);
+    frame.clear();
+    frames
 }
 
 /// Returns the frames of the final response: its head and its message.
@@ -206,7 +262,7 @@ pub(crate) fn response_frames(call_id: u32, reply: Reply) -> Bytes {
 /// The size of a batch in bytes: about ten packets, so that the session is woken only once for many items.
 const BATCH_BYTES: usize = 16 * 1024;
 
-/// The largest buffer that a stream keeps between batches. A small item then needs one allocation instead of three.
+/// The largest buffer that a stream keeps while it waits. A small item then needs one allocation instead of three.
 const KEPT_BYTES_MAX: usize = 128;
 
 /// The maximum number of bytes to encode before other tasks can run.

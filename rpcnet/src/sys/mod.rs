@@ -21,7 +21,9 @@ use std::time::Duration;
 pub use latch::Latch;
 pub(crate) use readiness::Readiness;
 pub(crate) use thread_state::SystemThread;
-pub(crate) use threads::{Gather, PerRuntime, PerThread, detect_block_in_place, drop_after_ready_tasks, yield_task};
+pub(crate) use threads::{
+    Gather, PerRuntime, PerThread, detect_block_in_place, drop_after_ready_tasks, release_woken_task, yield_task,
+};
 pub(crate) use uptime::uptime;
 
 /// The longest time for which a busy machine usually delays a thread. After a longer delay, the thread was blocked or

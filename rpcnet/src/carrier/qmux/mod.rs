@@ -277,8 +277,9 @@ impl SendStream {
         self.shared.with(|mux| mux.poll_written(self.id, cx))
     }
 
-    pub(super) async fn delivered(&self) {
-        self.shared.delivered().await;
+    pub(super) fn delivered(&self) -> impl Future<Output = ()> + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        async move { shared.delivered().await }
     }
 
     pub(super) fn finish(&mut self) -> Result<(), RpcError> {

@@ -152,6 +152,7 @@ async fn data_is_delivered_only_when_it_has_arrived() {
     let [(client, _), (server, _)] = connect(&Direction::new(48, 25), &Direction::new(48, 25));
     let (_receive, mut send) = client.open().await.expect("a stream");
     send.send(vec![0; 12_000].into()).await.expect("open");
-    send.delivered().await;
+    send.acknowledged().await;
+    send.confirm_delivery().await;
     assert_eq!(server.unread_bytes(), 12_000);
 }

@@ -1,7 +1,9 @@
 //! The kinds of call, and bursts.
 
+use std::sync::{Arc, OnceLock};
+
 use futures::future::join_all;
-use tokio::task::yield_now;
+use tokio::task::{block_in_place, yield_now};
 
 use crate::{
     callers::Request,
@@ -38,6 +40,25 @@ pub(super) async fn items_arrive_before_the_stream_ends(rig: &Rig) {
         let call = rig.send(request);
         answers.until_len(2).await;
         releases.add_permits(1);
+        call.await.assert_answers(&["a", "b", HOLD]);
+    }
+}
+
+pub(super) async fn items_arrive_while_the_next_one_is_computed(rig: &Rig) {
+    for method in [Method::Download, Method::Resumable] {
+        let have_arrived = Arc::new(OnceLock::new());
+        let may_end = Arc::clone(&have_arrived);
+        rig.handler.answer_with(async move |word| {
+            if word == HOLD {
+                block_in_place(|| *may_end.wait())
+            }
+            Ok(word)
+        });
+        let request = Request::new(method, &["a", "b", HOLD]);
+        let answers = request.answers.clone();
+        let call = rig.send(request);
+        answers.until_len(2).await;
+        have_arrived.set(()).expect("set once");
         call.await.assert_answers(&["a", "b", HOLD]);
     }
 }

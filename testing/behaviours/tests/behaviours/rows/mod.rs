@@ -40,6 +40,7 @@ pub(crate) fn table() -> Vec<Row> {
     vec![
         row!(calls::unary_call_runs_once),
         row!(calls::items_arrive_before_the_stream_ends),
+        row!(calls::items_arrive_while_the_next_one_is_computed),
         row!(calls::upload_keeps_its_order, NEEDS_REQUEST_STREAMS),
         row!(calls::bidirectional_call_takes_turns, NEEDS_REQUEST_STREAMS),
         row!(calls::empty_calls_succeed),
