@@ -186,9 +186,6 @@ where
 {
     let connection = &picked.connection;
     let refusal = || connection.rejection().unwrap_or_else(|| super::at_capacity(picked.worker.id()));
-    if connection.holds_back(call, attempts.instant) {
-        return Err(refusal());
-    }
     let mut admitted = admitted.or_else(|| connection.try_admit(&Waiter::unary(call))).ok_or_else(refusal)?;
     let permit = admitted.take_for_call(connection).ok_or_else(refusal)?;
     let attempt = attempts.begin(picked, true);

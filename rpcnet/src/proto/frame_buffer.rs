@@ -16,8 +16,6 @@ use super::{
 #[derive(Debug, Default)]
 pub(crate) struct FrameBuffer {
     frames: BytesMut,
-    /// The offset of the last frame.
-    last: usize,
     /// The size of the largest recent batch.
     recent_size: usize,
     /// The total number of bytes taken from the buffer so far.
@@ -35,7 +33,6 @@ impl FrameBuffer {
         if self.frames.is_empty() {
             self.frames.reserve(self.recent_size);
         }
-        self.last = self.frames.len();
         &mut self.frames
     }
 
@@ -65,12 +62,11 @@ impl FrameBuffer {
     /// connection would then mostly send void frames. The amortized cost is constant: at most one byte is moved for
     /// each void byte.
     pub(crate) fn compact(&mut self, mut moved: impl FnMut(u32, u64)) {
-        if self.void_bytes <= BATCH_BYTES.max(self.len() / 2) {
+        if self.void_bytes <= VOID_BYTES_MAX.max(self.len() / 2) {
             return;
         }
         let mut from = self.first_void;
         let mut to = self.first_void;
-        let mut last = 0;
         while from < self.frames.len() {
             let frame = &self.frames[from..];
             let kind = frame[0];
@@ -80,14 +76,11 @@ impl FrameBuffer {
                     moved(request_id(frame), self.taken + to as u64);
                 }
                 self.frames.copy_within(from..from + bytes, to);
-                last = to;
                 to += bytes;
             }
             from += bytes;
         }
         self.frames.truncate(to);
-        // If no frame was moved, this is 0 instead of the last frame's offset. The next batch then takes all frames.
-        self.last = last;
         self.void_bytes = 0;
     }
 
@@ -99,34 +92,12 @@ impl FrameBuffer {
         self.frames.is_empty()
     }
 
-    /// Returns whether the buffer contains a full batch.
-    pub(crate) fn has_full_batch(&self) -> bool {
-        self.len() >= BATCH_BYTES
-    }
-
-    /// Returns whether the buffer is so large that all of it should be sent at once.
-    pub(crate) fn exceeds_batch(&self) -> bool {
-        self.len() >= LARGE_BYTES
-    }
-
     /// Takes all frames.
     pub(crate) fn take(&mut self) -> BytesMut {
-        self.take_first(self.len())
-    }
-
-    /// Takes one batch, and leaves a small remainder to be sent with the next frames. The batch may end in the middle
-    /// of a frame.
-    ///
-    /// Takes all frames instead if the remainder would be large enough to justify a system call of its own, or would
-    /// only be the end of a frame.
-    pub(crate) fn take_batch(&mut self) -> BytesMut {
-        let has_small_remainder = self.last >= BATCH_BYTES && !self.exceeds_batch();
-        if !has_small_remainder {
-            return self.take();
-        }
-        let batch = self.take_first(BATCH_BYTES);
-        self.frames.reserve(self.recent_size);
-        batch
+        self.recent_size = self.len().max(self.recent_size / 2).min(RESERVED_BYTES_MAX);
+        self.taken += self.len() as u64;
+        self.void_bytes = 0;
+        take_all(&mut self.frames)
     }
 
     /// Frees the memory of an empty buffer. The next one has an initial capacity of up to `bytes`.
@@ -135,15 +106,6 @@ impl FrameBuffer {
             self.frames = BytesMut::new();
             self.recent_size = self.recent_size.min(bytes);
         }
-    }
-
-    fn take_first(&mut self, bytes: usize) -> BytesMut {
-        self.recent_size = self.len().max(self.recent_size / 2).min(RESERVED_BYTES_MAX);
-        self.last = self.last.saturating_sub(bytes);
-        self.taken += bytes as u64;
-        // The remainder is small and will be sent next, so removing its void frames is not worthwhile.
-        self.void_bytes = 0;
-        if bytes == self.frames.len() { take_all(&mut self.frames) } else { self.frames.split_to(bytes) }
     }
 }
 
@@ -162,15 +124,8 @@ pub(super) fn take_all(buffer: &mut BytesMut) -> BytesMut {
 /// The maximum capacity in bytes of a buffer that an idle lane keeps.
 const KEPT_BYTES: usize = 16 * 1024;
 
-/// The size of a full batch in bytes. It fits into one system call if packets are large, as on loopback: the limit is
-/// 64 KiB, including headers.
-///
-/// A slightly larger batch would need a second system call, and wake the peer a second time. In a benchmark with 64
-/// concurrent calls of 1 KiB, keeping the remainder for the next batch made calls 8% faster if client and server shared
-/// a core (`benches/peers`). It makes no difference where packets are small.
-const BATCH_BYTES: usize = 60 * 1024;
-/// The size in bytes from which the whole buffer is sent at once, without leaving a remainder for the next batch.
-const LARGE_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 4;
+/// The size of the void frames that are not worth removing.
+const VOID_BYTES_MAX: usize = 60 * 1024;
 
 /// The maximum initial capacity of a buffer in bytes.
 const RESERVED_BYTES_MAX: usize = 128 * 1024;
@@ -301,12 +256,12 @@ mod tests {
                         buffer.void(positions[id as usize]);
                         buffer.compact(|id, position| positions[id as usize] = position);
                     }
-                    Step::TakeBatch => sent.extend_from_slice(&buffer.take_batch()),
+                    Step::TakeBatch => sent.extend_from_slice(&buffer.take()),
                 }
                 let begins_here = |id: &u32| positions[*id as usize] >= buffer.taken();
                 let ids = expected.iter().filter(|(kind, id, _)| *kind != FrameKind::Request.byte() || begins_here(id));
                 let living: usize = ids.map(|(_, _, bytes)| bytes).sum();
-                prop_assert!(buffer.len() <= 2 * living + LARGE_BYTES, "{} of {living}", buffer.len());
+                prop_assert!(buffer.len() <= 2 * living + VOID_BYTES_MAX, "{} of {living}", buffer.len());
             }
             sent.extend_from_slice(&buffer.take());
             let left: Vec<_> = frames(&sent).into_iter().filter(|(kind, ..)| *kind != FrameKind::Void.byte()).collect();

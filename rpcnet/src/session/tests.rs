@@ -1,6 +1,5 @@
 //! Both halves of a session on the in-memory carrier, in virtual time.
 
-mod overload;
 mod waiting;
 
 use std::{

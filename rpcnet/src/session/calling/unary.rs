@@ -5,7 +5,6 @@ use std::{
     pin::pin,
     sync::Arc,
     task::{Poll, Waker},
-    time::Duration,
 };
 
 use tokio::{runtime, time::Instant};
@@ -15,13 +14,13 @@ use super::{
     lane::{CallTimers, LaneRequest},
 };
 use crate::{
-    ErrorKind, Executed, Metadata, Method, RpcError,
+    Executed, Metadata, RpcError,
     call::{Encode, Phase, Response, UnaryCall, expired_unsent},
     codec::Scratch,
     interceptors::{AttemptInterceptors, Call, RunningAttempt},
     proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
-    sys::any_executor::{fallback_runtime, sleep},
+    sys::any_executor::fallback_runtime,
 };
 
 impl Connection {
@@ -61,16 +60,6 @@ impl Connection {
                 (permit, call.timeline.enter(Phase::Response))
             }
         };
-        // A call that is hedged at `wake_at` may still get its response from another server.
-        let (permit, now) = match wake_at.is_none() && self.holds_back(call, now) {
-            false => (permit, now),
-            true => {
-                // Newer calls and other methods need the permit.
-                drop(permit);
-                let permit = Box::pin(self.wait_for_backlog(call)).await?;
-                (permit, call.timeline.enter(Phase::Response))
-            }
-        };
         let (attempt, permit, now) = match &call.interceptors {
             None => (None, permit, now),
             // This future is boxed, because few calls have interceptors, and it is large.
@@ -94,33 +83,6 @@ impl Connection {
                 Box::pin(attempt.end(Err(error))).await.map(|r| ResponseFuture::ready(Ok(r)))
             }
         }
-    }
-
-    /// Returns whether a call must wait, because the server is overloaded. Slots have a queue of their own, the
-    /// calls ahead of a callback may be waiting for it, and a `no_cancel` handler is useful even if it responds late.
-    #[inline]
-    pub fn holds_back(&self, call: &UnaryCall, now: Instant) -> bool {
-        self.shared.lanes.holds_back(call.method_id, call.deadline, now)
-            && !self.has_slots_for(call.method_id)
-            && !self.is_callback()
-            && call.method.is_some_and(Method::is_cancellable)
-    }
-
-    /// Waits until a call is no longer held back, and returns its permit.
-    #[cold]
-    async fn wait_for_backlog(&self, call: &UnaryCall) -> Result<CallPermit<'_>, RpcError> {
-        let mut now = call.timeline.enter(Phase::Permit);
-        let interval = BACKLOG_CHECK_INTERVAL.min((call.deadline - now) / 2);
-        while self.is_open() && self.holds_back(call, now) {
-            sleep(interval.min(call.deadline - now)).await;
-            now = Instant::now();
-            if now >= call.deadline {
-                let message = "deadline exceeded before the call was sent: the server is overloaded and responds late; \
-                               reduce the load, or add servers";
-                return Err(RpcError::new(ErrorKind::DeadlineExceeded, Executed::No, message));
-            }
-        }
-        self.acquire(call.deadline).await
     }
 
     /// Runs the interceptors of an attempt until the request can be sent. Returns the attempt with a permit and the
@@ -217,10 +179,6 @@ impl Connection {
         }
     }
 }
-
-/// How often a held call checks the backlog, unless half of its time is shorter. Responses do not wake it, because new
-/// calls make better use of the room.
-const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the response to a unary call that the client refuses to send, as if the server did not have the method.
 fn refused(reason: &str) -> ResponseFuture<'static> {

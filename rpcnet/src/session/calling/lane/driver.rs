@@ -18,7 +18,7 @@ use crate::{
     carrier::{Path, ReceiveStream, SendStream},
     proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, StreamKind, read_load},
     session::calling::{load_reports::LoadReports, permits::draining_error},
-    sys::{Gather, yield_task},
+    sys::Gather,
 };
 
 pub(crate) struct Driver {
@@ -91,12 +91,9 @@ impl Driver {
                 Poll::Ready(Ok(sent)) => sent,
                 Poll::Pending => false,
             };
-            if self.exchange.is_deferred {
-                yield_task(cx);
-            }
             // If a batch was sent or the timer has fired, the loop continues: there may be another batch, or cancel
             // frames after a deadline.
-            if (!sent || self.exchange.is_deferred) && self.poll_timer(cx).is_pending() {
+            if !sent && self.poll_timer(cx).is_pending() {
                 return Poll::Pending;
             }
         }

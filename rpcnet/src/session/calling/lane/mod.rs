@@ -2,7 +2,6 @@
 //!
 //! Callers append requests, and one task sends them and returns the responses.
 
-mod backlog;
 mod driver;
 mod pending;
 mod pool;
@@ -12,10 +11,7 @@ use std::{
     future::Future,
     mem,
     pin::Pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     task::{self, Poll, Waker},
 };
 
@@ -42,8 +38,6 @@ pub(crate) struct Lane {
     /// The permits for calls, which all lanes of the connection share.
     permits: Arc<CallPermits>,
     path: Arc<Path>,
-    /// Whether any method has a [`backlog`]. If not, checking a call takes no lock.
-    has_backlogs: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -53,8 +47,6 @@ struct State {
     out: FrameBuffer,
     /// Batches that may not have left the client yet.
     unsent: UnsentBatches,
-    /// Whether the driver is waiting for more calls before it sends the small remainder of a batch.
-    is_deferred: bool,
     driver: Option<Waker>,
     /// Whether the driver will run again, because it was woken or has more work.
     driver_woken: bool,
@@ -83,14 +75,7 @@ pub(crate) struct LaneRequest<'a> {
 
 impl Lane {
     pub(crate) fn new(permits: Arc<CallPermits>, path: Arc<Path>) -> Arc<Self> {
-        Arc::new(Self { state: Mutex::default(), permits, path, has_backlogs: AtomicBool::new(false) })
-    }
-
-    /// Returns whether a call must wait, because the [`backlog`] of its method is too long for its deadline.
-    #[inline]
-    fn holds_back(&self, method_id: u64, deadline: Instant, now: Instant) -> bool {
-        self.has_backlogs.load(Ordering::Relaxed)
-            && self.state.lock().pending.backlogs.holds_back(method_id, deadline, now)
+        Arc::new(Self { state: Mutex::default(), permits, path })
     }
 
     /// Appends a request to the next batch. The response wakes `waker`, unless the call has been polled with another
@@ -118,15 +103,10 @@ impl Lane {
         let at = state_ref.out.position();
         head.put(state_ref.out.end(), request.message);
         let due_before = state_ref.pending.next_due();
-        let id = state_ref.pending.insert(waker, request.timers, at, (request.method_id, request.time_left_ms));
+        let id = state_ref.pending.insert(waker, request.timers, at);
         let driver = if due_before.is_none_or(|due| request.timers.due() < due) {
             // The driver has to set an earlier timer, even while it waits for the carrier.
             state_ref.driver_woken = true;
-            state_ref.driver.clone()
-        } else if state_ref.is_deferred && state_ref.out.exceeds_batch() {
-            // The driver is woken because it would otherwise run only after all other ready tasks, which may take a
-            // long time.
-            state_ref.is_deferred = false;
             state_ref.driver.clone()
         } else {
             state_ref.wake_driver()
@@ -163,10 +143,7 @@ impl Lane {
         if let Some(now) = exchange.now.take() {
             state_ref.expire(now, &mut exchange.wakers);
         }
-        exchange.is_deferred = exchange.deferrals_left > 0 && !exchange.is_blocked && !state_ref.out.has_full_batch();
-        if exchange.is_deferred {
-            exchange.deferrals_left -= 1;
-        } else if !exchange.is_blocked
+        if !exchange.is_blocked
             && exchange.batch.is_empty()
             && !state_ref.out.is_empty()
             // A closed lane must not send requests, because the callers were told that their requests were not sent.
@@ -176,17 +153,14 @@ impl Lane {
             if state_ref.unsent.packets_sent != packets_sent {
                 state_ref.unsent = UnsentBatches { start: state_ref.out.taken(), packets_sent };
             }
-            exchange.batch = state_ref.out.take_batch();
-            exchange.deferrals_left = if state_ref.out.is_empty() { 0 } else { DEFERRALS_MAX };
+            exchange.batch = state_ref.out.take();
         }
-        state_ref.is_deferred = exchange.is_deferred;
         // The driver runs again without being woken while there is data to send.
-        state_ref.driver_woken = exchange.is_blocked || exchange.is_deferred || !exchange.batch.is_empty();
+        state_ref.driver_woken = exchange.is_blocked || !exchange.batch.is_empty();
         if !state_ref.driver.as_ref().is_some_and(|driver| driver.will_wake(cx.waker())) {
             state_ref.driver = Some(cx.waker().clone());
         }
         exchange.has_several_calls = state_ref.pending.has_several();
-        self.has_backlogs.store(!state_ref.pending.backlogs.is_empty(), Ordering::Relaxed);
         exchange.next_due = state_ref.pending.next_due();
         let freed = state_ref.pending.take_freed();
         drop(state);
@@ -356,11 +330,6 @@ pub(crate) struct Exchange {
     pub(crate) is_blocked: bool,
     /// Output: the frames to send.
     pub(crate) batch: BytesMut,
-    /// Output: whether the lane holds back a small amount of data, to send it together with further calls. The driver
-    /// should then run again after all tasks that are ready now.
-    pub(crate) is_deferred: bool,
-    /// How many more times the lane may hold back a small amount of data.
-    deferrals_left: u8,
     /// Output: whether other callers may add requests soon, which can share a packet with this batch.
     pub(crate) has_several_calls: bool,
     /// Output: the time at which the next call expires.
@@ -368,11 +337,6 @@ pub(crate) struct Exchange {
     /// A buffer for wakers. It is kept here so that its memory is reused.
     wakers: Vec<Waker>,
 }
-
-/// The maximum number of times that the lane holds back a small amount of data to wait for further calls. Each time,
-/// the driver waits until all ready tasks have run. Responses are received during the first wait, and their callers
-/// make the next calls during the second.
-const DEFERRALS_MAX: u8 = 2;
 
 /// The future of a call's response. Dropping it cancels the call, or withdraws the request if it was not sent yet.
 #[derive(Debug)]
@@ -426,30 +390,10 @@ mod tests {
         lane.submit(permit, &request, Waker::noop()).expect("it is open")
     }
 
-    /// Returns the size of the next batch, or `None` if the driver defers it.
-    fn next_batch(lane: &Lane, exchange: &mut Exchange) -> Option<usize> {
+    /// Returns the size of the next batch.
+    fn next_batch(lane: &Lane, exchange: &mut Exchange) -> usize {
         lane.exchange(exchange, &task::Context::from_waker(Waker::noop())).expect("no answers");
-        let sent = mem::take(&mut exchange.batch).len();
-        if exchange.is_deferred { None } else { Some(sent) }
-    }
-
-    #[test]
-    fn a_small_remainder_after_a_full_batch_is_deferred_briefly() {
-        let lane = Lane::new(Arc::new(CallPermits::new(100)), Arc::default());
-        let mut exchange = Exchange::default();
-        let message = vec![0; 1000];
-        let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
-        let all = next_batch(&lane, &mut exchange).expect("a batch") + lane.state.lock().out.len();
-        let frame = all / 64;
-        let left = lane.state.lock().out.len();
-        assert!(left > 0 && left < 10 * frame);
-        assert_eq!(next_batch(&lane, &mut exchange), None);
-        calls.push(call(&lane, &message));
-        assert_eq!(next_batch(&lane, &mut exchange), None, "one more is not enough");
-        assert_eq!(next_batch(&lane, &mut exchange), Some(left + frame), "the remainder waits only briefly");
-        calls.extend((0..8).map(|_| call(&lane, &message)));
-        assert_eq!(next_batch(&lane, &mut exchange), Some(8 * frame), "a small batch is sent at once");
-        drop(calls);
+        mem::take(&mut exchange.batch).len()
     }
 
     #[test]
@@ -462,7 +406,7 @@ mod tests {
         let exchanged = lane.exchange(&mut exchange, &task::Context::from_waker(Waker::noop()));
         assert_eq!(exchanged, Err(ProtocolError::UnexpectedResponse { id: call.id }));
         exchange.is_blocked = false;
-        next_batch(&lane, &mut exchange).expect("a batch");
+        next_batch(&lane, &mut exchange);
         assert_eq!(lane.begin_stream(call.id, 3), Some(true));
     }
 
@@ -472,9 +416,10 @@ mod tests {
         let lane = Lane::new(Arc::clone(&permits), Arc::default());
         let mut exchange = Exchange::default();
         let message = vec![0; 1000];
-        let mut calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
-        next_batch(&lane, &mut exchange).expect("a batch");
+        let mut calls: Vec<_> = (0..60).map(|_| call(&lane, &message)).collect();
+        next_batch(&lane, &mut exchange);
         lane.path.send();
+        calls.extend((0..4).map(|_| call(&lane, &message)));
         let left = lane.state.lock().out.len();
         drop(calls.pop().expect("a call"));
         assert_eq!(lane.state.lock().out.len(), left, "the request is withdrawn, and no cancel frame is added");
@@ -499,7 +444,7 @@ mod tests {
                 .iter()
                 .map(|sends| {
                     let call = call(&lane, b"request");
-                    next_batch(&lane, &mut exchange).expect("a batch");
+                    next_batch(&lane, &mut exchange);
                     if *sends {
                         lane.path.send();
                     }
@@ -570,12 +515,12 @@ mod tests {
         let mut exchange = Exchange { is_blocked: true, ..Exchange::default() };
         let message = vec![0; 50_000];
         let mut calls: Vec<_> = (0..10).map(|_| call(&lane, &message)).collect();
-        assert_eq!(next_batch(&lane, &mut exchange), Some(0), "the requests stay in the lane");
+        assert_eq!(next_batch(&lane, &mut exchange), 0, "the requests stay in the lane");
         tokio::time::advance(Duration::from_secs(61)).await;
         let in_time = call(&lane, &message);
         exchange.is_blocked = false;
         exchange.now = Some(Instant::now());
-        let sent = next_batch(&lane, &mut exchange).expect("a batch");
+        let sent = next_batch(&lane, &mut exchange);
         assert!((50_000..100_000).contains(&sent), "{sent}");
         for call in &mut calls {
             assert!(matches!(Pin::new(call).poll(&mut task::Context::from_waker(Waker::noop())),
@@ -627,28 +572,5 @@ mod tests {
             LaneRequest { method_id: 1, timers, time_left_ms: 60_000, fields: &Fields::default(), message: &[] };
         let error = lane.submit(permit, &request, Waker::noop()).expect_err("closed");
         assert!(error.executed() == Executed::No && lane.permits.is_closed());
-    }
-
-    #[test]
-    fn a_second_full_batch_is_not_deferred() {
-        let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
-        let mut exchange = Exchange::default();
-        let message = vec![0; 1000];
-        let _calls: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
-        let first = next_batch(&lane, &mut exchange).expect("a batch");
-        let _others: Vec<_> = (0..64).map(|_| call(&lane, &message)).collect();
-        assert_eq!(next_batch(&lane, &mut exchange), Some(first));
-    }
-
-    #[test]
-    fn large_buffers_and_large_requests_are_sent_in_one_batch() {
-        for (calls, bytes) in [(20, 10_000), (1, 62_000), (2, 33_000)] {
-            let lane = Lane::new(Arc::new(CallPermits::new(200)), Arc::default());
-            let mut exchange = Exchange::default();
-            let message = vec![0; bytes];
-            let _calls: Vec<_> = (0..calls).map(|_| call(&lane, &message)).collect();
-            assert!(next_batch(&lane, &mut exchange).expect("a batch") > calls * bytes);
-            assert!(lane.state.lock().out.is_empty());
-        }
     }
 }

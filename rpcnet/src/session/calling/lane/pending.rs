@@ -7,16 +7,14 @@
 use std::{
     mem,
     task::{Poll, Waker},
-    time::Duration,
 };
 
 use tokio::time::Instant;
 
-use super::backlog::{Answer, Backlogs};
 use crate::{
     Executed, RpcError,
     call::{Response, deadline_exceeded},
-    proto::{ProtocolError, Status},
+    proto::ProtocolError,
 };
 
 /// The encoded response to a call, or the error with which the call has failed.
@@ -31,7 +29,6 @@ pub(crate) struct Pending {
     freed: usize,
     /// The earliest time at which a call may expire.
     earliest: Option<Instant>,
-    pub(super) backlogs: Backlogs,
 }
 
 #[derive(Debug)]
@@ -42,8 +39,6 @@ struct CallSlot {
     /// The id of the stream on which the response is being received, if it has its own.
     stream: Option<u64>,
     timers: CallTimers,
-    method_id: u64,
-    time_left_ms: u32,
     /// The position of the request in the data that the lane sends.
     position: u64,
 }
@@ -89,16 +84,9 @@ impl Pending {
     }
 
     /// Adds a call with the id [`Pending::next_id`].
-    pub(crate) fn insert(
-        &mut self,
-        waker: &Waker,
-        timers: CallTimers,
-        position: u64,
-        (method_id, time_left_ms): (u64, u32),
-    ) -> u32 {
-        self.backlogs.on_request(method_id);
+    pub(crate) fn insert(&mut self, waker: &Waker, timers: CallTimers, position: u64) -> u32 {
         let caller = CallerState::Waiting(waker.clone());
-        let slot = CallSlot { caller, is_outstanding: true, stream: None, timers, method_id, time_left_ms, position };
+        let slot = CallSlot { caller, is_outstanding: true, stream: None, timers, position };
         self.earliest = Some(self.earliest.map_or(timers.due(), |earliest| earliest.min(timers.due())));
         match self.free.pop() {
             Some(id) => {
@@ -187,12 +175,6 @@ impl Pending {
             return Err(ProtocolError::UnexpectedResponse { id });
         };
         slot.is_outstanding = false;
-        let status = response.as_ref().ok().map(|response| response.status);
-        let may_be_late = status == Some(Status::Expired) || !matches!(slot.caller, CallerState::Waiting(_));
-        if may_be_late || !self.backlogs.is_empty() {
-            self.record_answer(id, status);
-        }
-        let slot = &mut self.slots[id as usize];
         match &slot.caller {
             CallerState::Waiting(_) => Ok(slot.caller.complete(response)),
             CallerState::Done(_) => Ok(None),
@@ -201,15 +183,6 @@ impl Pending {
                 Ok(None)
             }
         }
-    }
-
-    #[cold]
-    fn record_answer(&mut self, id: u32, status: Option<Status>) {
-        let CallSlot { method_id, time_left_ms, timers, .. } = self.slots[id as usize];
-        let timeout = Duration::from_millis(time_left_ms.into());
-        let answer = Answer { status, timeout, deadline: timers.deadline, at: Instant::now() };
-        let requests = self.slots.iter().filter(|slot| slot.is_outstanding && slot.method_id == method_id);
-        self.backlogs.on_answer(method_id, &answer, || requests.count());
     }
 
     /// Ends the calls whose deadline has passed, and wakes the callers whose `wake_at` has passed. The id of a request
@@ -233,9 +206,6 @@ impl Pending {
             };
             if slot.timers.deadline <= now {
                 let (executed, left) = slot.give_up(taken);
-                if !slot.is_outstanding {
-                    self.backlogs.on_request_end(slot.method_id);
-                }
                 wakers.extend(slot.caller.complete(Err(deadline_exceeded(executed))));
                 expired(id as u32, left);
                 continue;
@@ -268,7 +238,6 @@ impl Pending {
         }
         if slot.position >= taken {
             let position = slot.position;
-            self.backlogs.on_request_end(slot.method_id);
             slot.is_outstanding = false;
             self.release(id);
             return CancelAction::Withdraw(position);
@@ -368,7 +337,7 @@ mod tests {
     fn insert_timed(pending: &mut Pending, waker: &Waker, deadline: Option<Instant>, wake_at: Option<Instant>) -> u32 {
         let timers =
             CallTimers { deadline: deadline.unwrap_or_else(|| Instant::now() + Duration::from_secs(60)), wake_at };
-        pending.insert(waker, timers, HERE, (1, 60_000))
+        pending.insert(waker, timers, HERE)
     }
 
     fn ok() -> ResponseResult {
@@ -501,7 +470,7 @@ mod tests {
         let mut pending = Pending::default();
         let sent = insert(&mut pending, None);
         let timers = CallTimers { deadline: Instant::now() + Duration::from_secs(60), wake_at: None };
-        let unsent = pending.insert(Waker::noop(), timers, LATER, (1, 60_000));
+        let unsent = pending.insert(Waker::noop(), timers, LATER);
         let lost = RpcError::new(ErrorKind::Connection, Executed::Maybe, "lost");
         pending.fail_all(&lost, LATER, &mut Vec::new());
         let executed = [sent, unsent].map(|id| match poll(&mut pending, id) {

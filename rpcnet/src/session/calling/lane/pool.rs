@@ -12,7 +12,7 @@ use std::{
     },
 };
 
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use super::Lane;
 use crate::{
@@ -46,28 +46,12 @@ impl LanePool {
 
     /// Returns the lane for the next call. Lanes are picked in round-robin order.
     pub(crate) fn pick(&self) -> &Lane {
-        self.at_turn(|| self.next.fetch_add(1, Ordering::Relaxed))
-    }
-
-    #[inline]
-    fn at_turn(&self, turn: impl FnOnce() -> usize) -> &Lane {
         let others = self.others();
         if others.is_empty() {
             return &self.first.1;
         }
-        let turn = turn() % (1 + others.len());
+        let turn = self.next.fetch_add(1, Ordering::Relaxed) % (1 + others.len());
         turn.checked_sub(1).map_or(&self.first.1, |turn| &others[turn].1)
-    }
-
-    /// Returns whether a call must wait for a shorter backlog on the lane that is picked next. That lane then
-    /// loses its turn.
-    #[inline]
-    pub(crate) fn holds_back(&self, method_id: u64, deadline: Instant, now: Instant) -> bool {
-        let is_held = self.at_turn(|| self.next.load(Ordering::Relaxed)).holds_back(method_id, deadline, now);
-        if is_held {
-            self.next.fetch_add(1, Ordering::Relaxed);
-        }
-        is_held
     }
 
     pub(crate) fn by_id(&self, id: u64) -> Option<&Lane> {
