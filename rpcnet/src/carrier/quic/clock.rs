@@ -1,6 +1,6 @@
 //! Clock and timer of an endpoint. They use tokio's clock, which is virtual in a simulation.
 
-use std::{cell::Cell, future::Future, pin::Pin, task::Context, time::Duration};
+use std::{cell::Cell, future::Future, pin::Pin, task::Context};
 
 use s2n_quic_core::time::{Clock, NoopClock, Timestamp};
 use tokio::time::{Instant, Sleep, sleep_until};
@@ -51,7 +51,7 @@ pub(super) struct Timer {
 impl Timer {
     /// Returns whether the timer has expired, and clears it.
     pub(super) fn has_expired(&mut self, clock: &TokioClock) -> bool {
-        self.due.take_if(|due| *due <= clock.get_time() + LEAD).is_some()
+        self.due.take_if(|due| *due <= clock.get_time()).is_some()
     }
 
     /// Returns whether the task was polled long after the timer had expired.
@@ -68,7 +68,7 @@ impl Timer {
             return;
         }
         self.due = Some(timestamp);
-        let due = clock.instant(timestamp.checked_sub(LEAD).unwrap_or(timestamp));
+        let due = clock.instant(timestamp);
         let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(due)));
         sleep.as_mut().reset(due);
         if sleep.as_mut().poll(cx).is_ready() {
@@ -76,8 +76,3 @@ impl Timer {
         }
     }
 }
-
-/// How long before a timeout the task is woken. s2n-quic handles timeouts that are less than 1 ms away, and the runtime
-/// rounds timers up to the next millisecond. A delayed acknowledgement would otherwise arrive after the peer's probe
-/// timeout, which costs two needless retransmissions.
-const LEAD: Duration = Duration::from_micros(990);

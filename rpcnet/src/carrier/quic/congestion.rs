@@ -3,11 +3,7 @@
 //! s2n-quic paces packets if the smoothed round-trip time exceeds 2 ms: it sends ten packets, and waits for a timer
 //! before it sends the next ten. On a busy machine, even loopback can exceed 2 ms, because a round trip includes the
 //! time for which the two processes wait for a core. Each timer then waits for a core as well, and the throughput
-//! collapses. Therefore, this controller decides by the shortest round-trip time whether to pace, and never paces on
-//! loopback, which has no router queues that could overflow.
-//!
-//! The runtime's timers fire a millisecond or two late, and the pacer does not make up for that time. A long, fast path
-//! would stay below its congestion window, so packets may leave slightly before the pacer's time.
+//! collapses. Therefore, this controller decides by the shortest round-trip time whether to pace.
 //!
 //! Even on loopback, the receive buffer of the peer's socket can overflow while the peer waits for a core. TCP
 //! announces the free space in it, but UDP does not. Over loopback, both sockets have buffers of the same size, so this
@@ -15,7 +11,7 @@
 //!
 //! Both algorithms are one type, because s2n-quic is compiled once for each type of controller.
 
-use std::{net::SocketAddr, time::Duration};
+use std::net::SocketAddr;
 
 use s2n_quic::provider::congestion_controller::{Bbr, Cubic, Endpoint};
 use s2n_quic_core::{
@@ -55,8 +51,7 @@ impl Endpoint for Controllers {
         Controller {
             max_datagram_size: path.max_datagram_size,
             window_max: if is_local { self.loopback_window_max } else { u32::MAX },
-            is_paced: !is_local,
-            pacing_lead: Duration::ZERO,
+            is_paced: true,
             algorithm: match self.choice {
                 Choice::Cubic => Algorithm::Cubic(Cubic::default().new_congestion_controller(path)),
                 Choice::Bbr => Algorithm::Bbr(Box::new(Bbr::default().new_congestion_controller(path))),
@@ -72,8 +67,6 @@ pub(super) struct Controller {
     max_datagram_size: u16,
     window_max: u32,
     is_paced: bool,
-    /// How long before the pacer's time a packet may leave.
-    pacing_lead: Duration,
 }
 
 #[derive(Clone, Debug)]
@@ -136,9 +129,6 @@ impl CongestionController for Controller {
     #[inline]
     fn on_rtt_update<P: Publisher>(&mut self, sent: Timestamp, now: Timestamp, rtt: &RttEstimator, events: &mut P) {
         self.is_paced &= rtt.min_rtt() >= LOCAL_RTT_MAX || matches!(self.algorithm, Algorithm::Bbr(_));
-        if self.is_paced {
-            self.pacing_lead = (rtt.min_rtt() / LEADS_PER_ROUND_TRIP).min(TIMER_DELAY);
-        }
         forward!(&mut self.algorithm, on_rtt_update(sent, now, rtt, events));
     }
 
@@ -192,8 +182,7 @@ impl CongestionController for Controller {
 
     #[inline]
     fn earliest_departure_time(&self) -> Option<Timestamp> {
-        let departure = forward!(&self.algorithm, earliest_departure_time()).filter(|_| self.is_paced)?;
-        departure.checked_sub(self.pacing_lead)
+        forward!(&self.algorithm, earliest_departure_time()).filter(|_| self.is_paced)
     }
 
     #[inline]
@@ -201,12 +190,6 @@ impl CongestionController for Controller {
         forward!(&self.algorithm, send_quantum())
     }
 }
-
-/// The time by which the runtime's timers are usually late, at most.
-const TIMER_DELAY: Duration = Duration::from_millis(2);
-
-/// Limits the lead to a part of the round trip, so that a burst remains a small part of the congestion window.
-const LEADS_PER_ROUND_TRIP: u32 = 16;
 
 #[cfg(test)]
 mod tests;

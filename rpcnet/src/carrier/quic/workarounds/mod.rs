@@ -53,7 +53,6 @@
 //! | That rule cannot be replaced | `workarounds/system_ports.rs` | `path_migration` in `quic/provider.rs` |
 //! | IPv6 addresses have no zone | `interface` in `udp/socket.rs` | `behaviour::addresses_lose_their_zone` |
 //! | Pacing depends on the smoothed round-trip time | `congestion.rs`, `LOCAL_RTT_MAX` in `carrier/path.rs` | `behaviour::smoothed_round_trip_time_decides_on_pacing` |
-//! | The pacer does not make up for a late timer | `pacing_lead` in `congestion.rs` | `on_packet_sent` in `core/recovery/pacing.rs` |
 //!
 //! # Handshakes
 //!
