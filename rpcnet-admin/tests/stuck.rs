@@ -112,7 +112,8 @@ async fn stuck_slots_count_until_their_work_ends(admin: &Admin) -> Result<(), Bo
     let (release, released) = watch::channel(());
     let model = Hanging { started: Arc::new(Semaphore::new(0)), released };
     let start = async |slots| -> Result<_, Box<dyn Error>> {
-        let builder = Server::builder(ServerConfig::development().build()?).service(ModelServer::new(model.clone()));
+        let config = ServerConfig::development().with_stuck_after(Duration::from_secs(5)).build()?;
+        let builder = Server::builder(config).service(ModelServer::new(model.clone()));
         Ok(builder.slots(slots, ["Model"]).start().await?)
     };
     let config = ClientConfig::development().build()?;

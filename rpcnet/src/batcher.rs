@@ -3,7 +3,7 @@
 //! A call that finds the batcher idle starts a task, which runs batches until no call waits. So a batch belongs
 //! to no call, and an idle batcher has no task.
 
-use std::{collections::BTreeMap, iter, mem, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, iter, mem, panic::AssertUnwindSafe, ptr, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -245,8 +245,9 @@ where
     }
 
     async fn run_batch(shared: &Shared<I, O, E>, batch: Vec<Entry<I, O, E>>) {
+        let enter = |slot: Slot| slot.into_batched(ptr::from_ref(shared).addr());
         let (inputs, callers, slots): (Vec<_>, Vec<_>, Vec<_>) =
-            batch.into_iter().map(|entry| (entry.input, entry.result, entry.slot.map(Slot::into_batched))).collect();
+            batch.into_iter().map(|entry| (entry.input, entry.result, entry.slot.map(enter))).collect();
         let result = Self::compute(shared, inputs).await;
         // A slot must be free when its call responds.
         drop(slots);

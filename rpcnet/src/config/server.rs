@@ -38,6 +38,7 @@ pub(crate) struct ServerSettings {
     pub(crate) is_for_development: bool,
     pub(crate) limits: ServerLimits,
     pub(crate) handshake_timeout: Duration,
+    pub(crate) stuck_after: Duration,
     /// The number of IO threads, if it is set.
     pub(crate) io_threads: Option<usize>,
     pub(crate) inline_handlers: InlineHandlers,
@@ -109,6 +110,7 @@ impl ServerConfig {
             limits: ServerLimits::default(),
             limits_handshakes_per_io_thread: false,
             handshake_timeout: Duration::from_secs(10),
+            stuck_after: super::DEFAULT_TIMEOUT,
             io_threads: None,
             inline_handlers: InlineHandlers::Fast,
             listeners: Listeners::default(),
@@ -218,7 +220,7 @@ impl ServerConfig {
 /// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
 /// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
 /// | limits of memory | [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
-/// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
+/// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
 /// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
 /// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket) |
 /// | performance | [`with_io_threads`](Self::with_io_threads), [`with_inline_handlers`](Self::with_inline_handlers), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
@@ -240,6 +242,7 @@ pub struct ServerConfigBuilder {
     /// Whether the limit of handshakes is for each IO thread, as a deprecated setter defines it.
     pub(crate) limits_handshakes_per_io_thread: bool,
     handshake_timeout: Duration,
+    stuck_after: Duration,
     io_threads: Option<usize>,
     inline_handlers: InlineHandlers,
     pub(super) handover_socket: Option<PathBuf>,
@@ -377,6 +380,12 @@ impl ServerConfigBuilder {
 
         /// Sets the timeout for the handshake of a new connection (default: 10 s). Must be between 1 ms and 24 h.
         pub fn with_handshake_timeout(timeout: Duration) => handshake_timeout = timeout;
+
+        /// Sets how long work in a [slot](crate::ServerBuilder::slots) may outlive its call before it is
+        /// [stuck](crate::ServerLoad::stuck_slots) (default: 30 s). Must be between 1 ms and 24 h.
+        ///
+        /// Choose more than the longest healthy work takes. No caller's timeout can then make the server unready.
+        pub fn with_stuck_after(duration: Duration) => stuck_after = duration;
 
         /// Runs the connections on threads of their own, instead of on the server's tokio runtime (default: none).
         ///
@@ -541,6 +550,7 @@ impl ServerConfigBuilder {
         }
         self.limits.check()?;
         in_range("with_handshake_timeout", self.handshake_timeout, limits::TIMEOUT)?;
+        in_range("with_stuck_after", self.stuck_after, limits::TIMEOUT)?;
         let io_runtimes = self.io_threads.unwrap_or(1);
         in_range("with_io_threads", io_runtimes, limits::IO_THREADS)?;
         if self.limits_handshakes_per_io_thread {
@@ -575,6 +585,7 @@ impl ServerConfigBuilder {
             is_for_development: self.development,
             limits: self.limits,
             handshake_timeout: self.handshake_timeout,
+            stuck_after: self.stuck_after,
             io_threads: self.io_threads,
             inline_handlers: self.inline_handlers,
             listeners: self.listeners,
@@ -645,7 +656,7 @@ mod tests {
     #[test]
     fn every_limit_is_validated() {
         type Change = fn(ServerConfigBuilder) -> ServerConfigBuilder;
-        let changes: [(&str, Change); 13] = [
+        let changes: [(&str, Change); 14] = [
             ("with_max_unary_timeout", |builder| builder.with_max_unary_timeout(Duration::ZERO)),
             ("with_stall_timeout", |builder| builder.with_stall_timeout(Duration::ZERO)),
             ("with_max_memory_per_connection", |builder| builder.with_max_memory_per_connection(1 << 20)),
@@ -657,6 +668,7 @@ mod tests {
             ("with_max_concurrent_handshakes", |builder| builder.with_max_concurrent_handshakes(0)),
             ("with_idle_timeout", |builder| builder.with_idle_timeout(Duration::MAX)),
             ("with_handshake_timeout", |builder| builder.with_handshake_timeout(Duration::ZERO)),
+            ("with_stuck_after", |builder| builder.with_stuck_after(Duration::ZERO)),
             ("with_io_threads", |builder| builder.with_io_threads(0)),
             ("with_stream_window_size", |builder| builder.with_stream_window_size(1)),
         ];

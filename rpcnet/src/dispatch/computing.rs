@@ -5,7 +5,8 @@
 //!
 //! Only as many polls of a method compute at once as the runtime has workers. So a handler waits for a core as a task
 //! waits for a worker. A blocked thread needs no core, and may be waiting for the next handler. While handlers wait,
-//! one of them therefore asks the system which threads are blocked, and raises the limit for these.
+//! one of them therefore asks the system which threads are blocked, and raises the limit for these. All
+//! polls also count towards the runtime's [spare threads](super::spare_threads).
 
 use std::{
     collections::HashMap,
@@ -14,14 +15,18 @@ use std::{
     time::Duration,
 };
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::{
     runtime::Handle,
     sync::{Mutex as AsyncMutex, OwnedSemaphorePermit, Semaphore},
-    task::block_in_place,
     time::{Instant, sleep, sleep_until},
 };
 
+use super::{
+    backlog::{Backlog, TimeLimit},
+    spare_threads::{POLLS_MAX, SpareThreads, Stage, ThreadPermit},
+};
 use crate::{
     limits::{PeerKey, STARTS_PER_THREAD, Share},
     sys::{SCHEDULING_DELAY_MAX, SystemThread},
@@ -32,10 +37,12 @@ pub(super) struct Cores {
     workers: usize,
     /// The places of each peer in the queue. They are few, so that other peers get their turn.
     places: Mutex<HashMap<(PeerKey, Stage), Weak<Semaphore>>>,
-    /// One permit for each first poll, whether it computes or is blocked.
-    first_polls: Arc<Semaphore>,
+    spare_threads: Arc<SpareThreads>,
+    /// One thread beside those, so that the blocked handlers of other methods cannot stop this one.
+    own_thread: Arc<Semaphore>,
     /// One permit for each further poll that may begin.
     queue: Arc<Semaphore>,
+    backlog: Backlog,
     polls: Mutex<Polls>,
     /// The time of the next check for blocked threads. Locked by the waiter that makes it.
     next_check: AsyncMutex<Instant>,
@@ -54,20 +61,12 @@ struct Polls {
     limit: usize,
 }
 
-/// The progress of the work that needs a core.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Stage {
-    Starting,
-    /// The handler has been polled, so it may hold something that others need.
-    Continuing,
-}
-
 /// The permission for one poll.
 pub(super) struct Core {
     cores: Arc<Cores>,
     /// `None` for an overdue handler.
     permit: Option<OwnedSemaphorePermit>,
-    _first_poll: Option<OwnedSemaphorePermit>,
+    _thread_permit: ThreadPermit,
     /// The thread of the poll, once it has begun.
     thread: Option<SystemThread>,
 }
@@ -79,8 +78,10 @@ impl Cores {
         Arc::new(Self {
             workers,
             places: Mutex::default(),
-            first_polls: Arc::new(Semaphore::new(workers + BLOCKED_STARTS_MAX)),
+            spare_threads: SpareThreads::of(runtime),
+            own_thread: Arc::new(Semaphore::new(1)),
             queue: Arc::new(Semaphore::new(workers)),
+            backlog: Backlog::default(),
             polls: Mutex::new(Polls { threads: Vec::new(), blocked: 0, permits: workers, limit: workers }),
             next_check: AsyncMutex::new(Instant::now()),
             oldest: AsyncMutex::new(()),
@@ -92,20 +93,34 @@ impl Cores {
         self.wait_in_queue(Stage::Starting).await;
     }
 
-    /// Waits for a core for the caller of `share`.
-    pub(super) fn acquire(self: &Arc<Self>, share: &Share, stage: Stage) -> impl Future<Output = Core> + use<> {
+    /// Waits for a core for the caller of `share`. `limit` is that of a call which has not started.
+    pub(super) fn acquire(
+        self: &Arc<Self>,
+        share: &Share,
+        stage: Stage,
+        limit: Option<TimeLimit>,
+    ) -> impl Future<Output = Core> + use<> {
         let places = self.places_of(share.link.peer_key(), stage);
         let cores = Arc::clone(self);
         async move {
-            let in_turn = async {
+            let in_turn = || async {
                 let _place = places.acquire().await;
                 cores.wait_in_queue(stage).await
             };
             tokio::select! {
                 biased;
-                core = in_turn => core,
+                core = cores.backlog.wait(limit, in_turn) => core,
                 core = cores.overdue(), if stage == Stage::Continuing => core,
             }
+        }
+    }
+
+    /// Waits for a thread for a poll that may block.
+    pub(super) async fn acquire_thread(&self, stage: Stage) -> ThreadPermit {
+        tokio::select! {
+            biased;
+            permit = self.spare_threads.acquire(stage) => permit,
+            permit = self.spare_threads.acquire_reserved(&self.own_thread) => permit,
         }
     }
 
@@ -122,17 +137,28 @@ impl Cores {
         places
     }
 
+    /// Waits for a core and a thread. Usually, neither is held during the wait for the other one: threads are shared
+    /// with other methods, and cores with the handlers that continue.
     async fn wait_in_queue(self: &Arc<Self>, stage: Stage) -> Core {
-        let first_poll = match stage {
-            Stage::Starting => Arc::clone(&self.first_polls).acquire_owned().await.ok(),
-            Stage::Continuing => None,
+        let mut permit = self.wait_for_core().await;
+        let thread_permit = match self.acquire_thread(stage).now_or_never() {
+            Some(thread_permit) => thread_permit,
+            None => {
+                drop(permit);
+                let thread_permit = self.acquire_thread(stage).await;
+                permit = self.wait_for_core().await;
+                thread_permit
+            }
         };
-        let permit = tokio::select! {
+        Core { cores: Arc::clone(self), permit, _thread_permit: thread_permit, thread: None }
+    }
+
+    async fn wait_for_core(&self) -> Option<OwnedSemaphorePermit> {
+        tokio::select! {
             biased;
             permit = Arc::clone(&self.queue).acquire_owned() => permit.ok(),
             never = self.watch_threads() => match never {},
-        };
-        Core { cores: Arc::clone(self), permit, _first_poll: first_poll, thread: None }
+        }
     }
 
     /// Lets a handler continue beyond the limit, because the computations may be waiting for it without blocking.
@@ -142,7 +168,8 @@ impl Cores {
         let _oldest = self.oldest.lock().await;
         let computing = self.polls.lock().computing().max(self.workers);
         sleep(SCHEDULING_DELAY_MAX * computing as u32).await;
-        Core { cores: Arc::clone(self), permit: None, _first_poll: None, thread: None }
+        let thread_permit = self.spare_threads.acquire_overdue().await;
+        Core { cores: Arc::clone(self), permit: None, _thread_permit: thread_permit, thread: None }
     }
 
     /// Keeps the limit up to date.
@@ -162,7 +189,7 @@ impl Cores {
         // A thread also sleeps if its poll has ended meanwhile.
         polls.blocked = polls.threads.iter().filter(|thread| blocked.contains(thread)).count();
         let growth = if polls.computing() < self.workers { GROWTH } else { 1 };
-        polls.limit = self.workers + (growth * polls.blocked).min(BLOCKED_MAX);
+        polls.limit = self.workers + (growth * polls.blocked).min(POLLS_MAX);
         self.apply_limit(&mut polls);
     }
 
@@ -185,12 +212,11 @@ impl Polls {
 
 impl Core {
     pub(super) fn run<T>(mut self, work: impl FnOnce() -> T) -> T {
-        block_in_place(|| {
+        Arc::clone(&self.cores).spare_threads.run(|| {
             let thread = SystemThread::current();
             self.cores.polls.lock().threads.push(thread);
             self.thread = Some(thread);
-            // `block_on` restores tokio's cooperative budget, without which a handler might never yield.
-            Handle::current().block_on(async { work() })
+            work()
         })
     }
 }
@@ -218,10 +244,3 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// The number of permits for each blocked thread while cores are idle. The next handlers will probably block, too, and
 /// 200 of them start within seven checks.
 const GROWTH: usize = 2;
-
-/// The most permits for blocked threads. A runtime stops when all its 512 threads for blocking are in use.
-const BLOCKED_MAX: usize = 448;
-
-/// The number of blocked first polls at which a method starts no more handlers. The other permits remain for the
-/// handlers that they may be waiting for.
-const BLOCKED_STARTS_MAX: usize = BLOCKED_MAX / 2;

@@ -10,10 +10,7 @@ use std::{
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use super::{
-    MessageBytes, Router,
-    computing::{Cores, Stage},
-};
+use super::{MessageBytes, Router, computing::Cores, spare_threads::Stage};
 use crate::{
     ServerConfig,
     config::InlineHandlers,
@@ -87,7 +84,7 @@ impl Host {
     /// Compresses or decompresses a large message, which can take milliseconds. Must run on the application runtime.
     pub(crate) async fn run_compression<T>(&self, share: &Share, work: impl FnOnce() -> T) -> T {
         match &self.compression_cores {
-            Some(cores) => Box::pin(cores.acquire(share, Stage::Starting)).await.run(work),
+            Some(cores) => Box::pin(cores.acquire(share, Stage::Starting, None)).await.run(work),
             None => work(),
         }
     }

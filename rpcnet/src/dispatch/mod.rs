@@ -9,6 +9,7 @@
 //! 4. In that task, a [`ReplyFuture`] waits for a slot and for a core, and runs the handler until the call ends.
 
 mod admission;
+mod backlog;
 mod call_login;
 mod computing;
 mod dispatcher;
@@ -21,6 +22,7 @@ mod offload;
 mod pauses;
 mod reply_future;
 mod router;
+mod spare_threads;
 mod start;
 mod streaming_handler;
 mod tasks;

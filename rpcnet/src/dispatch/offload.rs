@@ -10,7 +10,7 @@
 //! next handler of its connection blocks on.
 
 use std::{
-    sync::atomic::{AtomicI64, Ordering},
+    sync::atomic::{AtomicBool, AtomicI64, Ordering},
     time::Duration,
 };
 
@@ -19,6 +19,7 @@ use std::{
 pub(crate) struct OffloadPolicy {
     first_polls: TimeCredit<{ FAST.as_nanos() as i64 }>,
     all_polls: TimeCredit<{ SHORT.as_nanos() as i64 }>,
+    has_blocked: AtomicBool,
 }
 
 impl OffloadPolicy {
@@ -49,6 +50,13 @@ impl OffloadPolicy {
     /// Records that a first poll has called `block_in_place`. However short it was, the next one may wait for long.
     pub(super) fn record_blocking(&self) {
         self.first_polls.record(Duration::MAX);
+        self.has_blocked.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a first poll has ever called `block_in_place`.
+    #[inline]
+    pub(super) fn has_blocked(&self) -> bool {
+        self.has_blocked.load(Ordering::Relaxed)
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
 };
 
 use futures::{
+    FutureExt,
     future::{BoxFuture, MaybeDone, maybe_done},
     poll,
 };
@@ -17,12 +18,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{
     MethodRoute,
+    backlog::TimeLimit,
     call_login::{CallLogin, Denial},
-    computing::{Core, Stage},
+    computing::Core,
     count_late_refusal,
     dispatcher::HandlerFuture,
     offload::OffloadPolicy,
     pauses::without_pauses,
+    spare_threads::{Stage, ThreadPermit},
 };
 use crate::{
     Context, MethodKind,
@@ -50,13 +53,22 @@ pub(crate) struct ReplyFuture {
     /// The timer for the deadline. It is created when the handler is first pending, because most handlers never need
     /// it.
     timer: Option<Pin<Box<Sleep>>>,
-    /// The core for the next poll of a handler that computes, or the wait for it.
-    core: Option<MaybeDone<BoxFuture<'static, Core>>>,
+    /// The place for the next poll of a handler that computes or blocks, or the wait for it.
+    place: Option<MaybeDone<BoxFuture<'static, Place>>>,
     /// The call's slot in the pool of its method, if that has one.
     pool_slot: Option<SlotUse>,
     /// `None` unless the call is that of a resumable stream with a slot.
     stream: Option<Arc<StreamCall>>,
     login: Option<Box<CallLogin>>,
+}
+
+/// The permission for a poll that may take long.
+enum Place {
+    Core(Core),
+    /// The poll runs on a worker, and is expected to call `block_in_place` itself.
+    Worker {
+        _thread: ThreadPermit,
+    },
 }
 
 impl ReplyFuture {
@@ -78,7 +90,7 @@ impl ReplyFuture {
             queued_at,
             started_at: None,
             timer: None,
-            core: None,
+            place: None,
             pool_slot: None,
             stream: None,
             login: None,
@@ -140,6 +152,12 @@ impl ReplyFuture {
         self.started_at.is_some()
     }
 
+    /// Returns the time limit of a call that has not started, and has a deadline.
+    pub(super) fn time_limit(&self) -> Option<TimeLimit> {
+        let deadline = self.context.deadline_instant().filter(|_| !self.has_started())?;
+        Some(TimeLimit { queued_at: self.queued_at, deadline })
+    }
+
     pub(crate) fn context(&self) -> &Context {
         &self.context
     }
@@ -178,27 +196,33 @@ impl ReplyFuture {
         let mut reserved = pin!(memory.reserve(sizes.expected(self.route.id)));
         if poll!(&mut reserved).is_pending() {
             // The calls of other clients need not wait for this one.
-            self.core = None;
+            self.place = None;
             reserved.await;
         }
     }
 
-    /// Waits for the call's slot, and then for a core if its method computes. The core is kept for the next poll.
+    /// Waits for the call's slot, and then for a place if its method computes or blocks. The place is kept for the next poll.
     fn poll_ready(&mut self, cx: &mut task::Context<'_>) -> Poll<()> {
         if let Some(slot) = &mut self.pool_slot {
             ready!(slot.poll(&self.context, cx));
         }
-        let cores = self.route.cores.get().filter(|_| self.route.offload.computes());
+        let computes = self.route.offload.computes();
+        let may_block = !self.has_started() && self.route.offload.has_blocked();
+        let cores = self.route.cores.get().filter(|_| computes || may_block);
         let Some((cores, share)) = cores.zip(self.share.as_ref()) else {
-            self.core = None;
+            self.place = None;
             return Poll::Ready(());
         };
         let stage = if self.has_started() { Stage::Continuing } else { Stage::Starting };
-        let core = self.core.get_or_insert_with(|| {
-            let acquiring = Box::pin(cores.acquire(share, stage));
-            maybe_done(acquiring as _)
+        let limit = self.time_limit();
+        let place = self.place.get_or_insert_with(|| {
+            if computes {
+                return maybe_done(cores.acquire(share, stage, limit).map(Place::Core).boxed());
+            }
+            let cores = Arc::clone(cores);
+            maybe_done(async move { Place::Worker { _thread: cores.acquire_thread(stage).await } }.boxed())
         });
-        Pin::new(core).poll(cx)
+        Pin::new(place).poll(cx)
     }
 
     /// Polls the handler in the place that its method needs.
@@ -207,7 +231,8 @@ impl ReplyFuture {
         if matches!(self.pool_slot, Some(SlotUse::Refused)) {
             return Poll::Ready(Reply::status(Status::Overloaded, "the stream no longer has a slot"));
         }
-        if let Some(MaybeDone::Done(core)) = self.core.take() {
+        let place = self.place.take();
+        if let Some(MaybeDone::Done(Place::Core(core))) = place {
             return core.run(|| self.poll_handler(OffloadPolicy::record_other, cx));
         }
         let could_start_inline = !self.has_started() && self.share.is_some() && self.route.kind == MethodKind::Unary;
@@ -293,7 +318,7 @@ impl Future for ReplyFuture {
             _ => reply,
         };
         self.login = None;
-        self.core = None;
+        self.place = None;
         self.drop_handler();
         if let Some(stream) = self.stream.take().filter(|_| self.context.was_interrupted())
             && let Some(pool) = self.route.pool.get()

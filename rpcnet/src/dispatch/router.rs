@@ -3,6 +3,7 @@
 use std::{
     future::Future,
     sync::{Arc, OnceLock, atomic::AtomicU64},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use tokio::{runtime::Handle, sync::watch};
 
 use super::{
     Exemption,
+    backlog::Backlog,
     computing::Cores,
     dispatcher::{Dispatch, dispatcher, raw_dispatcher, raw_streaming_dispatcher},
     offload::OffloadPolicy,
@@ -60,6 +62,8 @@ pub(crate) struct MethodRoute {
     pub(crate) workers: Option<Workers>,
     /// Decides where the handler runs.
     pub(crate) offload: OffloadPolicy,
+    /// The state of the calls that wait for their turn to become a task.
+    pub(super) unspawned: Backlog,
     /// The cores for long polls. Empty unless the connections run on the runtime of the handlers.
     ///
     /// Each method has its own, so that a slow one does not delay the first calls of others.
@@ -96,6 +100,7 @@ impl MethodRoute {
             workers: None,
             refused: AtomicU64::new(0),
             offload: OffloadPolicy::default(),
+            unspawned: Backlog::default(),
             cores: OnceLock::new(),
             pool: OnceLock::new(),
             exemption: OnceLock::new(),
@@ -188,7 +193,7 @@ impl Router {
     }
 
     /// Lets the methods and services with these names share `size` slots.
-    pub(crate) fn add_pool(&mut self, size: usize, names: &[String]) -> Result<(), RpcError> {
+    pub(crate) fn add_pool(&mut self, size: usize, names: &[String], stuck_after: Duration) -> Result<(), RpcError> {
         let invalid = |problem: String| Err(misconfigured(format!("invalid slots: {problem}")));
         if !(1..=SLOTS_MAX).contains(&size) {
             return invalid(format!("their number must be from 1 to {SLOTS_MAX}, but is {size}"));
@@ -200,7 +205,7 @@ impl Router {
             return invalid(format!("the server has no `{name}`; write `Service` or `Service.method`"));
         }
         let routes = self.routes.values().filter(|route| names.iter().any(|name| route.is_named(name)));
-        let pool = Arc::new(Pool::new(size as u32, routes.clone().map(|route| route.id).collect()));
+        let pool = Arc::new(Pool::new(size as u32, routes.clone().map(|route| route.id).collect(), stuck_after));
         for route in routes {
             if route.pool.set(Arc::clone(&pool)).is_err() {
                 return invalid(format!("`{}` is in two pools; name it in only one", route.name));

@@ -38,14 +38,15 @@ impl Gate {
         }
         let application = self.application.clone();
         let context = call.context().clone();
-        let is_cancellable = call.route().cancellable;
+        let route = Arc::clone(call.route());
+        let time_limit = call.time_limit();
         let call = run(call);
         limits.io.spawn(async move {
             let permit = tokio::select! {
                 biased;
-                permit = starts.acquire_owned() => permit.ok(),
+                permit = route.unspawned.wait(time_limit, || Arc::clone(&starts).acquire_owned()) => permit.ok(),
                 // A cancelled call releases its memory when it is polled, and its handler does not run.
-                () = poll_fn(|cx| context.poll_cancelled(cx)), if is_cancellable => None,
+                () = poll_fn(|cx| context.poll_cancelled(cx)), if route.cancellable => None,
             };
             application.spawn(start(permit, call));
         });

@@ -131,7 +131,7 @@ definitions! {
     SERVER_USED_SLOTS: gauge("rpcnet.server.used_slots", &["server.port"])
         "Slots of a server that calls, or the work of cancelled calls, use";
     SERVER_STUCK_SLOTS: gauge("rpcnet.server.stuck_slots", &["server.port"])
-        "Slots of a server whose work has outlived its deadline by 5 s";
+        "Slots of a server whose work has outlived its call for too long";
     SERVER_MEMORY: bytes("rpcnet.server.memory", &["server.port"])
         "Memory of a server for requests and unacknowledged responses";
     SERVER_RECEIVED: bytes_total("rpcnet.server.received", &["server.port"])

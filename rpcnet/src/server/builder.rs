@@ -69,7 +69,7 @@ impl ServerBuilder {
             return Err(error);
         }
         for (size, names) in &self.pools {
-            self.router.add_pool(*size, names)?;
+            self.router.add_pool(*size, names, self.config.settings().stuck_after)?;
         }
         // This describes all services now, so that the first client does not have to wait for it.
         let registry = Arc::new(Registry::new(self.router.schemas()));

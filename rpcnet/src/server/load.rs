@@ -27,8 +27,8 @@ pub struct ServerLoad {
     pub slots: usize,
     /// The number of slots that are in use.
     pub used_slots: usize,
-    /// The number of used slots whose work has outlived its deadline by 5 s, or its cancellation if it has no deadline.
-    /// The server is not ready while all slots of a pool are stuck.
+    /// The number of used slots whose work has outlived its deadline, or its cancellation if it has no deadline, by
+    /// the [configured time](crate::ServerConfigBuilder::with_stuck_after). The server is not ready while all slots of a pool are stuck.
     pub stuck_slots: usize,
     /// Whether the server is shutting down.
     pub draining: bool,

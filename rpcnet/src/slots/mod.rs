@@ -20,4 +20,3 @@ pub(crate) use handover::StreamCall;
 pub(crate) use ledger::{CHECK_INTERVAL, Holder};
 pub use pool::Slot;
 pub(crate) use pool::{Pool, SlotUse, WeakSlot, current_ticket};
-pub(crate) use stuck::STUCK_AFTER;

@@ -5,6 +5,7 @@ use std::{
     fmt, ptr,
     sync::{Arc, Weak},
     task::{self, Poll, ready},
+    time::Duration,
 };
 
 use futures::future::BoxFuture;
@@ -19,7 +20,7 @@ use super::{
     handover::SeatedStreams,
     ledger::Ledger,
     semaphore::{PrioritySemaphore, Ticket},
-    stuck::RunningWork,
+    stuck::{BatchId, RunningWork, WorkId},
 };
 use crate::{
     Context,
@@ -46,7 +47,7 @@ struct State {
 }
 
 impl Pool {
-    pub(crate) fn new(size: u32, methods: Vec<u64>) -> Self {
+    pub(crate) fn new(size: u32, methods: Vec<u64>, stuck_after: Duration) -> Self {
         let state = State { ledger: Ledger::new(size, Instant::now()), stuck: 0, borrowers: BTreeMap::new() };
         let permits = PrioritySemaphore::new(size as usize);
         Self {
@@ -55,7 +56,7 @@ impl Pool {
             permits,
             state: Mutex::new(state),
             streams: SeatedStreams::default(),
-            work: RunningWork::default(),
+            work: RunningWork::new(stuck_after),
         }
     }
 
@@ -72,9 +73,9 @@ impl Pool {
     }
 
     pub(crate) fn find_stuck_work(&self) {
-        let found = self.work.check(Instant::now());
+        let overdue = self.work.check(Instant::now());
         // The slot of a handler that blocks its task still counts for its connection.
-        found.iter().filter_map(|slot| slot.0.upgrade()).for_each(|turn| Slot(turn).linger());
+        overdue.iter().filter_map(|slot| slot.0.upgrade()).for_each(|turn| Slot(turn).linger());
         self.update_stuck();
     }
 
@@ -179,11 +180,14 @@ pub struct Slot(Arc<Turn>);
 pub(crate) struct WeakSlot(Weak<Turn>);
 
 /// A slot whose call has an input in a running batch.
-pub(crate) struct BatchedSlot(Slot);
+pub(crate) struct BatchedSlot {
+    slot: Slot,
+    batch: BatchId,
+}
 
 impl Drop for BatchedSlot {
     fn drop(&mut self) {
-        self.0.count_batched(-1);
+        self.slot.0.occupied.pool.work.leave_batch(self.slot.work_id(), self.batch);
     }
 }
 
@@ -214,20 +218,20 @@ impl Slot {
         Self(Arc::new(Turn { occupied, _guard: guard }))
     }
 
-    pub(crate) fn into_batched(self) -> BatchedSlot {
-        self.count_batched(1);
-        BatchedSlot(self)
+    pub(crate) fn into_batched(self, batch: BatchId) -> BatchedSlot {
+        self.0.occupied.pool.work.enter_batch(self.work_id(), batch);
+        BatchedSlot { slot: self, batch }
     }
 
-    fn count_batched(&self, change: i32) {
-        self.0.occupied.pool.work.count_batched(Arc::as_ptr(&self.0).addr(), change);
+    fn work_id(&self) -> WorkId {
+        Arc::as_ptr(&self.0).addr()
     }
 
     /// Gives the slot to the handler of a call.
     fn start_work(&self, context: &Context) {
         let slot = context.slot().get_or_init(|| WeakSlot(Arc::downgrade(&self.0)));
         let Occupied { pool, stream, .. } = &*self.0.occupied;
-        pool.work.insert(Arc::as_ptr(&self.0).addr(), context.clone(), slot.clone(), *stream);
+        pool.work.insert(self.work_id(), context.clone(), slot.clone(), *stream);
     }
 
     /// Stops counting the slot for its connection, whose call is over.

@@ -1,6 +1,9 @@
 //! Finds the work that keeps its slot long after its call is over.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -8,25 +11,28 @@ use tokio::time::Instant;
 use super::WeakSlot;
 use crate::{Context, proto::SlotLookup, timing::log_limit::LogLimit};
 
-/// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
-pub(crate) const STUCK_AFTER: Duration = Duration::from_secs(5);
-
 static LOG: LogLimit = LogLimit::new();
 
 /// The work in the slots of a pool. Another task checks it, because a blocked handler cannot report itself.
-#[derive(Default)]
-pub(super) struct RunningWork(Mutex<BTreeMap<WorkId, Work>>);
+pub(super) struct RunningWork {
+    all: Mutex<BTreeMap<WorkId, Work>>,
+    /// How long work may outlive its deadline, or its cancellation if it has none, before it is stuck.
+    stuck_after: Duration,
+}
 
 /// The address of the work's turn in its slot.
 pub(super) type WorkId = usize;
+
+/// The address of a batcher, which runs one batch at a time.
+pub(crate) type BatchId = usize;
 
 struct Work {
     context: Context,
     slot: WeakSlot,
     stream: Option<SlotLookup>,
     stage: Stage,
-    /// The number of its inputs in running batches.
-    batched: u32,
+    /// The running batches that contain one of its inputs.
+    batches: BTreeSet<BatchId>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,13 +43,17 @@ enum Stage {
 }
 
 impl RunningWork {
+    pub(super) fn new(stuck_after: Duration) -> Self {
+        Self { all: Mutex::default(), stuck_after }
+    }
+
     pub(super) fn insert(&self, id: WorkId, context: Context, slot: WeakSlot, stream: Option<SlotLookup>) {
-        self.0.lock().insert(id, Work { context, slot, stream, stage: Stage::InTime, batched: 0 });
+        self.all.lock().insert(id, Work { context, slot, stream, stage: Stage::InTime, batches: BTreeSet::new() });
     }
 
     /// Removes work that has ended. Returns whether it was stuck.
     pub(super) fn remove(&self, id: WorkId) -> bool {
-        let Some(work) = self.0.lock().remove(&id) else { return false };
+        let Some(work) = self.all.lock().remove(&id) else { return false };
         let was_stuck = work.stage == Stage::Stuck;
         if was_stuck && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "stuck handler has ended") {
             tracing::info!(method = work.context.method(), suppressed, "stuck handler has ended");
@@ -51,52 +61,65 @@ impl RunningWork {
         was_stuck
     }
 
-    pub(super) fn count_batched(&self, id: WorkId, change: i32) {
-        if let Some(work) = self.0.lock().get_mut(&id) {
-            work.batched = work.batched.saturating_add_signed(change);
+    pub(super) fn enter_batch(&self, id: WorkId, batch: BatchId) {
+        if let Some(work) = self.all.lock().get_mut(&id) {
+            work.batches.insert(batch);
         }
     }
 
-    /// Returns the number of stuck slots among `size`. A stuck batch counts for all, since further calls wait for it.
+    pub(super) fn leave_batch(&self, id: WorkId, batch: BatchId) {
+        if let Some(work) = self.all.lock().get_mut(&id) {
+            work.batches.remove(&batch);
+        }
+    }
+
+    /// Returns the number of stuck slots among `size`. A batch is stuck if the work of all its calls is. It then counts
+    /// for all slots, since further calls wait for it.
     pub(super) fn stuck(&self, size: u32) -> u32 {
-        let all = self.0.lock();
-        let stuck = all.values().filter(|work| work.stage == Stage::Stuck);
-        if stuck.clone().any(|work| work.batched > 0) { size } else { stuck.count() as u32 }
+        let all = self.all.lock();
+        let (stuck, others): (Vec<_>, Vec<_>) = all.values().partition(|work| work.stage == Stage::Stuck);
+        let is_stuck = |batch| !others.iter().any(|work| work.batches.contains(batch));
+        if stuck.iter().flat_map(|work| &work.batches).any(is_stuck) { size } else { stuck.len() as u32 }
     }
 
     pub(super) fn is_stuck(&self, stream: &SlotLookup) -> bool {
-        self.0.lock().values().any(|work| work.stage == Stage::Stuck && work.stream == Some(*stream))
+        self.all.lock().values().any(|work| work.stage == Stage::Stuck && work.stream == Some(*stream))
     }
 
-    /// Logs the work that has become stuck, and returns its slots.
+    /// Logs the work that has become stuck. Returns the slots of the calls that have ended since the last check.
     pub(super) fn check(&self, now: Instant) -> Vec<WeakSlot> {
-        let mut found = Vec::new();
-        for work in self.0.lock().values_mut().filter(|work| work.stage != Stage::Stuck) {
-            work.stage = work.stage_at(now);
-            if work.stage == Stage::Stuck {
-                found.push((work.context.clone(), work.slot.clone()));
+        let mut overdue = Vec::new();
+        let mut stuck = Vec::new();
+        for work in self.all.lock().values_mut().filter(|work| work.stage != Stage::Stuck) {
+            let stage = work.stage_at(now, self.stuck_after);
+            if work.stage == Stage::InTime && stage != Stage::InTime {
+                overdue.push(work.slot.clone());
             }
+            if stage == Stage::Stuck {
+                stuck.push(work.context.clone());
+            }
+            work.stage = stage;
         }
-        found.iter().for_each(|(context, _)| log_stuck(context));
-        found.into_iter().map(|(_, slot)| slot).collect()
+        stuck.iter().for_each(|context| log_stuck(context, self.stuck_after));
+        overdue
     }
 }
 
 impl Work {
-    fn stage_at(&self, now: Instant) -> Stage {
+    fn stage_at(&self, now: Instant, stuck_after: Duration) -> Stage {
         let since = match (self.stage, self.context.deadline_instant()) {
             (Stage::OverdueSince(since), _) => since,
             (_, Some(deadline)) if deadline <= now => deadline,
             (_, None) if self.context.is_cancelled() => now,
             _ => return Stage::InTime,
         };
-        if now - since >= STUCK_AFTER { Stage::Stuck } else { Stage::OverdueSince(since) }
+        if now - since >= stuck_after { Stage::Stuck } else { Stage::OverdueSince(since) }
     }
 }
 
-fn log_stuck(context: &Context) {
+fn log_stuck(context: &Context, stuck_after: Duration) {
     let Some(suppressed) = LOG.next_line("handler is stuck") else { return };
     let end = if context.deadline().is_some() { "its deadline" } else { "the end of its call" };
     let method = context.method();
-    tracing::warn!(method, suppressed, "handler is stuck: it still uses its slot {STUCK_AFTER:?} after {end}");
+    tracing::warn!(method, suppressed, "handler is stuck: it still uses its slot {stuck_after:?} after {end}");
 }

@@ -26,6 +26,7 @@ mod certificates;
 mod client_runtime_shutdown;
 #[cfg(feature = "compression")]
 mod compression;
+mod computed_items;
 #[cfg(feature = "config")]
 mod config;
 #[cfg(all(feature = "tcp", unix))]
@@ -81,6 +82,7 @@ mod shared_runtime;
 mod shutdown;
 mod slow_consumer;
 mod sockets;
+mod spare_threads;
 mod start;
 mod stop;
 mod stream_gaps;

@@ -65,6 +65,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("inline_handlers", |builder, value| Ok(builder.with_inline_handlers(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.literal_path()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
+    ("stuck_after", |builder, value| Ok(builder.with_stuck_after(value.duration()?))),
     ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),
     ("max_unary_timeout", |builder, value| Ok(builder.with_max_unary_timeout(value.duration()?))),
     ("max_unary_calls_per_connection", |builder, value| {

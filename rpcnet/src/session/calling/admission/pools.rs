@@ -1,6 +1,6 @@
 //! The pools of a connection's server, and the frames about them on the control stream.
 
-use std::{collections::BTreeMap, convert::Infallible, future::pending, sync::Arc};
+use std::{collections::BTreeMap, convert::Infallible, future::pending, sync::Arc, time::Duration};
 
 use tokio::{sync::Notify, time::timeout};
 
@@ -11,7 +11,6 @@ use crate::{
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
     session::calling::{health::ConnectionHealth, own_slot::Lookups},
-    slots::STUCK_AFTER,
     sys::Latch,
 };
 
@@ -66,7 +65,7 @@ impl Pools {
     async fn follow_silence(&self, health: &ConnectionHealth) -> Infallible {
         loop {
             health.silent().await;
-            if timeout(STUCK_AFTER, health.heard()).await.is_err() {
+            if timeout(LONG_SILENCE, health.heard()).await.is_err() {
                 self.pools.iter().for_each(|pool| pool.set_silent(true));
                 health.heard().await;
                 self.pools.iter().for_each(|pool| pool.set_silent(false));
@@ -96,3 +95,5 @@ impl Pools {
         pending().await
     }
 }
+
+const LONG_SILENCE: Duration = Duration::from_secs(5);

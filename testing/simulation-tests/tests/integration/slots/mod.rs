@@ -100,6 +100,8 @@ fn millis(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
+const STUCK_AFTER: Duration = Duration::from_secs(5);
+
 /// Returns a cluster with the workers `w0`, `w1` and so on.
 fn workers(count: usize, slots: usize) -> (TestClusterBuilder, Log) {
     let log = Log::default();
@@ -108,7 +110,8 @@ fn workers(count: usize, slots: usize) -> (TestClusterBuilder, Log) {
         let log = log.clone();
         builder = builder.with_node(format!("w{index}"), async move |node| {
             let worker = Worker { name: node.name().to_owned(), log: log.clone(), free: Arc::new(slots.into()) };
-            let server = Server::builder(node.server_config().build()?).service(ModelServer::new(worker));
+            let config = node.server_config().with_stuck_after(STUCK_AFTER).build()?;
+            let server = Server::builder(config).service(ModelServer::new(worker));
             let server = server.register("ping", async |_| Ok("pong")).slots(slots, ["Model"]).start().await?;
             node.serve(&server).await
         });

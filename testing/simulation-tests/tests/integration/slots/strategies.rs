@@ -12,7 +12,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{ModelClient, caller, ideal_queue::show, millis, source, workers};
+use super::{ModelClient, STUCK_AFTER, caller, ideal_queue::show, millis, source, workers};
 
 const WORKERS: usize = 4;
 const SESSIONS: usize = 200;
@@ -58,7 +58,8 @@ fn stuck_batch_keeps_new_calls_at_their_caller() {
             sleep(millis(durations[0])).await;
             Ok(durations)
         });
-        let server = Server::builder(node.server_config().build()?).service(BatchedServer::new(batcher));
+        let config = node.server_config().with_stuck_after(STUCK_AFTER).build()?;
+        let server = Server::builder(config).service(BatchedServer::new(batcher));
         node.serve(&server.slots(4, ["Batched"]).start().await?).await
     });
     builder.run(async |cluster| {
