@@ -232,7 +232,7 @@ impl Worker {
     /// A name often has an address on which nothing listens, such as `::1` for `localhost`. Unless the other addresses
     /// fail too, it is tried rarely and without a warning.
     async fn connect(&self, target: &Target, addresses: &Addresses) -> Client {
-        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let mut backoff = self.config.backoff_within(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         loop {
             let client = self.server.start_client(target.clone(), self.config.clone());
             let unused = Notify::new();
@@ -256,7 +256,7 @@ impl Worker {
     }
 
     async fn register_on_each_connection(&self, target: &Target, client: &Client, addresses: &Addresses) {
-        let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+        let mut backoff = self.config.backoff_within(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         let on_failure = |error: &RpcError| {
             addresses.on_unreachable(target);
             addresses.request_refresh();

@@ -15,6 +15,7 @@ use crate::ConfigError;
 use crate::certificates::{
     CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, TrustSources, check_server_name, spiffe,
 };
+use crate::timing::backoff::Backoff;
 
 /// A validated client configuration.
 ///
@@ -155,6 +156,13 @@ impl ClientConfig {
     #[doc(hidden)]
     pub fn configured_timeout(&self) -> Option<Duration> {
         self.0.timeout
+    }
+
+    /// Returns a backoff from `min` to `max`, whose pauses do not exceed the maximum of the reconnection backoff.
+    #[doc(hidden)]
+    pub fn backoff_within(&self, min: Duration, max: Duration) -> Backoff {
+        let (_, limit) = self.settings().reconnect_backoff;
+        Backoff::new(min.min(limit), max.min(limit))
     }
 
     /// Returns the maximum size of a message in bytes.
@@ -380,6 +388,9 @@ impl ClientConfigBuilder {
         /// delay is shortened by up to half at random, so that the clients of a restarted server do not reconnect
         /// simultaneously. A successful attempt resets the delay only if the connection lasts longer than the next
         /// delay would have been.
+        ///
+        /// `max` also bounds the pauses of a `ClusterClient` and of a worker that dials in, and the interval at which
+        /// further attempts start beside an unanswered one. That interval is at least 50 ms and two handshakes.
         pub fn with_reconnect_backoff(min: Duration, max: Duration) => reconnect_backoff = (min, max);
 
         /// Sets whether calls wait until their deadline while the server is unreachable (default: `false`).

@@ -61,9 +61,11 @@ pub(in crate::client) async fn connect_hedged(
         Attempts::Few(_) => (RARE_ATTEMPT_INTERVAL, Overlap::AfterHeadStart),
         Attempts::Many => (ATTEMPT_INTERVAL, Overlap::AfterHeadStart),
     };
-    let interval = interval.max(two_handshakes);
+    let (_, pause_max) = config.settings().reconnect_backoff;
+    let interval_min = SECOND_ATTEMPT_DELAY.max(two_handshakes);
+    let interval = interval.min(pause_max).max(interval_min);
     let later = async {
-        sleep(if history.has_connected() { SECOND_ATTEMPT_DELAY.max(two_handshakes) } else { interval }).await;
+        sleep(if history.has_connected() { interval_min } else { interval }).await;
         let attempt = || Box::pin(attempt(Overlap::AfterHeadStart));
         match attempts {
             Attempts::Few(permits) => one_at_a_time(attempt, interval, permits).await,

@@ -9,6 +9,7 @@ use crate::{
     Carrier, RpcError,
     client::connect::Preferred,
     session::calling::{Connection, silent_error},
+    sys::SCHEDULING_DELAY_MAX,
     timing::backoff::Pause,
 };
 
@@ -20,12 +21,22 @@ pub struct Established {
     pub handshake: Duration,
 }
 
+impl Established {
+    /// Returns the duration of the handshake without a wait for the server: the attempt may have started while that was
+    /// down, and succeeded with a retransmission.
+    fn usual_handshake(&self) -> Duration {
+        self.handshake.min(SCHEDULING_DELAY_MAX + HANDSHAKE_ROUND_TRIPS * self.connection.health().round_trip())
+    }
+}
+
 /// The facts about earlier connections to a server that affect the next attempt.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct History {
-    /// The duration of the last handshake.
+    /// The [usual duration](Established::usual_handshake) of the last handshake.
     pub(in crate::client) handshake: Option<Duration>,
+    /// The whole duration of the last successful attempt, which may include a slow lookup or proxy.
+    pub(super) attempt_time: Duration,
     /// The number of consecutive QUIC connections that have become silent, and were not heard again.
     silent_over_quic: u32,
     /// Whether the last connection is silent and still open.
@@ -114,13 +125,15 @@ impl<O: Owner> Driver<O> {
     }
 
     /// Uses a connection until it is lost. Returns the next one if that was opened while this one was silent.
-    async fn follow(&mut self, Established { connection, handshake }: Established) -> Option<Established> {
+    async fn follow(&mut self, established: Established) -> Option<Established> {
+        self.history.handshake = Some(established.usual_handshake());
+        self.history.attempt_time = established.handshake;
+        let connection = established.connection;
         let health = Arc::clone(connection.health());
         let carrier = connection.carrier();
         let mut drained = pin!(connection.drained());
         // The reference is weak, because a draining connection closes when its last reference is dropped.
         let current = Arc::downgrade(&connection);
-        self.history.handshake = Some(handshake);
         let event = if connection.is_login_refused() { Event::Unauthenticated } else { Event::Connected };
         self.machine.on(event, Instant::now());
         self.owner.on_change(Change::Connected(connection)).await;
@@ -147,7 +160,7 @@ impl<O: Owner> Driver<O> {
             if let Some(next) = next {
                 // A peer that was paused answers on both connections.
                 health.probe();
-                if timeout(next.handshake.min(LAST_PROBE_TIME_MAX), health.heard()).await.is_err() {
+                if timeout(next.usual_handshake(), health.heard()).await.is_err() {
                     health.retire(silent_error());
                     return Some(next);
                 }
@@ -165,5 +178,5 @@ impl<O: Owner> Driver<O> {
 /// The number of consecutive silent QUIC connections after which TCP gets the head start.
 const SILENT_OVER_QUIC_MAX: u32 = 2;
 
-/// The longest wait for a silent connection beside a new one. A handshake takes longer if it has outlasted a pause.
-const LAST_PROBE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The round trips of TCP, TLS, a WebSocket's upgrade and the hello.
+const HANDSHAKE_ROUND_TRIPS: u32 = 4;

@@ -135,7 +135,7 @@ impl Owner for &mut ReconnectTask {
 
     async fn dial(&mut self, history: History) -> Result<Established, RpcError> {
         self.attempted_at = Instant::now();
-        self.managed.record_handshake(history.handshake.unwrap_or_default());
+        self.managed.record_handshake(history.attempt_time);
         let config = Services::config(self.services.as_ref().map(|services| &*services.host), &self.config);
         connect_hedged(&self.target, &config, &LoadReports::default(), history, &self.attempts).await
     }

@@ -1,8 +1,9 @@
 //! Calls of a plain client during and after an outage.
 
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
-use rpcnet::prelude::*;
+use rpcnet::{AnyChannel, prelude::*};
+use rpcnet_cluster::{ClusterClient, StaticWorkers, TestNode};
 use tokio::time::{Instant, sleep};
 
 use crate::tokens::{TokensClient, workers};
@@ -26,6 +27,44 @@ fn first_call_after_a_silent_outage_succeeds_soon() {
             Ok(())
         });
     }
+}
+
+/// Checks that a server is used within `limit` after each of several reboots.
+fn check_return(limit: Duration, client: impl Fn(&TestNode) -> Result<AnyChannel, Box<dyn Error>> + 'static) {
+    workers(1).run(async move |cluster| {
+        let client = TokensClient::new(client(cluster.node())?);
+        for round in 0..6 {
+            client.name().await?;
+            cluster.kill("a").await;
+            let call = tokio::spawn(client.name());
+            sleep(Duration::from_millis(3_000 + 257 * round)).await;
+            cluster.restart("a").await;
+            let restarted = Instant::now();
+            call.await??;
+            assert!(restarted.elapsed() < limit, "{:?} in round {round}", restarted.elapsed());
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn server_is_used_soon_after_each_reboot() {
+    check_return(Duration::from_millis(700), |node| {
+        Ok(AnyChannel::new(Client::connect_lazy(node.addr_of("a"), node.client_config().build()?)?))
+    });
+}
+
+#[test]
+fn maximum_backoff_bounds_the_wait_for_a_rebooted_server() {
+    const BACKOFF_MAX: Duration = Duration::from_millis(150);
+    let config = |node: &TestNode| node.client_config().with_reconnect_backoff(BACKOFF_MAX / 10, BACKOFF_MAX).build();
+    check_return(2 * BACKOFF_MAX, move |node| {
+        Ok(AnyChannel::new(Client::connect_lazy(node.addr_of("a"), config(node)?)?))
+    });
+    check_return(2 * BACKOFF_MAX, move |node| {
+        let source = StaticWorkers::from_iter([node.addr_of("a")]);
+        Ok(AnyChannel::new(ClusterClient::new(source, config(node)?).channel("")))
+    });
 }
 
 #[test]
