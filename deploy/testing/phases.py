@@ -42,9 +42,7 @@ def partition(folder):
 
 
 def overload(folder):
-    """Limits two workers to one call at a time. Clients send refused calls to the others, as far as their retry budget
-    permits.
-    """
+    """Limits two workers to one call at a time. Clients send refused calls to the others."""
     slow = {"LOOKUP_MS": "200"}
     limited = {**slow, "RPCNET_SERVER_MAX_CONCURRENT_CALLS": "1"}
     services = {**dict(zip(WORKERS, [limited, limited, slow, slow])), "load": {"CALLS_PER_SECOND": "50"}}

@@ -21,7 +21,7 @@ use crate::{
     LoadBalancingStrategy, MembershipSyncService, Node, NodeHealth, NodeId, NodeRegistry, Profile, Quorum, ResyncError,
     Seed, SelectError, StartError, TagError, View, Worker, WorkerInfo, WorkerRegistry, WorkerSink, WorkerSource,
     balance::{
-        CandidateOptions, Candidates, HealthLevel, Hedging, OutlierDetector, PickRequest, Subset, TimedCall,
+        Breakers, CandidateOptions, Candidates, HealthLevel, Hedging, OutlierDetector, PickRequest, Subset, TimedCall,
         WorkerTracker,
     },
     membership::Time,
@@ -88,7 +88,11 @@ impl Candidates {
             self.pick_or_fallback(balancer, request)
         }
         "use `eligible`, which includes unavailable workers if too few others are left"
-        pub fn is_panicking(&self) -> bool { self.pool_health.accepted() == HealthLevel::Unavailable }
+        pub fn is_panicking(&self) -> bool {
+            let has_open_breaker = self.entries().iter().any(|candidate| !candidate.stats.breaker.is_closed());
+            let ignores_breaker = has_open_breaker && self.pool_health.breakers() == Breakers::Ignored;
+            ignores_breaker || self.pool_health.accepted() == HealthLevel::Unavailable
+        }
     }
 }
 

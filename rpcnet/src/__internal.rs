@@ -5,7 +5,8 @@ pub mod channel {
     pub use crate::{
         call::{
             Encode, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
-            UnaryCall, Verdict, visits::Fate,
+            UnaryCall, Verdict,
+            visits::{FAR_APART, Fate, PastVisit},
         },
         channel::{LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
         error::ABANDONED,

@@ -25,7 +25,7 @@ pub(crate) async fn outage(demo: &mut Demo) -> Result<(), Box<dyn Error>> {
     let attempts = demo.counters.attempts() - attempts_before;
     let beyond_floor = (attempts as f64 - FLOOR * out.as_secs_f64()).max(0.0);
     let ratio =
-        Figure::new(SCENARIO, "attempts per call, minus guaranteed retries", beyond_floor / calls.max(1) as f64, "x");
+        Figure::new(SCENARIO, "attempts per call, minus ten per second", beyond_floor / calls.max(1) as f64, "x");
     demo.record(ratio.at_most(1.1).required())?;
 
     demo.say("All workers are restarted.")?;
@@ -42,7 +42,7 @@ pub(crate) async fn outage(demo: &mut Demo) -> Result<(), Box<dyn Error>> {
     demo.record(Figure::new(SCENARIO, what, recovered.as_secs_f64() * 1e3, "ms").at_most(2_000.0))
 }
 
-/// The number of retries per second that the retry budget allows regardless of the number of calls.
+/// The number of retries per second that are tolerated regardless of the number of calls.
 const FLOOR: f64 = 10.0;
 const OUTAGE_MAX: Duration = Duration::from_secs(2);
 /// The outage is over when no call has failed for this long.

@@ -90,8 +90,8 @@ impl<'a> PickRequest<'a> {
         Self { key: Some(key), ..self }
     }
 
-    /// Prevents the call from being used as the probe of a failed worker, unless a probe has been due for at least one
-    /// second. Use this for calls that are unsafe to retry.
+    /// Prevents the call from being used as the probe of a failed worker, unless no other call has made a due probe for
+    /// some time. Use this for calls that are unsafe to retry.
     pub fn avoid_probes(self) -> Self {
         Self { probes_from: BreakerState::ProbeOverdue, ..self }
     }

@@ -75,7 +75,7 @@ impl TimedCall {
 
 impl<E: Deref<Target = WorkerStats>> Timed<E> {
     pub(crate) fn new(stats: E, now: Time) -> Self {
-        stats.begin_timed(now);
+        stats.begin_timed();
         Self { stats, began: now }
     }
 

@@ -12,7 +12,7 @@ use super::{
     subset::Subset,
     weights::Weights,
     worker::Worker,
-    worker_stats::{HealthLevel, WorkerStats, slow_start_share},
+    worker_stats::{Breakers, HealthLevel, WorkerStats},
     zones::Zones,
 };
 use crate::{Filter, membership::Time};
@@ -25,8 +25,6 @@ use crate::{Filter, membership::Time};
 pub struct Candidates {
     workers: Box<[Worker]>,
     entries: Box<[Candidate]>,
-    /// The time at which all workers have completed their slow start.
-    all_warm_at: Time,
     pool: Arc<PoolState>,
     pub(crate) pool_health: PoolHealth,
     pub(crate) cursor: Cursor,
@@ -38,8 +36,6 @@ pub struct Candidates {
 pub(crate) struct Candidate {
     pub(crate) stats: Arc<WorkerStats>,
     pub(crate) key: u64,
-    /// The time at which the worker's slow start ends. See [`WorkerStats::warm_at`].
-    warm_at: Time,
     pub(crate) capacity: f32,
     /// The health that the worker's source reports. Never [`HealthLevel::Unavailable`].
     published: HealthLevel,
@@ -80,7 +76,6 @@ impl Candidates {
             zones: Zones::new(&workers, &capacities, options),
             weights: Weights::new(&capacities),
             pool_health: PoolHealth::default(),
-            all_warm_at: entries.iter().map(|candidate| candidate.warm_at).max().unwrap_or_default(),
             workers: workers.into(),
             entries,
             pool,
@@ -115,10 +110,9 @@ impl Candidates {
 
     /// Picks the worker for a call. Returns `None` only if there are no workers.
     ///
-    /// A worker whose circuit breaker is due for a probe gets one call, and another if the first has not ended after
-    /// five seconds. If no probe is due, the balancer chooses among the [eligible](Self::is_eligible) workers. If it
-    /// finds none, the best remaining worker is taken: untried before tried, then by health (healthy, suspected or
-    /// degraded, unavailable, draining).
+    /// A worker whose circuit breaker is due for a probe gets one call. If no probe is due, the balancer chooses among
+    /// the [eligible](Self::is_eligible) workers. If it finds none, the best remaining worker is taken: untried before
+    /// tried, then by health (healthy, suspected or degraded, unavailable, draining).
     pub fn pick_or_fallback(&self, balancer: &(impl Balancer + ?Sized), request: &PickRequest<'_>) -> Option<&Worker> {
         self.pool_health.refresh(self, request.now);
         if self.pool_health.has_probe_due(request.probes_from) && request.tried.is_empty() {
@@ -141,9 +135,11 @@ impl Candidates {
     /// ones are eligible too, because the cause is rarely the workers themselves, and the available ones could not
     /// carry the load ("panic mode" in Finagle and Envoy). Draining workers are eligible only if there are no others.
     ///
-    /// A suspected worker counts as healthy if it has responded to a call of this process in the last second.
+    /// A suspected worker counts as healthy if it has responded to a call of this process in the last second. Circuit
+    /// breakers are ignored while more than half of the workers have failed two of their last eight calls.
     pub fn is_eligible(&self, worker: &Worker, request: &PickRequest<'_>) -> bool {
-        worker.health(request.now) <= self.pool_health.accepted() && !request.avoids(worker)
+        worker.health(self.pool_health.breakers(), request.now) <= self.pool_health.accepted()
+            && !request.avoids(worker)
     }
 
     /// Returns whether a pick could probe a worker whose breaker is open.
@@ -167,14 +163,8 @@ impl Candidates {
     /// Like [`Self::is_eligible`], for the worker at `index`.
     pub(crate) fn admits(&self, index: usize, request: &PickRequest<'_>) -> bool {
         let candidate = &self.entries[index];
-        candidate.is_accepted(self.pool_health.accepted(), request.now)
+        candidate.is_accepted(&self.pool_health, request.now)
             && (request.tried.is_empty() && request.excluded.is_empty() || !request.avoids(&self.workers[index]))
-    }
-
-    /// Like [`Self::admits_after_refusal`], but also randomly skips a worker in slow start, at first with a probability
-    /// of 90%.
-    pub(crate) fn admits_by_share(&self, index: usize, request: &PickRequest<'_>) -> bool {
-        self.admits_after_refusal(index, request) && self.slow_start_cost(index, request.now) == 1.0
     }
 
     /// Like [`Self::admits`], but skips workers that have refused a call in the last few seconds: first attempts skip
@@ -187,23 +177,6 @@ impl Candidates {
                 || request.tried.is_empty() && self.pool.random.unit() < f64::from(share)
         };
         self.admits(index, request) && takes_share()
-    }
-
-    /// Returns the factor by which slow start raises a worker's cost. It is 10 at first, but 1 for some randomly chosen
-    /// calls.
-    ///
-    /// The random choice gives a new worker some calls even while the others are idle. The factor is finite, so that
-    /// the new worker gets more calls when the others are overloaded.
-    pub(crate) fn slow_start_cost(&self, index: usize, now: Time) -> f32 {
-        if now >= self.all_warm_at {
-            return 1.0;
-        }
-        let warm_at = self.entries[index].warm_at;
-        if now >= warm_at || self.pool_health.most_are_new() {
-            return 1.0;
-        }
-        let slow_start_share = slow_start_share(warm_at, now);
-        if self.pool.random.unit() < f64::from(slow_start_share) { 1.0 } else { 1.0 / slow_start_share }
     }
 
     /// Draws two different eligible workers at random. `index_of` maps each position below `count` to the index of a
@@ -250,18 +223,17 @@ impl Candidates {
         let start = below(self.pool.random.next_u64() as u32, self.len());
         let rotated = self.workers[start..].iter().chain(&self.workers[..start]);
         let refuses = |worker: &Worker| worker.stats().share_after_refusal(request.now) < 1.0;
-        rotated.min_by_key(|worker| (request.avoids(worker), worker.health(request.now), refuses(worker)))
+        let breakers = self.pool_health.breakers();
+        rotated.min_by_key(|worker| (request.avoids(worker), worker.health(breakers, request.now), refuses(worker)))
     }
 
     /// Finds a worker that this call may probe, because its breaker is due for a probe, and claims the probe.
     fn claim_probe(&self, request: &PickRequest<'_>) -> Option<&Worker> {
         let now = request.now;
-        let last_recovery = self.pool.last_recovery();
         let start = below(self.pool.random.next_u64() as u32, self.len());
         let indices = (start..self.len()).chain(0..start);
         let able = indices.filter(|&index| !request.avoids(&self.workers[index]));
-        let mut due =
-            able.filter(|&index| self.entries[index].breaker_state(now, last_recovery) >= request.probes_from);
+        let mut due = able.filter(|&index| self.entries[index].breaker_state(now) >= request.probes_from);
         due.find(|&index| self.entries[index].stats.breaker.claim_probe(now)).map(|index| &self.workers[index])
     }
 }
@@ -271,36 +243,31 @@ impl Candidate {
         let stats = Arc::clone(worker.stats());
         let capacity = capacity as f32;
         let key = worker.key();
-        let warm_at = stats.warm_at;
         let published = worker.info().health();
-        Self { stats, key, warm_at, capacity, published, is_only_suspect: worker.info().is_only_suspect() }
+        Self { stats, key, capacity, published, is_only_suspect: worker.info().is_only_suspect() }
     }
 
     /// Like [`Worker::health`].
-    pub(crate) fn health(&self, now: Time) -> HealthLevel {
+    pub(crate) fn health(&self, breakers: Breakers, now: Time) -> HealthLevel {
         let is_refuted = self.is_only_suspect && self.stats.has_responded_recently(now);
-        self.stats.health(if is_refuted { HealthLevel::Healthy } else { self.published }, now)
+        self.stats.health(if is_refuted { HealthLevel::Healthy } else { self.published }, breakers, now)
     }
 
-    /// Returns whether the worker's [health](Self::health) is `accepted` or better.
-    fn is_accepted(&self, accepted: HealthLevel, now: Time) -> bool {
+    /// Returns whether the worker is healthy enough for `pool`.
+    fn is_accepted(&self, pool: &PoolHealth, now: Time) -> bool {
         // For healthy workers, the first condition is sufficient. This keeps picks fast.
-        self.stats.health(self.published, now) <= accepted || self.is_only_suspect && self.health(now) <= accepted
+        self.stats.health(self.published, Breakers::Obeyed, now) == HealthLevel::Healthy
+            || self.health(pool.breakers(), now) <= pool.accepted()
     }
 
     /// Returns the state of the worker's breaker. Draining workers are never probed.
-    pub(crate) fn breaker_state(&self, now: Time, last_recovery: Time) -> BreakerState {
-        match self.stats.breaker.state(now, last_recovery) {
+    pub(crate) fn breaker_state(&self, now: Time) -> BreakerState {
+        match self.stats.breaker.state(now) {
             BreakerState::ProbeDue | BreakerState::ProbeOverdue if self.published == HealthLevel::Draining => {
                 BreakerState::Open
             }
             state => state,
         }
-    }
-
-    /// Returns whether the worker is in slow start.
-    pub(crate) fn is_new(&self, now: Time) -> bool {
-        now < self.warm_at
     }
 
     /// Returns the capacity that the worker last reported, or its tag `capacity`.

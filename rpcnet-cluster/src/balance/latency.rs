@@ -36,14 +36,6 @@ impl LatencyEwma {
         self.update(next, now);
     }
 
-    /// Records a latency in microseconds. A peak becomes the average at once.
-    pub(crate) fn observe(&self, now: Time, micros: f32) {
-        self.update(
-            |average, age, _| if micros > average { Some(micros) } else { decay_towards(average, micros, age) },
-            now,
-        );
-    }
-
     /// Records a call that ended early after `micros`, because it was cancelled or failed. Such a call can raise the
     /// worker's average, but not lower it. A worker without samples is assumed to have the pool's average, `expected`.
     /// If `expected` is zero, nothing is recorded for such a worker.
@@ -171,7 +163,7 @@ mod tests {
     #[test]
     fn cancelled_calls_raise_the_latency_after_an_old_peak_has_decayed() {
         let latency = LatencyEwma::default();
-        latency.observe(at(0), 4_000_000.0);
+        latency.observe_at_least(at(0), 4_000_000.0, EXPECTED);
         latency.observe_at_least(at(1), 2_000_000.0, EXPECTED);
         assert!(latency.get(at(1), EXPECTED) > 3_000_000.0, "the peak is higher");
         assert!(latency.get(at(100), EXPECTED) < 2.0 * EXPECTED);
@@ -183,7 +175,7 @@ mod tests {
     fn peak_decays_even_without_calls_for_hours() {
         for hours in [1, 10, 14, 18] {
             let latency = LatencyEwma::default();
-            latency.observe(at(0), 4_000_000.0);
+            latency.observe_at_least(at(0), 4_000_000.0, EXPECTED);
             assert_eq!(latency.get(at(hours * 3600), EXPECTED), EXPECTED, "{hours} h");
         }
     }

@@ -14,11 +14,10 @@ pub(crate) fn pick(candidates: &Candidates, request: &PickRequest<'_>) -> Option
         return cheapest_admitted(candidates, 0..candidates.len(), request, factors);
     }
     let drawn = candidates.draw_two(candidates.len(), |position| position, request);
-    cheaper(candidates, drawn, request, |index| load(candidates, index, request))
+    cheaper(drawn, |index| load(candidates, index, request))
 }
 
-/// Returns the eligible worker with the lowest cost, including the penalty for slow start. `factors` returns a worker's
-/// latency and its number of calls.
+/// Returns the eligible worker with the lowest cost. `factors` returns a worker's latency and its number of calls.
 pub(crate) fn cheapest_admitted(
     candidates: &Candidates,
     indices: impl Iterator<Item = usize> + Clone,
@@ -31,14 +30,13 @@ pub(crate) fn cheapest_admitted(
         let (latency, load) = factors(index);
         latency * (load + 1.0) / weight(index)
     };
-    let slow_start = |index| candidates.slow_start_cost(index, request.now);
-    let (best, least) = cheapest(candidates, admitted.clone(), |index| cost(index) * slow_start(index))?;
+    let (best, least) = cheapest(candidates, admitted.clone(), cost)?;
     let Some(largest) = candidates.weights.largest_of_unequal() else { return Some(best) };
     // The new call raises the cost of a large worker least, so it would get every call of a client with few calls.
     // Instead, the call goes to any worker that is within its share without it, in proportion to the capacities.
     let is_within_share = |index: &usize| {
         let (latency, load) = factors(*index);
-        *index != best && latency * (load / weight(*index)).max(1.0 / largest) * slow_start(*index) <= least * ROUNDING
+        *index != best && latency * (load / weight(*index)).max(1.0 / largest) <= least * ROUNDING
     };
     let mut chosen = best;
     let mut total = weight(best);
@@ -51,15 +49,9 @@ pub(crate) fn cheapest_admitted(
     Some(chosen)
 }
 
-/// Returns the cheaper of two workers, including the penalty for slow start.
-pub(crate) fn cheaper(
-    candidates: &Candidates,
-    drawn: (Option<usize>, Option<usize>),
-    request: &PickRequest<'_>,
-    cost: impl Fn(usize) -> f32,
-) -> Option<usize> {
+/// Returns the cheaper of two workers.
+pub(crate) fn cheaper(drawn: (Option<usize>, Option<usize>), cost: impl Fn(usize) -> f32) -> Option<usize> {
     let (Some(one), Some(other)) = drawn else { return drawn.0 };
-    let cost = |index| cost(index) * candidates.slow_start_cost(index, request.now);
     Some(if cost(other) < cost(one) { other } else { one })
 }
 

@@ -73,7 +73,7 @@ pub use subset::Subset;
 pub use tried_workers::TriedWorkers;
 pub use worker::Worker;
 pub use worker_info::WorkerInfo;
-pub(crate) use worker_stats::{HealthLevel, WorkerStats};
+pub(crate) use worker_stats::{Breakers, HealthLevel, WorkerStats};
 pub use worker_tracker::WorkerTracker;
 
 #[doc(hidden)]

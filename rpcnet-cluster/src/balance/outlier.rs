@@ -10,8 +10,8 @@ use crate::membership::Time;
 
 /// Temporarily ejects workers that fail much more often than the others, as in gRPC's proposal A50 and in Envoy.
 ///
-/// A circuit breaker opens if more than about a fifth of a worker's calls fail. This detector finds workers that merely
-/// fail more often than the others. Every 10 s, it ejects workers that meet one of these conditions:
+/// A [`ClusterClient`](crate::ClusterClient) does not use it, because an ejection outlasts its cause. Every 10 s, the
+/// detector ejects workers that meet one of these conditions:
 ///
 /// - their success rate is more than 1.9 standard deviations below the mean, and at least 5 workers had 100 calls each
 /// - they had at least 50 calls, of which at least 85% failed

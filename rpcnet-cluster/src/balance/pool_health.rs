@@ -6,10 +6,10 @@ use std::{
 };
 
 use super::{
-    breaker::BreakerState,
+    breaker::{Breaker, BreakerState},
     candidates::{Candidate, Candidates},
     load::limited,
-    worker_stats::HealthLevel,
+    worker_stats::{Breakers, HealthLevel},
 };
 use crate::membership::Time;
 
@@ -23,9 +23,9 @@ pub(crate) struct PoolHealth {
     /// Whether some breaker is in the state [`BreakerState::ProbeDue`] or [`BreakerState::ProbeOverdue`].
     due: AtomicBool,
     overdue: AtomicBool,
-    /// Whether more than half of the workers are in slow start.
-    new: AtomicBool,
-    /// Whether all available workers, except for those in slow start, have refused calls in the last few seconds.
+    /// See [`PoolHealth::breakers`].
+    failures_are_common: AtomicBool,
+    /// Whether all available workers have refused calls in the last few seconds.
     refuse: AtomicBool,
     /// The average number of calls from other clients at a worker, as `f32`. Each [`Candidates`] has its own average,
     /// so that a hostile worker can only affect the services that it offers.
@@ -45,32 +45,40 @@ impl PoolHealth {
             return;
         }
         candidates.pool().advance_time(now);
-        let last_recovery = candidates.pool().last_recovery();
+        self.compare_failures(candidates, now);
+        let breakers = self.breakers();
         let mut counts = [0usize; 4];
         let mut due = false;
         let mut overdue = false;
-        let mut new = 0;
         let mut refuse = true;
         for candidate in candidates.entries() {
-            let health = candidate.health(now);
+            let health = candidate.health(breakers, now);
             counts[health as usize] += 1;
-            let state = candidate.breaker_state(now, last_recovery);
-            due |= state >= BreakerState::ProbeDue;
-            overdue |= state == BreakerState::ProbeOverdue;
-            new += usize::from(candidate.is_new(now));
-            // A worker in slow start cannot take over the calls of all others.
-            let is_out = health >= HealthLevel::Unavailable || candidate.is_new(now);
-            refuse &= is_out || candidate.stats.share_after_refusal(now) < 1.0;
+            if breakers == Breakers::Obeyed {
+                let state = candidate.breaker_state(now);
+                due |= state >= BreakerState::ProbeDue;
+                overdue |= state == BreakerState::ProbeOverdue;
+            }
+            refuse &= health >= HealthLevel::Unavailable || candidate.stats.share_after_refusal(now) < 1.0;
         }
-        let accepted = accepted(counts);
-        self.accepted.store(accepted as u8, Ordering::Relaxed);
+        self.accepted.store(accepted(counts) as u8, Ordering::Relaxed);
         self.due.store(due, Ordering::Relaxed);
         self.overdue.store(overdue, Ordering::Relaxed);
-        self.new.store(2 * new > candidates.len(), Ordering::Relaxed);
         self.refuse.store(refuse, Ordering::Relaxed);
         self.others.store(typical_others(candidates, now).to_bits(), Ordering::Relaxed);
         candidates.pool().set_typical_us(typical_us(candidates, now));
-        candidates.pool().set_panic(accepted == HealthLevel::Unavailable);
+    }
+
+    /// Doubts the open breakers if other workers see failures too.
+    fn compare_failures(&self, candidates: &Candidates, now: Time) {
+        let breakers = candidates.entries().iter().map(|candidate| &candidate.stats.breaker);
+        let mut failing = breakers.clone().filter(|breaker| breaker.sees_failures());
+        let are_common = 2 * failing.clone().count() > candidates.len();
+        self.failures_are_common.store(are_common, Ordering::Relaxed);
+        // Bad calls that an open breaker keeps away fail at the next worker.
+        if are_common || failing.any(Breaker::is_closed) {
+            breakers.for_each(|breaker| breaker.shorten_pause(now));
+        }
     }
 
     pub(crate) fn accepted(&self) -> HealthLevel {
@@ -97,10 +105,10 @@ impl PoolHealth {
         if probes_from == BreakerState::ProbeOverdue { &self.overdue } else { &self.due }
     }
 
-    /// Returns whether more than half of the workers are in slow start. In that case, slow start is disabled, because
-    /// it would overload the other workers.
-    pub(crate) fn most_are_new(&self) -> bool {
-        self.new.load(Ordering::Relaxed)
+    /// Returns whether open breakers keep calls away. They do not while most workers see failures, because those then
+    /// follow the callers or have a common cause.
+    pub(crate) fn breakers(&self) -> Breakers {
+        if self.failures_are_common.load(Ordering::Relaxed) { Breakers::Ignored } else { Breakers::Obeyed }
     }
 
     /// Returns whether all available workers have refused calls in the last few seconds, so that none is better than

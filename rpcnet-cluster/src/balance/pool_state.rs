@@ -1,6 +1,6 @@
 //! The state that all workers of a pool share.
 
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use super::{latency::Median, load::REPORT_DECAY, random::SharedRandom};
 use crate::membership::Time;
@@ -11,11 +11,8 @@ pub(crate) struct PoolState {
     pub(crate) random: SharedRandom,
     /// The median latency of successful calls.
     pub(crate) median: Median,
-    /// Whether more than half of the workers are unavailable.
-    panics: AtomicBool,
     /// The average latency (peak EWMA) of the workers in microseconds, as `f32`.
     typical_us: AtomicU32,
-    recovered_us: AtomicU64,
     /// The latest time that was passed to [`Self::advance_time`].
     now_us: AtomicU64,
 }
@@ -37,9 +34,7 @@ impl PoolState {
         Self {
             random: SharedRandom::new(seed),
             median: Median::default(),
-            panics: AtomicBool::new(false),
             typical_us: AtomicU32::new(0),
-            recovered_us: AtomicU64::new(0),
             now_us: AtomicU64::new(0),
         }
     }
@@ -68,26 +63,6 @@ impl PoolState {
         let decay_per_us = 1.0 / latency_us.clamp(1.0, REPORT_DECAY.as_micros() as f32);
         let others_if_unreported = if others < OTHERS_MIN { 0.0 } else { others + UNREPORTED_EXTRA };
         PoolAverages { latency_us, others_if_unreported, decay_per_us }
-    }
-
-    pub(crate) fn set_panic(&self, panics: bool) {
-        if self.panics.load(Ordering::Relaxed) != panics {
-            self.panics.store(panics, Ordering::Relaxed);
-        }
-    }
-
-    /// Records the recovery of a worker whose breaker was open. If most workers were unavailable, they probably had a
-    /// common problem, which is now solved. The other workers may then be probed immediately, instead of after up to
-    /// five minutes.
-    pub(crate) fn on_recovery(&self, now: Time) {
-        if self.panics.load(Ordering::Relaxed) {
-            self.recovered_us.store(now.as_micros(), Ordering::Relaxed);
-        }
-    }
-
-    /// Returns the time at which the whole pool last recovered. Breakers that opened earlier are due for a probe.
-    pub(crate) fn last_recovery(&self) -> Time {
-        Time::from_micros(self.recovered_us.load(Ordering::Relaxed))
     }
 }
 

@@ -11,9 +11,8 @@ use super::{
 /// A built-in strategy for choosing a worker. The strategy itself is stateless. All state is stored in the
 /// [`Candidates`].
 ///
-/// All strategies avoid unavailable and draining workers as described at [`Candidates::is_eligible`], and apply slow
-/// start to new workers. A worker that has refused a call because it is overloaded gets few calls for up to 3 s, unless
-/// the others refuse calls too.
+/// All strategies avoid unavailable and draining workers as described at [`Candidates::is_eligible`]. A worker
+/// that has refused a call because it is overloaded gets few calls for up to 3 s, unless the others refuse calls too.
 ///
 /// Clients don't communicate with each other. They learn about each other's calls from workers: rpcnet servers attach
 /// the number of calls in flight from other clients to their responses. For other servers, use [`Worker::report_load`].
@@ -89,18 +88,18 @@ impl Balancer for LoadBalancingStrategy {
 
 fn round_robin(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usize> {
     let mut turns = (0..candidates.len() + DRAWS).map(|_| candidates.cursor.next_index(candidates.len()));
-    turns.find(|&index| candidates.admits_by_share(index, request))
+    turns.find(|&index| candidates.admits_after_refusal(index, request))
 }
 
 fn random(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usize> {
     let random = &candidates.pool().random;
     let mut lots = (0..DRAWS).map(|_| super::random::below(random.next_u64() as u32, candidates.len()));
-    lots.find(|&index| candidates.admits_by_share(index, request))
+    lots.find(|&index| candidates.admits_after_refusal(index, request))
 }
 
 fn weighted(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usize> {
     let mut owners = (0..DRAWS).filter_map(|_| candidates.weights.index_at(candidates.cursor.next_point()));
-    owners.find(|&index| candidates.admits_by_share(index, request))
+    owners.find(|&index| candidates.admits_after_refusal(index, request))
 }
 
 fn peak_ewma(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usize> {
@@ -119,10 +118,7 @@ fn zone_aware(candidates: &Candidates, request: &PickRequest<'_>) -> Option<usiz
     }
     let load = |index| least_loaded::load(candidates, index, request);
     // The latency of a worker that gets no calls decays to zero, so that another zone is tried from time to time.
-    let latency = |index: usize| {
-        let stats = &candidates.entries()[index].stats;
-        stats.latency.get(request.now, 0.0).max(stats.stalled_us(request.now))
-    };
+    let latency = |index: usize| candidates.entries()[index].stats.latency.get(request.now, 0.0);
     let waiting = (candidates.entries()[near].stats.timed() as f32 + 1.0) / candidates.entries()[near].weight();
     let is_better = |other: &usize| {
         load(near) > ZONE_LOAD_FACTOR * load(*other) && latency(near) > ZONE_LATENCY_FACTOR * latency(*other)
@@ -159,7 +155,7 @@ fn lowest_cost(
         let (latency, load) = factors(index);
         latency * (load + 1.0) / candidates.entries()[index].weight()
     };
-    least_loaded::cheaper(candidates, candidates.draw_two(count, index_of, request), request, cost)
+    least_loaded::cheaper(candidates.draw_two(count, index_of, request), cost)
 }
 
 /// If there are at most this many workers, all of them are compared, because a sample often misses the idle ones

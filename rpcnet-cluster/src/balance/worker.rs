@@ -7,7 +7,7 @@ use super::{
     load::LoadReport,
     random::affinity_key,
     worker_info::WorkerInfo,
-    worker_stats::{HealthLevel, WorkerStats},
+    worker_stats::{Breakers, HealthLevel, WorkerStats},
 };
 use crate::{NodeId, Tags, membership::Time};
 
@@ -101,7 +101,8 @@ impl Worker {
     /// [`avoid_briefly`](Self::avoid_briefly).
     pub fn is_healthy(&self) -> bool {
         let stats = &self.0.stats;
-        !stats.is_unreachable() && stats.health(self.0.info.health(), stats.pool.now()) == HealthLevel::Healthy
+        let health = stats.health(self.0.info.health(), Breakers::Obeyed, stats.pool.now());
+        !stats.is_unreachable() && health == HealthLevel::Healthy
     }
 
     /// Returns whether the worker reports itself as degraded. [`is_healthy`](Self::is_healthy) also considers other
@@ -123,8 +124,7 @@ impl Worker {
         CallGuard::new(Arc::clone(&self.0.stats))
     }
 
-    /// Starts to count and time a call to the worker. [`TimedCall::end`] records the outcome. The expected latency of a
-    /// worker that does not respond to these calls rises continuously, long before the first one times out.
+    /// Starts to count and time a call to the worker. [`TimedCall::end`] records the outcome.
     pub fn begin_timed_call(&self, now: Time) -> TimedCall {
         self.0.stats.assignments.on_call();
         TimedCall::new(Arc::clone(&self.0.stats), now)
@@ -182,8 +182,8 @@ impl Worker {
     }
 
     /// Returns the health that determines whether the worker gets calls.
-    pub(crate) fn health(&self, now: Time) -> HealthLevel {
-        self.0.stats.health(self.published_health(now), now)
+    pub(crate) fn health(&self, breakers: Breakers, now: Time) -> HealthLevel {
+        self.0.stats.health(self.published_health(now), breakers, now)
     }
 
     /// Returns the health that the worker's source reports. A suspected worker counts as healthy while it responds to

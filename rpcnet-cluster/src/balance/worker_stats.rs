@@ -13,7 +13,7 @@ use super::{
     assignments::Assignments,
     breaker::Breaker,
     call::CallOutcome,
-    latency::{LatencyEwma, RISE_MAX, wrapping_age},
+    latency::{LatencyEwma, RISE_MAX, ticks, wrapping_age},
     load::{AverageLoad, LoadReport, ReportedLoad},
     pool_state::{PoolAverages, PoolState},
     quick_errors::QuickErrors,
@@ -32,15 +32,16 @@ use crate::membership::Time;
 #[repr(C, align(128))]
 pub(crate) struct WorkerStats {
     pub(crate) latency: LatencyEwma,
-    /// The number of calls in flight that should receive a response soon. See [`WorkerStats::stalled_us`].
+    /// The number of calls in flight whose latency is measured.
     timed: AtomicU32,
     /// The number of other calls in flight, such as streams.
     untimed: AtomicU32,
-    /// The time at which the worker last responded, or at which `timed` last rose above zero.
-    progress_us: AtomicU64,
-    /// Successes and failures since the last check by the outlier detector.
+    /// The time at which the worker last responded.
+    answered_us: AtomicU64,
+    /// The latest start of a timed call that the worker has answered, in [`ticks`].
+    latest_answered_start: AtomicU32,
+    /// The successes since the last check by an outlier detector.
     pub(crate) successes: AtomicU32,
-    pub(crate) failures: AtomicU32,
     pub(crate) reported: ReportedLoad,
     quick_errors: QuickErrors,
     pub(crate) breaker: Breaker,
@@ -56,8 +57,8 @@ pub(crate) struct WorkerStats {
     /// Only a [`WorkerRegistry`](crate::WorkerRegistry) makes assignments.
     pub(crate) assignments: Assignments,
     pub(crate) pool: Arc<PoolState>,
-    /// The time at which slow start ends, or zero for workers that were present from the beginning.
-    pub(crate) warm_at: Time,
+    /// The failures since the last check by an outlier detector.
+    pub(crate) failures: AtomicU32,
     /// The average of the worker's load reports, used for the pool's average. Picks read only the last report,
     /// `reported`.
     average_load: AverageLoad,
@@ -91,15 +92,22 @@ pub(crate) enum HealthLevel {
     Draining,
 }
 
+/// Whether an open circuit breaker makes its worker unavailable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Breakers {
+    Obeyed,
+    Ignored,
+}
+
 impl WorkerStats {
-    /// Creates empty statistics. `appeared` is `None` for a worker that was present from the beginning and needs no
-    /// slow start.
-    pub(crate) fn new(pool: Arc<PoolState>, appeared: Option<Time>) -> Self {
+    /// Creates empty statistics.
+    pub(crate) fn new(pool: Arc<PoolState>) -> Self {
         Self {
             latency: LatencyEwma::default(),
             timed: AtomicU32::new(0),
             untimed: AtomicU32::new(0),
-            progress_us: AtomicU64::new(0),
+            answered_us: AtomicU64::new(0),
+            latest_answered_start: AtomicU32::new(0),
             successes: AtomicU32::new(0),
             failures: AtomicU32::new(0),
             reported: ReportedLoad::default(),
@@ -112,7 +120,6 @@ impl WorkerStats {
             draining: AtomicBool::new(false),
             unreachable: AtomicBool::new(false),
             assignments: Assignments::default(),
-            warm_at: appeared.map_or(Time::ZERO, |appeared| appeared + SLOW_START),
             average_load: AverageLoad::default(),
         }
     }
@@ -135,71 +142,77 @@ impl WorkerStats {
         self.untimed.fetch_sub(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn begin_timed(&self, now: Time) {
-        // The time is stored before the call is counted, so that a reader can't mistake idle time for a stall.
-        if self.timed.load(Ordering::Relaxed) == 0 {
-            self.progress_us.store(now.as_micros(), Ordering::Relaxed);
-        }
-        self.timed.fetch_add(1, Ordering::Release);
+    pub(crate) fn begin_timed(&self) {
+        self.timed.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn end_timed(&self) {
         self.timed.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Returns how long the worker has not responded to any of its timed calls, in microseconds.
-    ///
-    /// This time stays short while the worker responds to some calls, no matter how long individual calls take. If the
-    /// worker hangs, the time grows from the first call on, long before that call times out.
-    pub(crate) fn stalled_us(&self, now: Time) -> f32 {
-        match self.timed.load(Ordering::Acquire) {
-            0 => 0.0,
-            _ => now.as_micros().saturating_sub(self.progress_us.load(Ordering::Relaxed)) as f32,
-        }
-    }
-
     /// Records that the worker has responded.
     pub(crate) fn on_answers(&self, now: Time) {
         // If two updates are concurrent, the earlier time may be stored last. The difference is negligible.
-        if self.progress_us.load(Ordering::Relaxed) < now.as_micros() {
-            self.progress_us.store(now.as_micros(), Ordering::Relaxed);
+        if self.answered_us.load(Ordering::Relaxed) < now.as_micros() {
+            self.answered_us.store(now.as_micros(), Ordering::Relaxed);
         }
+    }
+
+    /// Returns whether the worker has answered a call that began after `began`. A queue delays all calls, so a call that
+    /// was overtaken has waited for reasons of its own, as a long poll does.
+    pub(crate) fn has_overtaken(&self, began: Time, now: Time) -> bool {
+        let lead = self.latest_answered_start.load(Ordering::Relaxed).wrapping_sub(ticks(began));
+        (1..=ticks(now).wrapping_sub(ticks(began))).contains(&lead)
     }
 
     /// Records the outcome of a call that began at `began`.
     pub(crate) fn on_outcome(&self, began: Time, now: Time, outcome: CallOutcome) {
+        if self.has_overtaken(began, now) {
+            return self.on_untimed_outcome(began, now, outcome);
+        }
         let micros = now.since(began).as_micros() as f32;
         match outcome {
             CallOutcome::Success => {
                 self.on_success(began, now);
+                self.latest_answered_start.store(ticks(began), Ordering::Relaxed);
                 self.latency.observe_response(now, micros, self.pool.typical_us(), self.pool.median.get());
                 self.pool.median.observe(micros);
                 self.quick_errors.on_success();
             }
             CallOutcome::ErrorResponse => {
                 self.on_success(began, now);
-                let typical = self.pool.typical_us();
-                let known = self.latency.get(now, typical).max(typical);
-                self.latency.observe_at_least(now, micros.min(RISE_MAX * known), typical);
-                self.quick_errors.on_error(now, micros, typical);
+                self.observe_unfinished(began, now);
+                self.quick_errors.on_error(now, micros, self.pool.typical_us());
             }
-            CallOutcome::Failure => self.on_failure(began, now, micros),
+            CallOutcome::Failure => {
+                self.on_failure(began, now);
+                self.observe_unfinished(began, now);
+                self.quick_errors.on_error(now, micros, self.pool.typical_us());
+            }
             CallOutcome::Overloaded => self.on_refusal(now, micros),
-            CallOutcome::Cancelled => {
-                // A worker that has not responded to any call since this one began may be hanging.
-                let silent = self.progress_us.load(Ordering::Relaxed) <= began.as_micros();
-                let taken = if silent { micros * CANCELLED_LATENCY_FACTOR } else { micros };
-                self.latency.observe_at_least(now, taken, self.pool.typical_us());
-            }
+            CallOutcome::Cancelled => self.observe_unfinished(began, now),
         }
     }
 
-    /// Records the outcome of a call whose duration depends on the caller, such as an upload. It does not affect the
-    /// latency.
+    /// Records the latency of a call without a result.
+    fn observe_unfinished(&self, began: Time, now: Time) {
+        let elapsed = now.since(began).as_micros() as f32;
+        let typical = self.pool.typical_us();
+        let micros = if self.answered_at() <= began {
+            // A worker that has not responded to any call since this one began may be hanging.
+            elapsed * SILENT_LATENCY_FACTOR
+        } else {
+            // The call itself may be the cause, so the latency rises by a limited factor.
+            elapsed.min(RISE_MAX * self.latency.get(now, typical).max(typical))
+        };
+        self.latency.observe_at_least(now, micros, typical);
+    }
+
+    /// Records the outcome of a call whose duration says nothing about the worker, such as an upload.
     pub(crate) fn on_untimed_outcome(&self, began: Time, now: Time, outcome: CallOutcome) {
         match outcome {
             CallOutcome::Success | CallOutcome::ErrorResponse => self.on_success(began, now),
-            CallOutcome::Failure => self.on_failure(began, now, 0.0),
+            CallOutcome::Failure => self.on_failure(began, now),
             CallOutcome::Overloaded => self.on_refusal(now, 0.0),
             CallOutcome::Cancelled => {}
         }
@@ -208,24 +221,15 @@ impl WorkerStats {
     fn on_success(&self, began: Time, now: Time) {
         self.on_answers(now);
         self.successes.fetch_add(1, Ordering::Relaxed);
-        if self.breaker.is_closed() {
-            self.breaker.on_success();
-        } else if self.breaker.is_current(began) {
-            self.pool.on_recovery(now);
-            if self.breaker.close(now, self.pool.last_recovery()) {
-                // Discards latencies from before the recovery, which are obsolete.
-                self.latency.reset();
-            }
+        if self.breaker.on_success(began, now) {
+            // Discards latencies from before the recovery, which are obsolete.
+            self.latency.reset();
         }
     }
 
-    fn on_failure(&self, began: Time, now: Time, micros: f32) {
-        // A worker whose calls fail immediately must not appear to be the fastest.
-        let taken = (micros * CANCELLED_LATENCY_FACTOR).max(FAILURE_MEDIANS * self.pool.median.get());
-        self.latency.observe(now, taken);
+    fn on_failure(&self, began: Time, now: Time) {
         self.failures.fetch_add(1, Ordering::Relaxed);
-        let jitter = self.pool.random.unit();
-        self.breaker.on_failure(began, now, self.pool.last_recovery(), jitter);
+        self.breaker.on_failure(began, now);
     }
 
     fn on_refusal(&self, now: Time, micros: f32) {
@@ -274,7 +278,7 @@ impl WorkerStats {
     /// Returns the time of the worker's last response to any call. A call that has just received its response uses this
     /// as its end time, which is cheaper than reading the clock.
     pub(crate) fn answered_at(&self) -> Time {
-        Time::from_micros(self.progress_us.load(Ordering::Relaxed))
+        Time::from_micros(self.answered_us.load(Ordering::Relaxed))
     }
 
     pub(crate) fn report(&self, now: Time, report: &LoadReport) {
@@ -322,31 +326,25 @@ impl WorkerStats {
     }
 
     /// Returns whether the worker has responded to a call in the last second.
-    ///
-    /// Also returns `true` in the first second after an idle worker gets a call. This is harmless, because the expected
-    /// latency of a worker that does not respond rises.
     pub(crate) fn has_responded_recently(&self, now: Time) -> bool {
         let at = self.answered_at();
         at > Time::ZERO && now.since(at) < RESPONDED_RECENTLY
     }
 
     /// Returns the worker's health, given the health that its source reports.
-    pub(crate) fn health(&self, published: HealthLevel, now: Time) -> HealthLevel {
+    pub(crate) fn health(&self, published: HealthLevel, breakers: Breakers, now: Time) -> HealthLevel {
         match () {
             () if published == HealthLevel::Draining || self.is_draining() => HealthLevel::Draining,
-            () if self.is_unavailable(now) => HealthLevel::Unavailable,
+            () if breakers == Breakers::Obeyed && !self.breaker.is_closed() => HealthLevel::Unavailable,
+            () if self.is_avoided(now) => HealthLevel::Unavailable,
             () => published,
         }
     }
 
-    fn is_unavailable(&self, now: Time) -> bool {
-        self.is_ejected(now) || now.as_micros() < self.failed_until_us.load(Ordering::Relaxed)
-    }
-
-    /// Returns whether the worker gets no calls because too many of its calls have failed: its circuit breaker is open,
-    /// or the outlier detector has ejected it.
-    pub(crate) fn is_ejected(&self, now: Time) -> bool {
-        now.as_micros() < self.ejection.until_us.load(Ordering::Relaxed) || !self.breaker.is_closed()
+    /// Returns whether the application has reported a failure, or its outlier detector has ejected the worker.
+    fn is_avoided(&self, now: Time) -> bool {
+        let until_us = self.ejection.until_us.load(Ordering::Relaxed).max(self.failed_until_us.load(Ordering::Relaxed));
+        now.as_micros() < until_us
     }
 
     /// Returns the calls in flight from this process, plus the clients that it has recently sent to the worker.
@@ -369,20 +367,14 @@ impl WorkerStats {
         self.own_load(now) + self.quick_errors.add_to(self.reported.others(now), now, usual)
     }
 
-    /// Returns the factors of the expected latency of a new call. The first is the peak EWMA or the duration of the
-    /// current stall in microseconds, whichever is longer. The second is the number of calls at the worker.
+    /// Returns the factors of the expected latency of a new call. The first is the peak EWMA in microseconds, and the
+    /// second the number of calls at the worker.
     pub(crate) fn latency_and_load(&self, now: Time, averages: &PoolAverages) -> (f32, f32) {
         let latency = damp(self.latency.get(now, averages.latency_us), averages.latency_us);
         let others = self.reported.expected_others(now, averages);
         let others = self.quick_errors.add_to(others, now, || (averages.latency_us, averages.others_if_unreported));
-        (latency.max(self.stalled_us(now)).max(1.0), self.own_load(now) + others)
+        (latency.max(1.0), self.own_load(now) + others)
     }
-}
-
-/// Returns the factor by which slow start reduces a worker's share of the calls. It grows from 0.1 to 1.
-pub(crate) fn slow_start_share(warm_at: Time, now: Time) -> f32 {
-    let left = warm_at.since(now).as_secs_f32() / SLOW_START.as_secs_f32();
-    (1.0 - left).max(SLOW_START_SHARE_MIN)
 }
 
 /// Returns the lower bits of the time in milliseconds.
@@ -398,10 +390,8 @@ fn damp(micros: f32, typical: f32) -> f32 {
 
 /// A latency counts as average if it differs from the average by at most this factor.
 const DAMPED: f32 = 2.0;
-/// The factor by which the time of a cancelled or failed call is multiplied, since the call would have taken longer.
-const CANCELLED_LATENCY_FACTOR: f32 = 4.0;
-/// A failure counts as a call that took at least this many times the median latency.
-const FAILURE_MEDIANS: f32 = 10.0;
+/// The factor by which the time of a call to a silent worker is multiplied, since the call would have taken longer.
+const SILENT_LATENCY_FACTOR: f32 = 4.0;
 
 /// How long a worker gets fewer calls after a refusal due to overload. Its share grows with the third power of the
 /// time, so that a busy client tries the worker about once a second, and uses its capacity soon after the overload has
@@ -420,8 +410,3 @@ const RESPONDED_RECENTLY: Duration = Duration::from_secs(1);
 /// How long a reported failure affects load balancing. After this time, the failure detector has determined whether the
 /// worker has failed.
 const FAILURE_REPORT_LASTS: Duration = Duration::from_secs(5);
-
-/// The duration of slow start, which works as in Envoy. 30 s are enough to warm up most caches and just-in-time
-/// compilers.
-const SLOW_START: Duration = Duration::from_secs(30);
-const SLOW_START_SHARE_MIN: f32 = 0.1;

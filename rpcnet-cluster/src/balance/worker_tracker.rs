@@ -1,6 +1,6 @@
 //! The workers of one source, with their statistics.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc};
 
 use super::{
     load::LoadReport, pool_state::PoolState, worker::Worker, worker_info::WorkerInfo, worker_stats::WorkerStats,
@@ -15,8 +15,6 @@ use crate::{NodeId, membership::Time};
 pub struct WorkerTracker {
     pool: Arc<PoolState>,
     known: HashMap<NodeId, Known>,
-    /// The time at which the first worker appeared.
-    began: Option<Time>,
 }
 
 #[derive(Debug)]
@@ -32,24 +30,16 @@ impl WorkerTracker {
     /// Creates a tracker without workers. Use a different `seed` in each process, so that the processes choose
     /// different workers.
     pub fn new(seed: u64) -> Self {
-        Self { pool: Arc::new(PoolState::new(seed)), known: HashMap::new(), began: None }
+        Self { pool: Arc::new(PoolState::new(seed)), known: HashMap::new() }
     }
 
     /// Replaces the set of workers and returns them in the given order. Names should be unique.
-    ///
-    /// A worker that appears or restarts more than ten seconds after the first worker appeared goes through slow start:
-    /// its share grows from 10% to 100% within 30 s. It grows faster if the other workers have several times the load,
-    /// and there is no slow start while more than half of the workers are new. During the first ten seconds, a starting
-    /// client discovers workers one by one, so these workers skip slow start.
     ///
     /// Load reports in the tag [`LoadReport::TAG`] are applied when they change.
     pub fn set_workers(&mut self, now: Time, infos: impl IntoIterator<Item = WorkerInfo>) -> Arc<[Worker]> {
         self.pool.advance_time(now);
         self.known.values_mut().for_each(|known| known.present = false);
         let workers: Arc<[Worker]> = infos.into_iter().map(|info| self.admit(now, info)).collect();
-        if !workers.is_empty() {
-            self.began.get_or_insert(now);
-        }
         if self.known.len() > 2 * workers.len() + 64 {
             self.known.retain(|_, known| known.present || Arc::strong_count(&known.stats) > 1);
         }
@@ -57,8 +47,7 @@ impl WorkerTracker {
     }
 
     fn admit(&mut self, now: Time, info: WorkerInfo) -> Worker {
-        let appeared = self.began.filter(|began| now.since(*began) > DISCOVERY_TIME).map(|_| now);
-        let fresh = || Arc::new(WorkerStats::new(Arc::clone(&self.pool), appeared));
+        let fresh = || Arc::new(WorkerStats::new(Arc::clone(&self.pool)));
         let known = self.known.entry(info.id.clone()).or_insert_with(|| Known {
             generation: info.generation,
             stats: fresh(),
@@ -86,7 +75,3 @@ impl WorkerTracker {
         self.pool.advance_time(now);
     }
 }
-
-/// The period after the first worker appeared in which new workers skip slow start. This is twice the time in which a
-/// joining node discovers all others.
-const DISCOVERY_TIME: Duration = Duration::from_secs(10);

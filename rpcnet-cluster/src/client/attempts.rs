@@ -96,8 +96,7 @@ impl<'a> Attempts<'a> {
     pub(super) fn request<'s>(&'s self, snapshot: &'s Snapshot) -> PickRequest<'s> {
         let excluded = snapshot.workers_without(self.version_id);
         let request = PickRequest::new(self.now).with_tried(self.state.tried()).with_excluded(excluded);
-        // Only calls that are safe to retry probe failed workers. If there is no such call for a second, any call may
-        // probe them.
+        // Calls that are safe to retry get the first chance to probe a failed worker.
         if self.may_repeat { request } else { request.avoid_probes() }
     }
 
@@ -248,7 +247,7 @@ impl Attempt<'_> {
             AttemptResult::Responded => timed.answered_at(),
             _ => self.shared.now(),
         };
-        if result.is_by_interceptor() || result.had_too_little_time(self.worker, now.since(began)) {
+        if result.is_by_interceptor() || result.was_late_by_itself(self.worker, began, now) {
             // Discards the measured time, which says nothing about the worker.
             drop(timed);
         } else {

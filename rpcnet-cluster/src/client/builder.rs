@@ -7,7 +7,7 @@ use rpcnet::ClientConfig;
 use super::{
     ClusterClient,
     observer::ClientObserver,
-    resilience::{ResilienceSettings, share},
+    resilience::{ResilienceSettings, RetryLimit, share},
 };
 use crate::{
     balance::{Balancer, CandidateOptions, LoadBalancingStrategy, Subset, TriedWorkers},
@@ -93,24 +93,21 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     /// clamped to the range from 1 to 8 ([`TriedWorkers::MAX`](crate::balance::TriedWorkers::MAX)).
     ///
     /// Attempts that were refused by a draining worker, or that failed before anything was sent, do not count.
-    /// A resumable stream ends when it has lost this many workers, but at least three, without progress.
+    /// A resumable stream ends when it has crashed this many workers, but at least three.
     pub fn with_max_attempts(mut self, attempts: u32) -> Self {
         self.settings.attempts_max = attempts.clamp(1, TriedWorkers::MAX as u32);
         self
     }
 
-    /// Limits retries to the fraction `max_ratio` of the calls of the last 10 s, plus `extra_per_second` (default: 0.1
-    /// and 10). `max_ratio` is from 0 to 1.
+    /// Limits retries to the fraction `max_ratio` of the calls of the last 10 s, plus `extra_per_second` (default: no
+    /// budget). `max_ratio` is from 0 to 1. Common values are 0.1 and 10.
     ///
     /// When the budget is exhausted, failed calls are not retried, so that a failing pool does not get two or three
     /// times the load. There is one budget per filter, shared by all channels with that filter. A worker that matches
     /// ten filters may get ten times `extra_per_second` retries.
-    ///
-    /// The calls of a lost worker need a budget only if it is set with this method.
     pub fn with_retry_budget(mut self, max_ratio: f64, extra_per_second: u32) -> Self {
-        self.settings.resilience.retry_share = share(max_ratio);
-        self.settings.resilience.retry_floor = extra_per_second.into();
-        self.settings.resilience.losses_need_budget = true;
+        let limit = RetryLimit { share: share(max_ratio), extra_per_second: extra_per_second.into() };
+        self.settings.resilience.retry_limit = Some(limit);
         self
     }
 
@@ -134,9 +131,10 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
         self
     }
 
-    /// Sets whether calls are rejected locally while workers refuse more than half of them (default: true), since even
-    /// a refusal costs the worker CPU time. At most 90% of the calls are rejected, chosen at random. Refusals are
-    /// counted separately for each filter, and for each of 64 groups into which the methods are divided by their names.
+    /// Sets whether calls are rejected locally while workers have refused more than half of them in the last second
+    /// (default: false), since even a refusal costs the worker CPU time. At most 90% of the calls are rejected, chosen
+    /// at random. Refusals are counted separately for each filter, and for each of 64 groups into which the methods are
+    /// divided by their names.
     pub fn with_load_shedding(mut self, shed: bool) -> Self {
         self.settings.resilience.shedding = shed;
         self

@@ -122,14 +122,12 @@ struct NodeRecord {
     connected_at: Option<Instant>,
 }
 
-impl Default for FirstAttempts {
-    fn default() -> Self {
-        let backoff = Backoff::new(BACKOFF_MIN, FIRST_ATTEMPTS_BACKOFF_MAX);
+impl FirstAttempts {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        let backoff = config.backoff_within(BACKOFF_MIN, Duration::MAX);
         Self(Arc::new(Mutex::new(NodeRecord { backoff, reached: None, connected_at: None })))
     }
-}
 
-impl FirstAttempts {
     /// Returns the pause before the next attempt.
     fn next_pause(&self) -> Duration {
         self.on_lost();
@@ -209,7 +207,8 @@ impl Connector {
         let dialed_in = self.endpoint.dialed_in.as_ref().and_then(|peer| peer.0.reverse_connection(listener()));
         let first = dialed_in.map(|connection| Established { connection, handshake: Duration::ZERO });
         let restart_time = self.connect_timeout.unwrap_or(RESTART_TIME);
-        let machine = StateMachine::new(Backoff::new(BACKOFF_MIN, BACKOFF_MAX), restart_time, Instant::now());
+        let backoff = self.config.backoff_within(BACKOFF_MIN, BACKOFF_MAX);
+        let machine = StateMachine::new(backoff, restart_time, Instant::now());
         match keep_connected(self, machine, first).await {}
     }
 
@@ -318,8 +317,6 @@ const RESTART_TIME: Duration = Duration::from_secs(2);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 /// The maximum pause between attempts to reconnect. Short enough to find a restarted worker within two seconds.
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
-/// The maximum pause between [`FirstAttempts`].
-const FIRST_ATTEMPTS_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// How long a connection must last to reset the backoff of [`FirstAttempts`]. If this time were longer, frequent
 /// restarts during development would cause long pauses.
 const SETTLED_AFTER: Duration = Duration::from_secs(10);

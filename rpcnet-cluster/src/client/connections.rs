@@ -16,12 +16,12 @@ use tokio::{
 use super::{
     connection::{ConnectionEvent, ConnectionState, Connector, Endpoint, FirstAttempts, WorkerListener},
     observer::WorkerEvent,
-    shared::{OUTLIER_CHECK_INTERVAL, Shared},
+    shared::{BREAKER_CHECK_INTERVAL, Shared},
     worker_group::Group,
 };
 use crate::{
     NodeId,
-    balance::{OutlierDetector, Worker, WorkerTracker},
+    balance::{Worker, WorkerTracker},
     change_log::log_change,
     discovery::KnownWorkers,
 };
@@ -33,7 +33,6 @@ pub(super) struct ConnectionManager {
     /// Whether a list of the source has been applied. `known` may already hold one that has not.
     has_list: bool,
     pool: WorkerTracker,
-    outliers: OutlierDetector,
     /// The workers that were ejected at the last check, because too many of their calls had failed.
     ejected: HashSet<NodeId>,
     workers: Vec<Worker>,
@@ -71,7 +70,6 @@ impl ConnectionManager {
             known,
             has_list: false,
             pool,
-            outliers: OutlierDetector::default(),
             ejected: HashSet::new(),
             workers: Vec::new(),
             connections: HashMap::new(),
@@ -85,8 +83,8 @@ impl ConnectionManager {
 
     /// Runs until dropped or until the client is closed.
     pub(super) async fn run(mut self) {
-        let mut outlier_check = interval(OUTLIER_CHECK_INTERVAL);
-        outlier_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut breaker_check = interval(BREAKER_CHECK_INTERVAL);
+        breaker_check.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let shared = Arc::clone(&self.shared);
         let mut source_lives = true;
         loop {
@@ -105,7 +103,7 @@ impl ConnectionManager {
                 }
                 () = shared.outdated.notified() => {}
                 () = shared.closing() => return self.close().await,
-                _ = outlier_check.tick() => {
+                _ = breaker_check.tick() => {
                     self.check_for_ejections();
                     shared.update_lines();
                     continue;
@@ -244,7 +242,9 @@ impl ConnectionManager {
         for worker in &self.workers {
             match self.connections.get_mut(worker.id()) {
                 Some(connection) if connection.task.is_none() && wanted.contains(worker.id()) => {
-                    let first_attempts = self.first_attempts.entry(worker.id().clone()).or_default().clone();
+                    let first_attempts = self.first_attempts.entry(worker.id().clone());
+                    let first_attempts =
+                        first_attempts.or_insert_with(|| FirstAttempts::new(&self.shared.config)).clone();
                     connection.begin(worker, first_attempts, &self.shared, &self.events.0)
                 }
                 Some(connection) if connection.task.is_some() && !wanted.contains(worker.id()) => {
@@ -279,17 +279,15 @@ impl ConnectionManager {
         members
     }
 
-    /// Ejects workers that fail much more often than the others, and reports them. Also reports workers whose circuit
-    /// breaker has opened since the last check. The failures of disconnected workers are reported by other events.
+    /// Reports the workers whose circuit breaker has opened since the last check. The failures of disconnected workers
+    /// are reported by other events.
     fn check_for_ejections(&mut self) {
-        let now = self.shared.now();
-        self.pool.advance_time(now);
-        self.outliers.eject_outliers(now, &self.workers);
+        self.pool.advance_time(self.shared.now());
         let is_connected = |worker: &Worker| {
             let connection = self.connections.get(worker.id());
             connection.is_some_and(|connection| matches!(connection.state, ConnectionState::Connected(_)))
         };
-        let ejected = self.workers.iter().filter(|worker| worker.stats().is_ejected(now) && is_connected(worker));
+        let ejected = self.workers.iter().filter(|worker| !worker.stats().breaker.is_closed() && is_connected(worker));
         let ejected: HashSet<_> = ejected.map(|worker| worker.id().clone()).collect();
         for worker in ejected.difference(&self.ejected) {
             log_change!(INFO, "worker ejected: too many calls have failed", %worker);
@@ -450,7 +448,8 @@ mod tests {
         updates.set([WorkerInfo::at(([127, 0, 0, 1], 9).into())]);
         connections.on_workers_changed();
         // The worker is ejected, because its calls in flight have failed with the connection.
-        connections.workers[0].stats().ejection.until_us.store(u64::MAX, Ordering::Relaxed);
+        let now = connections.shared.now();
+        (0..5).for_each(|_| connections.workers[0].stats().breaker.on_failure(now, now));
         connections.check_for_ejections();
         assert_eq!(ejections.0.load(Ordering::Relaxed), 0);
     }

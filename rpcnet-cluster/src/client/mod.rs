@@ -98,9 +98,9 @@ use shared::{Handle, Shared};
 /// |---|---|
 /// | the call was not sent, or the worker is draining | always |
 /// | the worker does not have the method, as in a rolling update | always; the worker gets no more calls of this method until its connection ends |
-/// | the worker can't decode the arguments, or lacks a feature that the call requires | within the retry budget, up to three attempts |
-/// | the worker is overloaded and refused the call | within the retry budget, up to three attempts |
-/// | the call was sent, but the worker was lost before the response | within the retry budget, up to three attempts, and only if the method is `idempotent` |
+/// | the worker can't decode the arguments, or lacks a feature that the call requires | up to three attempts |
+/// | the worker is overloaded and refused the call | up to three attempts |
+/// | the call was sent, but the worker was lost before the response | up to three attempts, and only if the method is `idempotent` |
 /// | an [interceptor](rpcnet::interceptors) refused the call as unauthenticated, not permitted, or over the caller's quota or rate limit | never |
 /// | the handler responded, even with an error; or the deadline passed | never |
 ///
@@ -133,7 +133,7 @@ use shared::{Handle, Shared};
 ///
 /// The client keeps one connection to each worker that matches at least one filter in use. It reconnects immediately
 /// after a loss, and then with a backoff of up to half a second. While it has not reached a cluster node at its current
-/// address, the backoff is up to 30 s. A filter is in use while a channel uses it. Afterwards, the client keeps the
+/// address, the backoff is up to 10 s. A filter is in use while a channel uses it. Afterwards, the client keeps the
 /// filter and its connections until there are 128 other filters.
 ///
 /// If a worker leaves the cluster or fails, or no filter or subset contains it any more, its connection accepts no new
@@ -156,7 +156,8 @@ impl ClusterClient {
     }
 
     /// Returns a builder for a client of the workers of `source`. `config` contains the settings for connecting to each
-    /// worker, and the default deadline. Its reconnection backoff is ignored.
+    /// worker, and the default deadline. The maximum of its reconnection backoff bounds all pauses between attempts to
+    /// connect.
     pub fn builder<S: WorkerSource>(source: S, config: ClientConfig) -> ClusterClientBuilder<S> {
         ClusterClientBuilder::new(source, config)
     }

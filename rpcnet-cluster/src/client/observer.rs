@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use rpcnet::{Executed, RpcError};
+use rpcnet::{ErrorKind, Executed, RpcError};
 
-use crate::NodeId;
+use crate::{NodeId, balance::Worker, membership::Time};
 
 /// Observes the attempts and workers of a [`ClusterClient`](crate::ClusterClient), for metrics, logs or a dashboard.
 ///
@@ -71,10 +71,13 @@ pub enum AttemptResult<'a> {
 }
 
 impl AttemptResult<'_> {
-    /// Returns whether the attempt missed a deadline that most calls would have missed, which is the caller's fault.
-    pub(super) fn had_too_little_time(&self, worker: &crate::balance::Worker, elapsed: Duration) -> bool {
-        matches!(self, Self::Failed(error) if error.kind() == rpcnet::ErrorKind::DeadlineExceeded)
-            && (elapsed.as_micros() as f32) < worker.stats().pool.median.get()
+    /// Returns whether the attempt missed its deadline for a reason of its own: most calls would have missed it, or the
+    /// worker has answered a later call.
+    pub(super) fn was_late_by_itself(&self, worker: &Worker, began: Time, now: Time) -> bool {
+        let stats = worker.stats();
+        let had_too_little_time = || (now.since(began).as_micros() as f32) < stats.pool.median.get();
+        matches!(self, Self::Failed(error) if error.kind() == ErrorKind::DeadlineExceeded)
+            && (had_too_little_time() || stats.has_overtaken(began, now))
     }
 
     /// Returns whether one of the client's interceptors ended the attempt before it was sent, or after the worker had

@@ -11,8 +11,8 @@ use crate::{
 
 /// The retry budget and load shedders that all calls with the same filter share.
 pub(super) struct Resilience {
-    retries: RetryBudget,
-    losses_need_budget: bool,
+    /// `None` unless the user has set a budget.
+    retries: Option<RetryBudget>,
     /// One load shedder for each group of methods, so that an overloaded method rarely affects the calls of
     /// others. `None` if load shedding is disabled.
     shedding: Option<Box<[LoadShedder]>>,
@@ -20,11 +20,10 @@ pub(super) struct Resilience {
 
 impl Resilience {
     pub(super) fn new(settings: &ResilienceSettings, seed: u64) -> Self {
-        let ResilienceSettings { retry_share, retry_floor, losses_need_budget, shedding } = *settings;
+        let ResilienceSettings { retry_limit, shedding } = *settings;
         let shedders = || (0..METHOD_GROUPS).map(|group| LoadShedder::new(seed.wrapping_add(group))).collect();
         Self {
-            retries: RetryBudget::new(retry_share, retry_floor),
-            losses_need_budget,
+            retries: retry_limit.map(|limit| RetryBudget::new(limit.share, limit.extra_per_second)),
             shedding: shedding.then(shedders),
         }
     }
@@ -43,7 +42,9 @@ impl Resilience {
             let message = "call not sent: the workers are overloaded and refuse most calls; try again later";
             return Err(RpcError::of_channel(ErrorKind::Overloaded, Executed::No, message));
         }
-        self.retries.on_call(now);
+        if let Some(retries) = &self.retries {
+            retries.on_call(now);
+        }
         Ok(())
     }
 
@@ -52,10 +53,7 @@ impl Resilience {
     /// A refused call that is retried does not count as refused for load shedding, because other workers may have
     /// capacity.
     pub(super) fn try_retry(&self, method: u64, now: Time, failure: Option<&RpcError>) -> bool {
-        if !self.losses_need_budget && failure.is_some_and(RpcError::is_loss) {
-            return true;
-        }
-        let allowed = self.retries.try_retry(now);
+        let allowed = self.retries.as_ref().is_none_or(|retries| retries.try_retry(now));
         if allowed
             && failure.map(RpcError::kind) == Some(ErrorKind::Overloaded)
             && let Some(shedder) = self.shedder(method)
@@ -83,20 +81,18 @@ impl Resilience {
     }
 }
 
-/// The settings for retries and load shedding.
-#[derive(Clone, Debug)]
+/// The settings for retries and load shedding. Both fail calls, so they are off by default.
+#[derive(Clone, Debug, Default)]
 pub(super) struct ResilienceSettings {
-    pub(super) retry_share: f64,
-    pub(super) retry_floor: f64,
-    /// Whether the budget also limits the calls of lost workers, which may be many more than the default permits.
-    pub(super) losses_need_budget: bool,
+    pub(super) retry_limit: Option<RetryLimit>,
     pub(super) shedding: bool,
 }
 
-impl Default for ResilienceSettings {
-    fn default() -> Self {
-        Self { retry_share: 0.1, retry_floor: 10.0, losses_need_budget: false, shedding: true }
-    }
+/// The size of a retry budget.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RetryLimit {
+    pub(super) share: f64,
+    pub(super) extra_per_second: f64,
 }
 
 impl fmt::Debug for Resilience {

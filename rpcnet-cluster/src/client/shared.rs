@@ -198,5 +198,5 @@ const GROUPS_KEPT: usize = 128;
 /// How long to wait for the connections to close after the last call in flight has timed out.
 const CLOSE_MAX: Duration = Duration::from_secs(1);
 
-/// How often to check for outliers.
-pub(super) const OUTLIER_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often to check for open circuit breakers.
+pub(super) const BREAKER_CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,6 +1,6 @@
 //! Starts streaming calls on workers.
 
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 use rpcnet::{
     __internal::{
@@ -46,11 +46,9 @@ impl ClusterChannel {
         let attempts_max = self.shared().settings.attempts_max;
         let may_have_lost_worker = losses::may_have_lost_worker(call);
         if may_have_lost_worker {
-            let lost = losses::lost_by(call, &group.snapshot());
-            losses::check(losses::broken_by(call), attempts_max)?;
-            Box::pin(losses::scatter(lost, call.start_deadline())).await;
-            attempts.refresh_clock();
+            losses::check(&losses::broken_by(call), attempts_max)?;
         }
+        let mut must_wait = may_have_lost_worker;
         loop {
             if attempts.are_many() {
                 yield_now().await;
@@ -74,7 +72,13 @@ impl ClusterChannel {
             }
             if may_have_lost_worker {
                 // Silent workers count only now that another one has answered, which rules out an outage of all.
-                losses::check(losses::lost_by(call, &group.snapshot()), attempts_max)?;
+                losses::check(&losses::lost_by(call, &group.snapshot()), attempts_max)?;
+            }
+            if mem::take(&mut must_wait) && losses::lost_by(call, &group.snapshot()).len() > 1 {
+                drop((picked, admitted));
+                Box::pin(losses::delay_stream(call, group, attempts_max)).await?;
+                attempts.reset_skipped();
+                continue;
             }
             let permit = match admitted {
                 Some(admitted) => admitted.into_stream_permit(),
@@ -189,8 +193,7 @@ impl StreamTracker {
         let now = self.shared().now();
         match self.timed.take() {
             // The caller ended the attempt, so the measured time says nothing about the worker.
-            Some(_)
-                if result.is_by_interceptor() || result.had_too_little_time(&self.worker, now.since(self.began)) => {}
+            _ if result.is_by_interceptor() || result.was_late_by_itself(&self.worker, self.began, now) => {}
             Some(timed) => timed.end(now, outcome),
             None => self.worker.stats().on_untimed_outcome(self.began, now, outcome),
         }
@@ -279,19 +282,17 @@ mod tests {
         let cost = || stats.latency_and_load(later, &stats.pool.averages(0.0));
         let before = cost();
         let stream = count(worker, now, false);
-        assert!(stats.stalled_us(later) > 0.0, "it has not responded");
+        assert_eq!(stats.timed(), 1);
         drop(stream);
         let (timed, lasting) = count(worker, now, true);
         assert!(timed.is_none());
-        assert_eq!((worker.in_flight(), stats.stalled_us(later)), (1, 0.0));
+        assert_eq!((worker.in_flight(), stats.timed()), (1, 0));
         stats.on_untimed_outcome(now, later, CallOutcome::Success);
         drop(lasting);
         assert_eq!((worker.in_flight(), cost()), (0, before));
-        // Five consecutive failures open the circuit breaker. The success between these failures resets their count.
-        for _ in 0..4 {
-            stats.on_untimed_outcome(now, later, CallOutcome::Failure);
-        }
-        stats.on_untimed_outcome(now, later, CallOutcome::Success);
+        // Five failures among eight calls open the circuit breaker.
+        (0..4).for_each(|_| stats.on_untimed_outcome(now, later, CallOutcome::Failure));
+        (0..4).for_each(|_| stats.on_untimed_outcome(now, later, CallOutcome::Success));
         stats.on_untimed_outcome(now, later, CallOutcome::Failure);
         assert!(stats.breaker.is_closed());
         (0..5).for_each(|_| stats.on_untimed_outcome(now, later, CallOutcome::Failure));

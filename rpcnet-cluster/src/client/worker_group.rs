@@ -3,11 +3,16 @@
 use std::{collections::HashMap, sync::Arc};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use rpcnet::{
-    __internal::{channel::Timeline, connection::ConnectionHealth, queue::Queue},
+    __internal::{
+        channel::{Fate, Timeline},
+        connection::ConnectionHealth,
+        queue::Queue,
+    },
     ErrorKind, Executed, RpcError,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::{
     connection::{ConnectionState, WorkerConnection},
@@ -30,6 +35,7 @@ pub(super) struct Group {
     snapshot: ArcSwap<Snapshot>,
     /// The version of the snapshot, for calls that wait for a change.
     changed: watch::Sender<u64>,
+    last_loss: Mutex<Option<Instant>>,
 }
 
 /// The available workers at one moment.
@@ -69,6 +75,11 @@ pub(super) struct Member {
 }
 
 impl Member {
+    /// Returns whether the connection has broken or is silent.
+    pub(super) fn is_lost(&self) -> bool {
+        matches!(self.connection.health().fate(), Fate::Broken | Fate::Silent)
+    }
+
     /// Adds details to the error of a missed deadline: the worker's address, and where the time was spent.
     pub(super) fn explain(&self, error: RpcError, timeline: &Timeline) -> RpcError {
         timeline.explain(error, Some(self.connection.remote_addr()))
@@ -79,7 +90,14 @@ impl Group {
     /// Creates a group without workers.
     pub(super) fn new(filter: Filter, resilience: Resilience, queue: Queue<LineKey>) -> Self {
         let snapshot = Snapshot::without_workers(Unconnected::default());
-        Self { filter, resilience, queue, snapshot: ArcSwap::from_pointee(snapshot), changed: watch::Sender::new(0) }
+        Self {
+            filter,
+            resilience,
+            queue,
+            snapshot: ArcSwap::from_pointee(snapshot),
+            changed: watch::Sender::new(0),
+            last_loss: Mutex::default(),
+        }
     }
 
     /// Makes all waiting and future calls fail.
@@ -126,7 +144,19 @@ impl Group {
         self.set(Snapshot { candidates, members, missing_methods, unconnected });
     }
 
+    /// Returns when a worker was last lost.
+    pub(super) fn last_loss(&self) -> Option<Instant> {
+        *self.last_loss.lock()
+    }
+
+    pub(super) fn record_loss(&self) {
+        *self.last_loss.lock() = Some(Instant::now());
+    }
+
     fn set(&self, snapshot: Snapshot) {
+        if self.snapshot().members().iter().any(|member| member.is_lost()) {
+            self.record_loss();
+        }
         self.snapshot.store(Arc::new(snapshot));
         self.changed.send_modify(|number| *number += 1);
     }

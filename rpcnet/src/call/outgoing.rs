@@ -11,7 +11,7 @@ use super::{
     signature::Signature,
     ticket::ticket_in,
     timeline::Timeline,
-    visits::Fate,
+    visits::{Fate, PastVisit},
 };
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -331,6 +331,11 @@ impl StreamingCall {
         self.keeps_request && self.idempotent
     }
 
+    /// Returns whether this call continues a stream that has started.
+    pub fn is_resumption(&self) -> bool {
+        self.is_resumption
+    }
+
     /// Returns the ticket for the slot of the stream that this call resumes.
     pub fn ticket(&self) -> Option<crate::proto::SlotTicket> {
         ticket_in(&self.metadata)
@@ -370,15 +375,21 @@ impl StreamingCall {
         self.owner.visits.lock().add(worker, fate);
     }
 
-    /// Records that no worker is reachable, so that the stream is not blamed for the loss of its own ones.
+    /// Records that workers fail without the stream, so that it is not blamed for the loss of its own ones.
     pub fn record_outage(&mut self) {
         self.owner.visits.lock().on_outage();
         self.attempts.forget_losses();
     }
 
-    /// Returns the workers that have run the stream since its last progress, also in its earlier calls.
-    pub fn visits(&self) -> Vec<(u64, Fate)> {
-        self.owner.visits.lock().fates()
+    /// Returns whether the stream may once more blame its losses on something else that crashes workers.
+    pub fn use_excuse(&mut self) -> bool {
+        self.owner.visits.lock().use_excuse()
+    }
+
+    /// Returns the workers that have run the stream since its last progress, also in its earlier calls. Call it
+    /// only between attempts.
+    pub fn visits(&self) -> Vec<PastVisit> {
+        self.owner.visits.lock().past()
     }
 
     /// Records that the last attempt has failed.
@@ -386,7 +397,7 @@ impl StreamingCall {
         if let Some(worker) = self.failed_at.last().filter(|_| error.executed() == Executed::No) {
             self.owner.visits.lock().remove(*worker);
         }
-        let was_drained = matches!(self.visits().last(), Some((_, Fate::Drained)));
+        let was_drained = self.visits().last().is_some_and(|visit| visit.fate == Fate::Drained);
         // A stream that has started outlasts failed calls. Only its visits can end it.
         if !self.is_resumption && !was_drained {
             self.attempts.count_loss(error);

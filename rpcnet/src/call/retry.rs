@@ -75,8 +75,7 @@ impl Verdict {
 
 impl RpcError {
     /// Returns whether the server was lost while the handler may have run.
-    #[doc(hidden)]
-    pub fn is_loss(&self) -> bool {
+    pub(crate) fn is_loss(&self) -> bool {
         Cause::of(self) == Cause::Lost && self.executed() != Executed::No
     }
 }

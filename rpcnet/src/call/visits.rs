@@ -20,10 +20,25 @@ pub enum Fate {
 
 /// The recent workers of a stream, across its attempts and resumptions.
 #[derive(Default)]
-pub(crate) struct Visits(Vec<Visit>);
+pub(crate) struct Visits {
+    recent: Vec<Visit>,
+    used_excuses: u32,
+}
+
+/// An attempt that a stream has left.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct PastVisit {
+    pub worker: u64,
+    pub fate: Fate,
+    pub lasted: Duration,
+    pub ended_at: Instant,
+}
 
 struct Visit {
     worker: u64,
+    began_at: Instant,
+    ended_at: Option<Instant>,
     /// Is evaluated for each further attempt, because a stream can move before the reason is known.
     fate: Box<dyn Fn() -> Fate + Send>,
 }
@@ -31,27 +46,44 @@ struct Visit {
 impl Visits {
     /// Records an attempt. A worker counts once, because one that keeps failing may only have a bad link.
     pub(crate) fn add(&mut self, worker: u64, fate: impl Fn() -> Fate + Send + 'static) {
-        self.0.retain(|visit| visit.worker != worker && (visit.fate)() != Fate::Drained);
-        self.0.push(Visit { worker, fate: Box::new(fate) });
+        self.recent.retain(|visit| visit.worker != worker && (visit.fate)() != Fate::Drained);
+        self.recent.push(Visit { worker, began_at: Instant::now(), ended_at: None, fate: Box::new(fate) });
     }
 
     /// Forgets a worker that has not run the stream.
     pub(crate) fn remove(&mut self, worker: u64) {
-        self.0.retain(|visit| visit.worker != worker);
+        self.recent.retain(|visit| visit.worker != worker);
     }
 
     /// Forgets all workers.
     pub(crate) fn on_outage(&mut self) {
-        self.0.clear();
+        self.recent.clear();
+    }
+
+    /// Uses one of the excuses. They are limited, because streams that crash workers would excuse each other.
+    pub(crate) fn use_excuse(&mut self) -> bool {
+        let has_excuse = self.used_excuses < EXCUSES;
+        self.used_excuses += u32::from(has_excuse);
+        has_excuse
     }
 
     /// Forgets all workers except for the current one.
     pub(crate) fn on_progress(&mut self) {
-        self.0.drain(..self.0.len().saturating_sub(1));
+        self.recent.drain(..self.recent.len().saturating_sub(1));
+        self.used_excuses = 0;
     }
 
-    pub(crate) fn fates(&self) -> Vec<(u64, Fate)> {
-        self.0.iter().map(|visit| (visit.worker, (visit.fate)())).collect()
+    /// Returns the visits, the oldest first. They count as ended from now on.
+    pub(crate) fn past(&mut self) -> Vec<PastVisit> {
+        let end = |visit: &mut Visit| {
+            let ended_at = *visit.ended_at.get_or_insert_with(Instant::now);
+            PastVisit { worker: visit.worker, fate: (visit.fate)(), lasted: ended_at - visit.began_at, ended_at }
+        };
+        let mut past: Vec<_> = self.recent.iter_mut().map(end).collect();
+        let Some(distant) = past.iter().rposition(|visit| visit.lasted >= FAR_APART) else { return past };
+        self.used_excuses = 0;
+        self.recent.drain(..distant);
+        past.split_off(distant)
     }
 }
 
@@ -76,9 +108,12 @@ impl StreamProgress {
     }
 }
 
-/// A call has made progress once it has delivered this many items, or items for this long.
+/// A call has made progress once it has delivered this many items, or an item this long after its first.
 const PROGRESS_ITEMS: u32 = 16;
 const PROGRESS_TIME: Duration = Duration::from_secs(2);
 
+const EXCUSES: u32 = 2;
+
 /// A call that has lasted this long needs no items: the losses before and after it are unrelated.
-pub(crate) const FAR_APART: Duration = Duration::from_secs(30);
+#[doc(hidden)]
+pub const FAR_APART: Duration = Duration::from_secs(30);

@@ -21,11 +21,7 @@ use super::{
 };
 use crate::{
     ErrorKind, Executed, RpcError,
-    call::{
-        StreamingCall, deadline_exceeded,
-        retry::resumes,
-        visits::{FAR_APART, StreamProgress},
-    },
+    call::{StreamingCall, deadline_exceeded, retry::resumes, visits::StreamProgress},
     codec::Arguments,
     proto::Encoding,
     sys::any_executor::{sleep, sleep_until},
@@ -195,13 +191,6 @@ impl<C: Channel, P> Resumer<C, P> {
         Ok(())
     }
 
-    /// Forgets the workers before the current one, if its call has lasted long.
-    fn forget_distant_losses(&self) {
-        if self.started_at.elapsed() >= FAR_APART {
-            self.call.owner.visits.lock().on_progress();
-        }
-    }
-
     fn request<T>(&self) -> Option<Vec<u8>>
     where
         P: Position<T>,
@@ -294,7 +283,6 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
             match (stream.poll_body(cx), &mut self.step) {
                 (Poll::Ready(Some(Err(error))), _) => {
                     let may_resume = resumes(&error);
-                    self.forget_distant_losses();
                     self.backoff.on_lost(self.started_at.elapsed());
                     self.resume(stream, error, may_resume)?;
                 }
@@ -302,7 +290,6 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                 (Poll::Pending, _) if stream.active.is_none() => return Poll::Pending,
                 (Poll::Pending, Step::Watching(leaving)) => {
                     ready!(leaving.as_mut().poll(cx));
-                    self.forget_distant_losses();
                     match self.request() {
                         Some(request) => self.start(stream, request, Duration::ZERO),
                         None => self.step = Step::Watching(Box::pin(pending())),

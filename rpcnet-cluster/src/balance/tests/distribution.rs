@@ -316,41 +316,9 @@ fn affinity_distributes_keys_in_proportion_to_capacity() {
 }
 
 #[test]
-fn new_workers_go_through_slow_start() {
+fn new_worker_gets_its_share_at_once() {
     let mut pool = WorkerTracker::new(3);
-    pool.set_workers(Time::ZERO, [info(0, &[])]);
-    let workers = pool.set_workers(NOW, [info(0, &[]), info(1, &[])]);
-    for strategy in STRATEGIES {
-        let candidates = prepared(&workers);
-        let count = |millis: u64| {
-            let request = PickRequest::new(after(millis));
-            (0..2_000).filter(|_| pick(&candidates, strategy, &request.with_affinity_key(millis)) == 1).count()
-        };
-        // Affinity ignores slow start.
-        if strategy != LoadBalancingStrategy::Affinity {
-            // The new worker gets some calls, although the other one is idle and cheaper.
-            assert!((50..400).contains(&count(0)), "{strategy:?}: {}", count(0));
-            assert!((900..1_100).contains(&count(30_000)), "{strategy:?}: {}", count(30_000));
-        }
-    }
-}
-
-#[test]
-fn slow_start_is_ignored_if_the_others_are_overloaded() {
-    let mut pool = WorkerTracker::new(3);
-    pool.set_workers(Time::ZERO, [info(0, &[]), info(1, &[])]);
-    let workers = pool.set_workers(NOW, (0..4).map(|index| info(index, &[])));
-    let candidates = prepared(&workers);
-    let _busy: Vec<_> = workers[..2].iter().flat_map(|worker| (0..40).map(|_| worker.begin_timed_call(NOW))).collect();
-    for strategy in [LoadBalancingStrategy::LeastRequest, LoadBalancingStrategy::PeakEwma] {
-        assert_eq!(shares(&candidates, strategy, 400)[..2], [0, 0], "{strategy:?}");
-    }
-}
-
-#[test]
-fn no_slow_start_if_most_workers_are_new() {
-    let mut pool = WorkerTracker::new(3);
-    pool.set_workers(Time::ZERO, [info(0, &[])]);
+    pool.set_workers(Time::ZERO, (0..3).map(|index| info(index, &[])));
     let candidates = prepared(&pool.set_workers(NOW, (0..4).map(|index| info(index, &[]))));
     for strategy in STRATEGIES.into_iter().filter(|strategy| *strategy != LoadBalancingStrategy::Affinity) {
         let even = shares(&candidates, strategy, 4_000);

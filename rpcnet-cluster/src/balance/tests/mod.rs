@@ -9,7 +9,6 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use super::*;
 use crate::{Tags, membership::Time};
 
-/// A time after the end of slow start.
 const NOW: Time = Time::from_micros(60_000_000);
 
 fn after(millis: u64) -> Time {
@@ -22,7 +21,6 @@ fn info(index: usize, tags: &[(&str, &str)]) -> WorkerInfo {
     info
 }
 
-/// Creates workers that exist from the beginning, so they have no slow start.
 fn workers(infos: impl IntoIterator<Item = WorkerInfo>) -> Arc<[Worker]> {
     WorkerTracker::new(7).set_workers(Time::ZERO, infos)
 }

@@ -158,16 +158,3 @@ fn refusal_stays_expired_until_its_timestamp_wraps_after_49_days() {
         assert_eq!(share_after(days * 24 * 3600), 1.0, "{days} days");
     }
 }
-
-#[test]
-fn new_worker_does_not_get_all_calls_of_an_overloaded_pool() {
-    let mut pool = WorkerTracker::new(3);
-    pool.set_workers(Time::ZERO, (0..4).map(|index| info(index, &[])));
-    let workers = pool.set_workers(NOW, (0..5).map(|index| info(index, &[])));
-    workers[..4].iter().for_each(|worker| end(worker, NOW, REFUSAL_TAKES, CallOutcome::Overloaded));
-    let candidates = prepared(&workers);
-    for strategy in [LoadBalancingStrategy::PeakEwma, LoadBalancingStrategy::LeastRequest] {
-        let picks = (0..1_000).filter(|_| pick(&candidates, strategy, &PickRequest::new(after(100))) == 4).count();
-        assert!(picks < 300, "{strategy:?}: {picks} of 1,000 calls");
-    }
-}

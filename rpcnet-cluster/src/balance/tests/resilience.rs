@@ -69,20 +69,21 @@ fn retries_use_untried_workers_first() {
 }
 
 #[test]
-fn hanging_workers_are_avoided_before_a_call_times_out() {
-    let workers = equal(3);
-    for worker in workers.iter().cycle().take(300) {
-        end(worker, NOW, Duration::from_millis(10), CallOutcome::Success);
+fn call_that_only_waits_says_nothing_about_its_worker() {
+    for outcome in [CallOutcome::Success, CallOutcome::Cancelled] {
+        let workers = equal(2);
+        workers.iter().for_each(|worker| succeed(worker, NOW, 100));
+        let mut polls = Vec::new();
+        for worker in workers.iter() {
+            polls.push((0..5).map(|_| worker.begin_timed_call(NOW)).collect::<Vec<_>>());
+        }
+        succeed(&workers[0], after(20_000), 1);
+        let candidates = prepared(&workers);
+        assert!((100..300).contains(&count(&candidates, after(25_000), 1)), "it has answered nothing for 25 s");
+        polls.swap_remove(0).into_iter().for_each(|poll| poll.end(after(30_000), outcome));
+        drop(polls);
+        assert!((100..300).contains(&count(&candidates, after(30_000), 0)), "{outcome:?}");
     }
-    let candidates = prepared(&workers);
-    let stuck = workers[0].begin_timed_call(NOW);
-    for _ in 0..5 {
-        // The other workers respond. Afterwards, they each have one call in flight, like the stuck worker.
-        workers[1..].iter().for_each(|worker| end(worker, after(50), Duration::from_millis(10), CallOutcome::Success));
-    }
-    let _others = [workers[1].begin_timed_call(after(60)), workers[2].begin_timed_call(after(60))];
-    assert_eq!(count(&candidates, after(61), 0), 0);
-    drop(stuck);
 }
 
 #[test]
@@ -91,8 +92,9 @@ fn new_workers_get_calls_after_another_worker_timed_out() {
     for worker in workers[1..3].iter().cycle().take(40) {
         end(worker, NOW, Duration::from_millis(10), CallOutcome::Success);
     }
-    end(&workers[0], NOW, Duration::from_secs(30), CallOutcome::Failure);
     let candidates = prepared(&workers);
+    assert!(count(&candidates, after(20), 0) > 0);
+    end(&workers[0], after(20), Duration::from_secs(30), CallOutcome::Failure);
     assert!(count(&candidates, after(31_000), 3) > 0);
     assert_eq!(count(&candidates, after(31_000), 0), 0);
 }
@@ -121,77 +123,76 @@ fn long_streams_do_not_make_a_worker_look_stuck() {
     assert!((100..300).contains(&picked), "{picked}");
 }
 
+/// Returns the calls among 400 with which round robin probes the first worker.
+fn probes(candidates: &Candidates, request: PickRequest<'_>) -> usize {
+    (0..400).filter(|_| pick(candidates, LoadBalancingStrategy::RoundRobin, &request) == 0).count()
+}
+
+fn probes_after(candidates: &Candidates, millis: u64) -> usize {
+    probes(candidates, PickRequest::new(after(millis)))
+}
+
 #[test]
-fn breaker_opens_after_five_consecutive_failures_and_closes_after_a_probe() {
+fn breaker_opens_after_five_of_eight_failures_and_closes_after_a_probe() {
     let workers = equal(3);
     fail(&workers[0], 4);
-    succeed(&workers[0], NOW, 16);
+    succeed(&workers[0], NOW, 4);
     fail(&workers[0], 4);
     assert!(prepared(&workers).is_eligible(&workers[0], &PickRequest::new(NOW)));
     fail(&workers[0], 1);
     let candidates = prepared(&workers);
-    assert_eq!(count(&candidates, after(3_000), 0), 0);
-    // The probe is due, and exactly one call makes it.
-    assert_eq!(count(&candidates, after(5_100), 0), 1);
-    assert_eq!(count(&candidates, after(5_200), 0), 0);
-    end(&workers[0], after(5_100), Duration::from_millis(10), CallOutcome::Success);
+    assert_eq!([200, 300, 400].map(|millis| probes_after(&candidates, millis)), [0, 1, 0]);
+    end(&workers[0], after(300), Duration::from_millis(10), CallOutcome::Success);
     assert!(workers[0].is_healthy());
 }
 
 #[test]
-fn failed_probe_doubles_the_open_time() {
+fn pause_between_probes_doubles_up_to_30_seconds() {
     let workers = equal(3);
     fail(&workers[0], 5);
     let candidates = prepared(&workers);
-    assert_eq!(count(&candidates, after(5_100), 0), 1);
-    end(&workers[0], after(5_100), Duration::from_millis(1), CallOutcome::Failure);
-    assert_eq!(count(&candidates, after(5_100 + 7_000), 0), 0);
-    assert_eq!(count(&candidates, after(5_100 + 10_100), 0), 1);
+    let probed_at: Vec<_> =
+        (10..100_000).step_by(250).filter(|&millis| probes_after(&candidates, millis) > 0).collect();
+    assert_eq!(probed_at, [260, 760, 1_760, 3_760, 7_760, 15_760, 31_760, 61_760, 91_760]);
 }
 
 #[test]
-fn breaker_opens_after_thirteen_failures_if_every_second_call_fails() {
-    let workers = equal(3);
-    for _ in 0..12 {
-        succeed(&workers[0], NOW, 1);
-        fail(&workers[0], 1);
-        assert!(workers[0].is_healthy());
-    }
-    succeed(&workers[0], NOW, 1);
-    fail(&workers[0], 1);
-    assert!(!workers[0].is_healthy());
+fn pause_keeps_growing_after_a_relapse_unless_the_failures_reach_another_worker() {
+    let workers = equal(4);
+    let candidates = prepared(&workers);
+    let fail_at = |worker: usize, millis| end(&workers[worker], after(millis), Duration::ZERO, CallOutcome::Failure);
+    fail(&workers[0], 5);
+    assert_eq!([260, 760].map(|millis| probes_after(&candidates, millis)), [1, 1]);
+    succeed(&workers[0], after(760), 1);
+    fail_at(0, 800);
+    assert_eq!([1_700, 1_800, 2_000].map(|millis| probes_after(&candidates, millis)), [0, 1, 0]);
+    (0..2).for_each(|_| fail_at(1, 2_000));
+    assert_eq!([2_050, 2_300].map(|millis| probes_after(&candidates, millis)), [0, 1]);
 }
 
 #[test]
-fn breaker_stays_closed_if_a_tenth_of_the_calls_fail() {
+fn breaker_opens_if_every_second_call_fails() {
     let workers = equal(3);
     let mut random = Random::new(7);
-    for call in 0..20_000 {
-        if random.chance(0.1) {
-            fail(&workers[0], 1)
-        } else {
-            succeed(&workers[0], NOW, 1)
-        }
-        assert!(workers[0].is_healthy(), "call {call}");
-    }
+    let opens = (0..30).any(|_| {
+        let outcome = if random.chance(0.5) { CallOutcome::Failure } else { CallOutcome::Success };
+        end(&workers[0], NOW, Duration::from_millis(1), outcome);
+        !workers[0].is_healthy()
+    });
+    assert!(opens);
 }
 
 #[test]
-fn failures_soon_after_a_probe_extend_the_open_time() {
-    let workers = equal(3);
-    let candidates = prepared(&workers);
-    let relapse = |millis| (0..2).for_each(|_| end(&workers[0], after(millis), Duration::ZERO, CallOutcome::Failure));
+fn breakers_are_ignored_while_most_workers_see_failures() {
+    let workers = equal(4);
     fail(&workers[0], 5);
-    succeed(&workers[0], after(5_100), 1);
-    assert!(workers[0].is_healthy());
-    relapse(5_200);
-    assert_eq!([12_000, 15_300].map(|millis| count(&candidates, after(millis), 0)), [0, 1]);
-    // After enough successful calls, the open time is reset to its minimum.
-    succeed(&workers[0], after(15_400), 40);
-    relapse(15_500);
-    assert!(workers[0].is_healthy());
-    (0..3).for_each(|_| end(&workers[0], after(15_600), Duration::ZERO, CallOutcome::Failure));
-    assert_eq!([18_000, 20_700].map(|millis| count(&candidates, after(millis), 0)), [0, 1]);
+    fail(&workers[1], 2);
+    let candidates = prepared(&workers);
+    assert_eq!(probes_after(&candidates, 0), 0);
+    fail(&workers[2], 2);
+    assert_eq!(probes_after(&candidates, 50), 100);
+    succeed(&workers[2], after(50), 8);
+    assert_eq!(probes_after(&candidates, 100), 0);
 }
 
 #[test]
@@ -211,7 +212,7 @@ fn ignores_successes_of_calls_that_began_before_the_breaker_opened() {
     (0..5).for_each(|_| end(&workers[0], after(5), Duration::ZERO, CallOutcome::Failure));
     early.into_iter().for_each(|call| call.end(after(10), CallOutcome::Success));
     assert!(!workers[0].is_healthy());
-    assert_eq!(count(&prepared(&workers), after(3_000), 0), 0);
+    assert_eq!(count(&prepared(&workers), after(200), 0), 0);
 }
 
 #[test]
@@ -219,13 +220,9 @@ fn non_idempotent_calls_probe_a_failed_worker_only_if_the_probe_is_overdue() {
     let workers = equal(3);
     fail(&workers[0], 5);
     let candidates = prepared(&workers);
-    let probes = |millis| {
-        let request = PickRequest::new(after(millis)).avoid_probes();
-        (0..100).filter(|_| pick(&candidates, LoadBalancingStrategy::PeakEwma, &request) == 0).count()
-    };
-    assert_eq!(probes(4_700), 0, "it is open for five seconds, less up to a quarter");
-    assert_eq!(probes(6_100), 1);
-    end(&workers[0], after(6_100), Duration::ZERO, CallOutcome::Success);
+    let probes = |millis| probes(&candidates, PickRequest::new(after(millis)).avoid_probes());
+    assert_eq!([400, 600].map(probes), [0, 1]);
+    end(&workers[0], after(600), Duration::ZERO, CallOutcome::Success);
     assert!(workers[0].is_healthy());
 }
 
@@ -240,7 +237,7 @@ fn reconnected_workers_are_probed_immediately() {
     let candidates = prepared(&workers);
     assert_eq!(count(&candidates, after(120), 0), 1);
     end(&workers[0], after(120), Duration::ZERO, CallOutcome::Failure);
-    assert_eq!(count(&candidates, after(7_000), 0), 0, "the probe failed, so the breaker is open for longer");
+    assert_eq!(count(&candidates, after(500), 0), 0, "the probe failed, so the breaker is open for longer");
     workers[0].stats().on_reconnect(after(7_100));
     assert_eq!(count(&candidates, after(7_120), 0), 1);
     end(&workers[0], after(7_120), Duration::ZERO, CallOutcome::Success);
@@ -284,19 +281,16 @@ fn reconnect_does_not_affect_healthy_workers() {
 }
 
 #[test]
-fn panic_mode_uses_all_workers_until_one_recovers_and_then_probes_the_others() {
+fn all_workers_get_calls_while_most_fail_and_each_recovers_with_its_first_success() {
     let workers = equal(4);
     workers[..3].iter().for_each(|worker| fail(worker, 5));
     let candidates = prepared(&workers);
     let even = shares(&candidates, LoadBalancingStrategy::Random, 4_000);
     assert_eq!(candidates.eligible(&PickRequest::new(NOW)).count(), 4);
     assert!(even.iter().all(|&share| share > 800), "{even:?}");
-    end(&workers[0], after(100), Duration::from_millis(1), CallOutcome::Success);
-    // Long before five seconds are over, each of the other workers is probed once, and responds.
-    for _ in 0..2 {
-        let tried = pick(&candidates, LoadBalancingStrategy::RoundRobin, &PickRequest::new(after(150)));
-        assert!([1, 2].contains(&tried), "{tried}");
-        end(&workers[tried], after(150), Duration::from_millis(1), CallOutcome::Success);
+    for _ in 0..4 {
+        let picked = pick(&candidates, LoadBalancingStrategy::RoundRobin, &PickRequest::new(after(150)));
+        end(&workers[picked], after(150), Duration::from_millis(1), CallOutcome::Success);
     }
     assert!(workers.iter().all(Worker::is_healthy));
 }
@@ -307,8 +301,10 @@ fn fast_failures_do_not_attract_calls() {
     for _ in 0..100 {
         workers.iter().for_each(|worker| end(worker, NOW, Duration::from_millis(10), CallOutcome::Success));
     }
-    end(&workers[0], NOW, Duration::from_micros(50), CallOutcome::Failure);
-    assert_eq!(count(&prepared(&workers), NOW, 0), 0);
+    let candidates = prepared(&workers);
+    assert!(count(&candidates, after(20), 0) > 0);
+    end(&workers[0], after(20), Duration::from_micros(50), CallOutcome::Failure);
+    assert_eq!(count(&candidates, after(21), 0), 0);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::limited_workers::{Limit, client_of, client_of_infos, describe, occupy
 use super::workers::{WorkClient, WorkServer, Worker, client_config, connected, rpc, serve_at};
 use crate::common::{reserved_addr, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_refused_by_an_overloaded_worker_are_retried() {
     let workers = workers(&[("a", Limit::One), ("b", Limit::Default)]).await;
     let _occupied = occupy(&workers[0]).await;
@@ -24,7 +24,7 @@ async fn calls_refused_by_an_overloaded_worker_are_retried() {
     assert_eq!((seen.now().attempts, seen.now().retries), (10, 5));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retries_stop_at_the_limit_of_attempts() {
     let workers = workers(&[("a", Limit::One), ("b", Limit::One), ("c", Limit::One)]).await;
     let mut occupied = Vec::new();
@@ -39,7 +39,7 @@ async fn retries_stop_at_the_limit_of_attempts() {
     assert_eq!(seen.now().attempts, 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_retries_without_a_retry_budget() {
     let workers = workers(&[("a", Limit::One), ("b", Limit::Default)]).await;
     let _occupied = occupy(&workers[0]).await;
@@ -51,7 +51,7 @@ async fn no_retries_without_a_retry_budget() {
     assert_eq!(seen.now().attempts, 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_succeed_while_half_of_the_workers_refuse_calls() {
     // Enough calls to exhaust the retry budget if half of them were refused.
     const CALLS: u32 = 1_000;
@@ -76,27 +76,41 @@ async fn calls_succeed_while_half_of_the_workers_refuse_calls() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_call_reaches_each_refusing_worker_by_default() {
+    const CALLS: u32 = 300;
+    let workers = workers(&[("a", Limit::One), ("b", Limit::One)]).await;
+    let _occupied = [occupy(&workers[0]).await, occupy(&workers[1]).await];
+    let (builder, seen) = client_of(&workers);
+    let cluster = builder.start();
+    let client = connected(&cluster, "", 2).await;
+    for _ in 0..CALLS {
+        assert_eq!(rpc(within("an error", client.name()).await).kind(), ErrorKind::Overloaded);
+    }
+    assert_eq!(seen.now().attempts, 2 * CALLS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn load_shedding_is_separate_for_each_filter() {
     const CALLS: u32 = 200;
     let workers = workers(&[("busy", Limit::One), ("idle", Limit::Default)]).await;
     let _occupied = occupy(&workers[0]).await;
     let (builder, seen) = client_of(&workers);
-    let cluster = builder.with_max_attempts(1).start();
+    let cluster = builder.with_max_attempts(1).with_load_shedding(true).start();
     let busy = connected(&cluster, "role=busy", 1).await;
     let idle = connected(&cluster, "role=idle", 1).await;
     for _ in 0..CALLS {
         assert_eq!(rpc(within("an error", busy.name()).await).kind(), ErrorKind::Overloaded);
     }
     let sent = seen.now().attempts;
-    // The client sends all calls until it notices the overload, and then about a tenth of them.
+    // The client sends all calls until it notices the overload, and then ever fewer.
     assert!((1..CALLS / 2).contains(&sent), "{sent}");
     for _ in 0..CALLS {
         within("a response", idle.name()).await.expect("the worker is idle");
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_overloaded_method_does_not_cause_calls_of_other_methods_to_be_rejected() {
     const CALLS: u32 = 200;
     let refuse_names = |call: &mut Call| match call.method().full_name() {
@@ -108,7 +122,7 @@ async fn an_overloaded_method_does_not_cause_calls_of_other_methods_to_be_reject
     let server = server.interceptor(refuse_names).service(WorkServer::new(worker.clone())).start().await;
     let workers = [(worker, server.expect("a free port"))];
     let (builder, seen) = client_of(&workers);
-    let cluster = builder.start();
+    let cluster = builder.with_load_shedding(true).start();
     let client = connected(&cluster, "", 1).await;
     for _ in 0..CALLS {
         assert_eq!(rpc(within("an error", client.name()).await).kind(), ErrorKind::Overloaded);
@@ -119,7 +133,7 @@ async fn an_overloaded_method_does_not_cause_calls_of_other_methods_to_be_reject
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_budgets_are_separate_for_each_filter() {
     let workers = workers(&[("busy", Limit::One), ("idle", Limit::One), ("spare", Limit::Default)]).await;
     let _occupied = [occupy(&workers[0]).await, occupy(&workers[1]).await];
@@ -137,13 +151,13 @@ async fn retry_budgets_are_separate_for_each_filter() {
     assert_eq!(seen.now().retries, spent + 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn load_shedding_also_applies_to_streams() {
     const STREAMS: u32 = 200;
     let workers = workers(&[("busy", Limit::One)]).await;
     let _occupied = occupy(&workers[0]).await;
     let (builder, seen) = client_of(&workers);
-    let cluster = builder.with_retry_budget(1.0, 1_000).start();
+    let cluster = builder.with_load_shedding(true).start();
     let client = connected(&cluster, "", 1).await;
     let mut shed = 0;
     for _ in 0..STREAMS {
@@ -155,7 +169,7 @@ async fn load_shedding_also_applies_to_streams() {
     assert!(shed > STREAMS / 2, "{shed}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wait_for_ready_waits_for_an_unreachable_worker() {
     let worker = Worker::new("late");
     let addr = reserved_addr();
@@ -169,7 +183,7 @@ async fn wait_for_ready_waits_for_an_unreachable_worker() {
     assert_eq!(within("a response", call).await.expect("no panic").expect("it has waited"), "late");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_whose_response_was_discarded_are_not_repeated() {
     const CALLS: usize = 16;
     let runs = watch::Sender::new([0; CALLS]);

@@ -283,7 +283,8 @@ fn restarts(options: &RunOptions<'_>) -> Vec<Figure> {
     run_all(options, &[("default", &setup, None), ("default, retried", &retried, Some(99.99))])
 }
 
-/// Measures latencies during a rolling restart with slow start, relative to a rolling restart without slow start.
+/// Measures latencies during a rolling restart in which callers lose their statistics, relative to one in which they keep
+/// them. Also measures it with cold workers.
 fn rolling(options: &RunOptions<'_>) -> Vec<Figure> {
     const FROM: f64 = 20.0;
     let workers = 4;
@@ -304,16 +305,17 @@ fn rolling(options: &RunOptions<'_>) -> Vec<Figure> {
     };
     let loads = [0.5, 0.7];
     let mut figures = Figures::default();
-    each(options, 2 * loads.len(), |seed, done| {
+    each(options, 3 * loads.len(), |seed, done| {
         for load in loads {
-            let p99 = [Fault::Renewed, Fault::None].map(|by| {
+            let p99 = [Fault::Renewed, Fault::None, Fault::Cold].map(|by| {
                 let outcomes = Simulation::new(&setup(load, by), DEFAULT, seed).run();
                 done();
                 outcomes.latencies.at(0.99)
             });
             figures.add(format!("load {load}: p99"), "ms", p99[0] * 1e3, None);
+            figures.add(format!("load {load}: p99 with cold workers"), "ms", p99[2] * 1e3, None);
             figures.add(
-                format!("load {load}: p99 relative to workers without slow start"),
+                format!("load {load}: p99 relative to workers with statistics"),
                 "x",
                 p99[0] / p99[1],
                 Some(Bar::AtMost(1.5)),

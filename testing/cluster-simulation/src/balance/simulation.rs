@@ -284,7 +284,7 @@ impl Simulation {
                 self.answer(attempt, true, micros);
             }
             Fault::Failing(share) if self.random.chance(share) => self.answer(attempt, false, ONE_WAY_US),
-            Fault::Failing(_) | Fault::None | Fault::Renewed => {
+            Fault::Failing(_) | Fault::None | Fault::Renewed | Fault::Cold => {
                 if let Some(takes) = self.workers[worker].arrive(attempt, work) {
                     self.serve(worker, takes);
                 }
@@ -293,6 +293,9 @@ impl Simulation {
     }
 
     fn serve(&mut self, worker: usize, takes: f64) {
+        let cold_calls = &mut self.workers[worker].cold_calls;
+        let takes = if *cold_calls > 0 { COLD_SLOWDOWN * takes } else { takes };
+        *cold_calls = cold_calls.saturating_sub(1);
         let at = self.now_us + ((takes * 1e6) as u64).max(1);
         self.at(at, Event::Served(worker, self.lives[worker]));
     }
@@ -427,7 +430,10 @@ impl Simulation {
         self.lives[worker] += 1;
         let lost = self.workers[worker].die();
         self.workers[worker].fault = fault;
-        if fault == Fault::Renewed {
+        if fault == Fault::Cold {
+            self.workers[worker].cold_calls = COLD_CALLS;
+        }
+        if matches!(fault, Fault::Renewed | Fault::Cold) {
             let now = self.now();
             self.callers.iter_mut().for_each(|caller| caller.renew(now, worker));
         }
@@ -464,3 +470,7 @@ const ONE_WAY_US: u64 = 250;
 const FAR_US: u64 = 40_000;
 /// The backoff before the second attempt. It doubles with each further attempt.
 const BACKOFF_US: u64 = 10_000;
+
+/// The number of slow calls of a cold worker, and the factor by which they are slower.
+const COLD_CALLS: u32 = 100;
+const COLD_SLOWDOWN: f64 = 3.0;

@@ -9,6 +9,8 @@ pub enum Fault {
     None,
     /// The worker works normally after a restart, and the callers know that it has restarted.
     Renewed,
+    /// Like `Renewed`, but the first calls are slow, because the worker's caches are empty.
+    Cold,
     /// The worker answers each call after this many microseconds, regardless of its load.
     Slow(u64),
     /// The worker is unreachable.
@@ -32,11 +34,13 @@ pub(crate) struct SimulatedWorker {
     /// The number of unanswered calls.
     pub(crate) held: u32,
     pub(crate) served: u64,
+    /// The number of further calls that find the caches empty.
+    pub(crate) cold_calls: u32,
 }
 
 impl SimulatedWorker {
     pub(crate) fn new(speed: f64) -> Self {
-        Self { speed, fault: Fault::None, queue: VecDeque::new(), free_at: 0.0, held: 0, served: 0 }
+        Self { speed, fault: Fault::None, queue: VecDeque::new(), free_at: 0.0, held: 0, served: 0, cold_calls: 0 }
     }
 
     /// Returns the time at which the worker would finish a new call, in seconds.

@@ -26,6 +26,13 @@ trait Model {
     /// Crashes after `items` in each call, or before the stream starts.
     #[rpc(resume = from)]
     async fn items(&self, items: Option<u32>, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
+    /// Sends no item. Crashes after `life`, if that is given.
+    #[rpc(resume = from)]
+    async fn quiet(&self, life: Option<Duration>, from: u32)
+    -> Result<impl Stream<Item = Result<u32, String>>, String>;
+    /// Sends an item after some seconds, and then crashes.
+    #[rpc(resume = from)]
+    async fn late_item(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
     /// Sends one item in each call. A resumption tells the test its worker, and takes some seconds to start.
     #[rpc(resume = from)]
     async fn watch(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String>;
@@ -57,6 +64,22 @@ impl Model for Worker {
     async fn items(&self, items: Option<u32>, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
         let Some(items) = items else { return Err(self.crash().await) };
         Ok(stream::iter(from..from + items).map(Ok).chain(stream::once(self.crash())))
+    }
+
+    async fn quiet(&self, life: Option<Duration>, _: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        Ok(stream::once(async move {
+            let Some(life) = life else { return pending().await };
+            sleep(life).await;
+            self.crash().await
+        }))
+    }
+
+    async fn late_item(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
+        let item = async move {
+            sleep(3 * SECOND).await;
+            Ok(from)
+        };
+        Ok(stream::once(item).chain(stream::once(self.crash())))
     }
 
     async fn watch(&self, from: u32) -> Result<impl Stream<Item = Result<u32, String>>, String> {
@@ -174,6 +197,53 @@ fn stream_costs_at_most_three_workers() {
                 Ok(())
             });
         }
+    }
+}
+
+#[test]
+fn stream_that_crashes_its_worker_late_costs_at_most_three_workers() {
+    for life in [3 * SECOND, 15 * SECOND] {
+        run(&WORKERS, async move |mut fleet, model| {
+            let read = async { model.quiet(Some(life), 0).await?.try_next().await.map(drop) };
+            check_abandoned(fleet.losses(read).await);
+            Ok(())
+        });
+    }
+}
+
+#[test]
+fn stream_that_crashes_its_worker_after_a_late_item_costs_at_most_three_workers() {
+    run(&WORKERS, async |mut fleet, model| {
+        let read = async { model.late_item(0).await?.try_collect::<Vec<_>>().await.map(drop) };
+        check_abandoned(fleet.losses(read).await);
+        Ok(())
+    });
+}
+
+#[test]
+fn quiet_streams_outlast_rolling_kills() {
+    const FEW: &[&str] = &["w0", "w1", "w2"];
+    for (entrance, interval) in [(FEW, 3 * SECOND), (FEW, 8 * SECOND), (&["a"], 4 * SECOND)] {
+        run(entrance, async move |fleet, model| {
+            let mut streams = futures::stream::SelectAll::new();
+            for _ in 0..60 {
+                streams.push(model.quiet(None, 0).await?);
+            }
+            let workers = if entrance == FEW { FEW } else { &WORKERS };
+            let kills = async {
+                for worker in workers.repeat(2) {
+                    sleep(interval - SECOND).await;
+                    fleet.cluster.kill(worker).await;
+                    sleep(SECOND).await;
+                    fleet.cluster.restart(worker).await;
+                }
+                sleep(30 * SECOND).await;
+            };
+            tokio::select! {
+                end = streams.next() => panic!("a stream has ended: {end:?}"),
+                () = kills => Ok(()),
+            }
+        });
     }
 }
 
