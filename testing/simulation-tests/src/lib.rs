@@ -10,6 +10,7 @@ mod caller;
 mod check;
 pub mod endurance;
 mod ledger;
+pub mod ordinary;
 mod pause;
 mod plan;
 pub mod rolling_update;

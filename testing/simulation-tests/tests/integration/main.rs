@@ -1,6 +1,7 @@
 //! Tests of client and server on a simulated network.
 
 mod black_hole;
+mod bystanders;
 mod dial_in;
 mod directors;
 mod forward;

@@ -12,13 +12,13 @@ use std::{
     ops::Range,
     sync::{
         Mutex,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicUsize, Ordering},
     },
     thread,
 };
 
 use rpcnet::Executed;
-use simulation_tests::{Ended, Plan, Report, both_directions, endurance, rolling_update, run};
+use simulation_tests::{Ended, Plan, Report, both_directions, endurance, ordinary, rolling_update, run};
 
 #[test]
 fn all_guarantees_hold_with_faults_of_the_network_and_the_server() {
@@ -65,18 +65,25 @@ fn streams_and_calls_endure_pauses_and_outages_on_slow_links() {
     check(seeds(), endurance::run);
 }
 
+#[test]
+#[expect(clippy::print_stdout, reason = "`--nocapture` shows the figures of each seed")]
+fn no_mechanism_hurts_an_ordinary_application() {
+    check(chosen_seeds().map_or(ORDINARY_SEEDS.to_vec(), Vec::from_iter), |seed| {
+        let comparison = ordinary::Comparison::run(ordinary::Plan::new(seed)).expect("no host fails");
+        println!("seed {seed}: {comparison}");
+        Report { violations: comparison.violations(), ends: Vec::new() }
+    });
+}
+
 /// Runs the seeds on all cores, and panics if a guarantee was violated. Returns the results of the calls.
-fn check(seeds: Range<u64>, run: fn(u64) -> Report) -> Vec<Ended> {
-    let next = AtomicU64::new(seeds.start);
+fn check(seeds: impl IntoIterator<Item = u64>, run: fn(u64) -> Report) -> Vec<Ended> {
+    let seeds = Vec::from_iter(seeds);
+    let next = AtomicUsize::new(0);
     let (failures, all) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if !seeds.contains(&seed) {
-                        break;
-                    }
+                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let Report { violations, ends } = run(seed);
                     all.lock().expect("no panic in here").extend(ends);
                     if !violations.is_empty() {
@@ -92,18 +99,24 @@ fn check(seeds: Range<u64>, run: fn(u64) -> Report) -> Vec<Ended> {
         .iter()
         .map(|(seed, violations)| format!("SIMULATION_SEED={seed}\n  {}", violations.join("\n  ")))
         .collect();
-    assert!(report.is_empty(), "{} of the seeds {seeds:?} violated guarantees\n{}", report.len(), report.join("\n"));
+    assert!(report.is_empty(), "{} of {} seeds violated guarantees\n{}", report.len(), seeds.len(), report.join("\n"));
     all.into_inner().expect("no panic in here")
 }
 
 fn seeds() -> Range<u64> {
+    chosen_seeds().unwrap_or(0..SEEDS)
+}
+
+fn chosen_seeds() -> Option<Range<u64>> {
     let number = |name| env::var(name).ok().map(|text| text.parse().expect("a number"));
     match (number("SIMULATION_SEED"), number("SIMULATION_SEEDS")) {
-        (Some(seed), _) => seed..seed + 1,
-        (None, Some(count)) => 0..count,
-        (None, None) => 0..SEEDS,
+        (Some(seed), _) => Some(seed..seed + 1),
+        (None, count) => count.map(|count| 0..count),
     }
 }
 
 /// The default number of seeds. Simulating them takes a few seconds.
 const SEEDS: u64 = 8;
+
+/// A slow network with long polls, a burst, and a caller with bad data among sessions. Each takes several seconds.
+const ORDINARY_SEEDS: [u64; 3] = [247, 10, 32];

@@ -1,0 +1,96 @@
+//! The service of the application.
+
+use std::{ops::Range, time::Duration};
+
+use rpcnet::{Context, ErrorClass, HandlerError, prelude::*, stream};
+use serde::{Deserialize, Serialize};
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+/// The work of a unary call.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum Work {
+    /// Uses a core, which also waits for the database.
+    Compute(Duration),
+    /// Waits for the database.
+    Query(Duration),
+    /// Waits for a change.
+    Poll(Duration),
+    /// Fails with an internal error, as a handler does that passes a parser's error on with `?`.
+    BadData,
+}
+
+#[rpcnet::service]
+pub(super) trait Shop {
+    #[rpc(idempotent)]
+    async fn read(&self, work: Work) -> Result<(), HandlerError>;
+    async fn write(&self, work: Work) -> Result<(), HandlerError>;
+    #[rpc(idempotent, no_cancel)]
+    async fn reference_read(&self, work: Work) -> Result<(), HandlerError>;
+    #[rpc(no_cancel)]
+    async fn reference_write(&self, work: Work) -> Result<(), HandlerError>;
+    #[rpc(resume = from)]
+    async fn watch(&self, from: u64, pause: Duration) -> impl Stream<Item = u64>;
+}
+
+pub(super) struct Worker {
+    pub(super) cores: Semaphore,
+    /// The simulated times at which the database is slow.
+    pub(super) slow_period: Range<Duration>,
+}
+
+impl Worker {
+    async fn use_database(&self, usual: Duration) {
+        let is_slow = turmoil::sim_elapsed().is_some_and(|now| self.slow_period.contains(&now));
+        sleep(if is_slow { SLOWDOWN * usual } else { usual }).await;
+    }
+
+    async fn run(&self, work: Work) -> Result<(), HandlerError> {
+        match work {
+            Work::Compute(time) => {
+                let _core = self.cores.acquire().await?;
+                self.use_database(time).await;
+            }
+            Work::Query(time) => self.use_database(time).await,
+            Work::Poll(time) => sleep(time).await,
+            Work::BadData => return Err(HandlerError::new(ErrorClass::Internal, "invalid digit")),
+        }
+        Ok(())
+    }
+
+    /// Stops at the deadline, as the server stops a handler without `no_cancel`.
+    async fn run_until_deadline(&self, work: Work) -> Result<(), HandlerError> {
+        let time_left = Context::current().and_then(|context| context.time_left()).unwrap_or(Duration::MAX);
+        timeout(time_left, self.run(work)).await.map_err(|_| HandlerError::invalid("the deadline has passed"))?
+    }
+}
+
+impl Shop for Worker {
+    async fn read(&self, work: Work) -> Result<(), HandlerError> {
+        self.run(work).await
+    }
+
+    async fn write(&self, work: Work) -> Result<(), HandlerError> {
+        self.run(work).await
+    }
+
+    async fn reference_read(&self, work: Work) -> Result<(), HandlerError> {
+        self.run_until_deadline(work).await
+    }
+
+    async fn reference_write(&self, work: Work) -> Result<(), HandlerError> {
+        self.run_until_deadline(work).await
+    }
+
+    async fn watch(&self, from: u64, pause: Duration) -> impl Stream<Item = u64> {
+        stream::iter(from..).then(move |version| async move {
+            sleep(pause).await;
+            version
+        })
+    }
+}
+
+/// The factor by which a slow database prolongs a query.
+const SLOWDOWN: u32 = 4;

@@ -1,0 +1,189 @@
+//! Runs the hosts of a plan, and applies its disturbance.
+
+use std::{
+    cell::Cell,
+    net::SocketAddr,
+    ops::Range,
+    rc::Rc,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use rpcnet::{
+    AnyChannel, Client, ClientConfig, Identity, Server, ServerBuilder, ServerConfig, interceptors::ConcurrencyLimit,
+};
+use rpcnet_cluster::{
+    ClusterChannel, ClusterClient, StaticWorkers,
+    balance::{Balancer, Candidates, PickRequest},
+};
+use tokio::{sync::Semaphore, time::Instant};
+use turmoil::{Builder, Result, Sim};
+
+use super::{
+    Plan, Setup,
+    callers::{self, Failures},
+    plan::{DISTURBED_AT, Disturbance, Route},
+    service::{ShopServer, Worker},
+};
+
+pub(super) fn run(plan: &Plan, setup: Setup) -> Result<Failures> {
+    let mut sim = Builder::new()
+        .rng_seed(plan.seed)
+        .simulation_duration(2 * plan.end)
+        .tick_duration(LATENCY)
+        .min_message_latency(LATENCY)
+        .max_message_latency(LATENCY)
+        .udp_capacity(4096)
+        .build();
+    let world = Rc::new(World { plan: plan.clone(), setup, identity: Identity::self_signed([SERVER_NAME])? });
+    for (index, name) in WORKERS[..plan.workers.count].iter().enumerate() {
+        let world = Rc::clone(&world);
+        sim.host(*name, move || Rc::clone(&world).work(index));
+    }
+    if plan.route == Route::Director {
+        let world = Rc::clone(&world);
+        sim.host(DIRECTOR, move || Rc::clone(&world).direct());
+    }
+    let failures = Rc::new(Cell::new(Failures::default()));
+    let reported = Rc::clone(&failures);
+    sim.client(CALLER, async move {
+        reported.set(world.call().await?);
+        Ok(())
+    });
+    disturb(plan, &mut sim)?;
+    sim.run()?;
+    Ok(failures.take())
+}
+
+/// Runs the simulation until the disturbance is over.
+fn disturb(plan: &Plan, sim: &mut Sim<'_>) -> Result {
+    let neighbour = if plan.route == Route::Director { DIRECTOR } else { CALLER };
+    run_until(DISTURBED_AT, sim)?;
+    match plan.disturbance {
+        Disturbance::SlowNetwork { workers, length } => {
+            WORKERS[..workers].iter().for_each(|worker| sim.set_link_latency(neighbour, *worker, SLOW_LATENCY));
+            run_until(DISTURBED_AT + length, sim)?;
+            WORKERS[..workers].iter().for_each(|worker| sim.set_link_latency(neighbour, *worker, LATENCY));
+        }
+        Disturbance::Pause { length } => {
+            sim.hold(neighbour, WORKERS[0]);
+            run_until(DISTURBED_AT + length, sim)?;
+            sim.release(neighbour, WORKERS[0]);
+        }
+        Disturbance::Reboot { length } => reboot(WORKERS[0], length, sim)?,
+        Disturbance::RollingKill { kills, interval, length } => {
+            for (kill, worker) in (0..kills).zip(WORKERS[..plan.workers.count].iter().cycle()) {
+                run_until(DISTURBED_AT + kill * interval, sim)?;
+                reboot(worker, length, sim)?;
+            }
+        }
+        // The workers and the callers cause these themselves.
+        Disturbance::SlowDatabase { .. } | Disturbance::Burst { .. } => {}
+    }
+    Ok(())
+}
+
+fn reboot(worker: &str, length: Duration, sim: &mut Sim<'_>) -> Result {
+    sim.crash(worker);
+    run_until(sim.elapsed() + length, sim)?;
+    sim.bounce(worker);
+    Ok(())
+}
+
+fn run_until(time: Duration, sim: &mut Sim<'_>) -> Result {
+    while sim.elapsed() < time {
+        sim.step()?;
+    }
+    Ok(())
+}
+
+/// The state that all hosts share.
+struct World {
+    plan: Plan,
+    setup: Setup,
+    identity: Identity,
+}
+
+impl World {
+    async fn work(self: Rc<Self>, index: usize) -> Result {
+        let slow_period = match self.plan.disturbance {
+            Disturbance::SlowDatabase { workers, length } if index < workers => DISTURBED_AT..DISTURBED_AT + length,
+            _ => Range::default(),
+        };
+        let worker = Worker { cores: Semaphore::new(self.plan.workers.cores), slow_period };
+        let limit = self.plan.workers.calls_max.map(ConcurrencyLimit::refuse_above);
+        let _server = self.server()?.interceptor(limit).service(ShopServer::new(worker)).start().await?;
+        std::future::pending().await
+    }
+
+    async fn direct(self: Rc<Self>) -> Result {
+        let _server = self.server()?.service(ShopServer::forward(self.workers().await?)).start().await?;
+        std::future::pending().await
+    }
+
+    async fn call(&self) -> Result<Failures> {
+        let start = Instant::now();
+        if self.plan.route == Route::Balanced {
+            let workers = self.workers().await?;
+            let channel = |session: Option<u32>| match session.filter(|_| self.setup == Setup::Default) {
+                Some(session) => AnyChannel::new(workers.with_affinity(session.to_le_bytes())),
+                None => AnyChannel::new(workers.clone()),
+            };
+            return Ok(callers::run(&self.plan, self.setup, start, channel).await);
+        }
+        let server = if self.plan.route == Route::Director { DIRECTOR } else { WORKERS[0] };
+        let client = AnyChannel::new(Client::connect(addr_of(server), self.client_config()?).await?);
+        Ok(callers::run(&self.plan, self.setup, start, |_| client.clone()).await)
+    }
+
+    fn server(&self) -> Result<ServerBuilder> {
+        let config = ServerConfig::builder().with_simulated_network().with_bind_addr(([0, 0, 0, 0], PORT));
+        Ok(Server::builder(config.with_identity(self.identity.clone()).build()?))
+    }
+
+    fn client_config(&self) -> Result<ClientConfig> {
+        Ok(ClientConfig::trusting(&self.identity).with_server_name(SERVER_NAME).with_simulated_network().build()?)
+    }
+
+    /// Connects to all workers.
+    async fn workers(&self) -> Result<ClusterChannel> {
+        let count = self.plan.workers.count;
+        let source: StaticWorkers = WORKERS[..count].iter().map(|worker| addr_of(worker)).collect();
+        let client = ClusterClient::builder(source, self.client_config()?);
+        let client = match self.setup {
+            Setup::Default => client,
+            Setup::Reference => client
+                .with_strategy(PlainRoundRobin::default())
+                .with_load_shedding(false)
+                .with_retry_budget(1.0, u32::MAX),
+        };
+        let channel = client.start().channel("");
+        channel.wait_for_workers(count).await?;
+        Ok(channel)
+    }
+}
+
+/// Picks each connected worker in turn, whatever its statistics are.
+#[derive(Debug, Default)]
+struct PlainRoundRobin(AtomicUsize);
+
+impl Balancer for PlainRoundRobin {
+    fn pick<'a>(&self, candidates: &'a Candidates, _: &PickRequest<'_>) -> Option<&'a rpcnet_cluster::balance::Worker> {
+        let turn = self.0.fetch_add(1, Ordering::Relaxed);
+        candidates.all_workers().get(turn.checked_rem(candidates.len())?)
+    }
+}
+
+fn addr_of(host: &str) -> SocketAddr {
+    SocketAddr::new(turmoil::lookup(host), PORT)
+}
+
+const WORKERS: [&str; 4] = ["worker-1", "worker-2", "worker-3", "worker-4"];
+const DIRECTOR: &str = "director";
+const CALLER: &str = "caller";
+const SERVER_NAME: &str = "shop.test";
+const PORT: u16 = 7443;
+
+/// The delay of a packet, which is also the step of the simulation.
+const LATENCY: Duration = Duration::from_millis(2);
+const SLOW_LATENCY: Duration = Duration::from_millis(350);
