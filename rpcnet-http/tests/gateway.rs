@@ -617,7 +617,7 @@ impl Failing for MyFailing {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_class_of_an_error_decides_the_status() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?).service(FailingServer::new(MyFailing));
     let server = server.reflection().start().await?;

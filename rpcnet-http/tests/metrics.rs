@@ -28,7 +28,7 @@ impl Numbers for MyNumbers {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_requests_streams_and_connections() -> Result<(), Box<dyn Error>> {
     let recorder = PrometheusBuilder::new().build_recorder();
     let exporter = recorder.handle();

@@ -98,7 +98,7 @@ fn library(checker: impl rpcnet::Channel) -> InProcess {
     InProcess::new(LibraryServer::new(Files(CheckerClient::new(AnyChannel::new(checker)))))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unexpected_errors_reach_only_the_log() -> Result<(), Box<dyn std::error::Error>> {
     let log = Errors::default();
     tracing::subscriber::set_global_default(tracing_subscriber::registry().with(log.clone()))?;

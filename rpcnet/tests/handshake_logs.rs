@@ -81,7 +81,7 @@ async fn send(addr: SocketAddr, bytes: &str) {
 }
 
 // The steps are one test, because they share the log of the process.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_handshakes_are_logged_once_with_their_cause() {
     let lines = Lines::default();
     tracing::subscriber::set_global_default(tracing_subscriber::registry().with(lines.clone())).expect("the first");

@@ -71,7 +71,7 @@ fn mistyped_origins_and_socket_paths_are_logged_with_a_correction() {
 }
 
 #[cfg(feature = "websocket")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_entrance_that_bypasses_on_upgrade_is_logged_once() {
     let warnings = Warnings::of_all_tests();
     let builder = || rpcnet::Server::builder(development().with_tcp_fallback(true).build().expect("valid"));
@@ -89,7 +89,7 @@ async fn each_entrance_that_bypasses_on_upgrade_is_logged_once() {
     assert_eq!(open_entrances(), ["calls over QUIC", "calls over tcp://", "calls over the server's own wss://"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connected_client_warns_before_its_certificate_expires() {
     let warnings = Warnings::of_all_tests();
     let (server, _observer, _) = serve(development()).await;
@@ -105,7 +105,7 @@ async fn connected_client_warns_before_its_certificate_expires() {
     common::until("a warning", || warnings.contain("the certificate expires in")).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_and_lost_connections_are_logged_once() {
     let warnings = Warnings::of_all_tests();
     let (server, mut observer, _) = serve(development()).await;
@@ -131,7 +131,7 @@ async fn refusals_and_lost_connections_are_logged_once() {
     assert_eq!([count("unknown method"), count("connection lost")], [1, 1], "{warnings:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_with_other_protocol_versions_are_logged() {
     let warnings = Warnings::of_all_tests();
     let identity = Identity::self_signed(["localhost"]).expect("a valid name");
@@ -143,7 +143,7 @@ async fn clients_with_other_protocol_versions_are_logged() {
 
 /// The server would give up a client that is only silent after 2 s, with another reason.
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_client_with_calls_does_not_delay_shutdown() {
     let warnings = Warnings::of_all_tests();
     let (server, mut observer, _) = serve(development()).await;

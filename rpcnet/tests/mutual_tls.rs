@@ -76,7 +76,7 @@ fn rpc<T: Debug>(result: Result<T, rpcnet::CallError<String>>) -> RpcError {
     result.expect_err("a refusal").rpc_error().expect("no application error").clone()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_know_the_verified_names_of_the_caller() {
     let authority = Authority::new("Clients CA");
     let server = serve(ServerConfig::development().with_client_ca_cert(authority.certificate())).await;
@@ -86,7 +86,7 @@ async fn handlers_know_the_verified_names_of_the_caller() {
     assert_eq!(billing.entries().await.expect("allowed").next().await.expect("an item").expect("a value"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_authority_is_trusted_only_for_its_trust_domain() {
     let [prod, test, other] = ["Prod CA", "Test CA", "Other CA"].map(Authority::new);
     let config = ServerConfig::development()
@@ -111,7 +111,7 @@ async fn an_authority_is_trusted_only_for_its_trust_domain() {
     assert_eq!(rpc(impostor.expect("its own domain").post(5).await).kind(), ErrorKind::PermissionDenied);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warns_if_several_authorities_can_issue_any_spiffe_id() {
     let authorities = ["A", "B", "C", "D", "E"].map(Authority::new);
     let bundle: String = authorities.iter().map(Authority::certificate).collect();
@@ -120,7 +120,7 @@ async fn warns_if_several_authorities_can_issue_any_spiffe_id() {
     expect_log("each of 5 trusted authorities can issue the SPIFFE IDs of the others").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refuses_spiffe_certificates_with_two_uris_or_that_sign_certificates() {
     let authority = Authority::new("Clients CA");
     let server = serve(ServerConfig::development().with_client_ca_cert(authority.certificate())).await;
@@ -136,7 +136,7 @@ async fn refuses_spiffe_certificates_with_two_uris_or_that_sign_certificates() {
     expect_log("must not have a second URI").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_verify_the_spiffe_id_of_a_server() {
     let [prod, test] = ["Prod CA", "Test CA"].map(Authority::new);
     let CertifiedKey { certificate, key } = prod.issue(&named("spiffe://prod/ledger"));
@@ -162,7 +162,7 @@ async fn clients_verify_the_spiffe_id_of_a_server() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warns_before_an_issuer_or_a_trusted_authority_expires() {
     let expiring = |name: &str| {
         let mut params = testing::marked_as_authority();
@@ -177,7 +177,7 @@ async fn warns_before_an_issuer_or_a_trusted_authority_expires() {
     expect_log("a trusted certificate expires in 11 days").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn methods_refuse_callers_that_the_trait_does_not_allow() {
     let authority = Authority::new("Clients CA");
     let config = ServerConfig::development().with_client_ca_cert(authority.certificate());
@@ -197,7 +197,7 @@ async fn methods_refuse_callers_that_the_trait_does_not_allow() {
     expect_log("may not call `Ledger.post` (its certificate is for `spiffe://prod/orders`)").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_can_authorize_callers_by_their_verified_names() {
     let only_billing = |call: &mut Call| match call.context().and_then(Context::peer_identity) {
         Some(caller) if caller.has_name("spiffe://prod/billing") => Ok(()),
@@ -215,7 +215,7 @@ async fn interceptors_can_authorize_callers_by_their_verified_names() {
     assert!(error.to_string().contains("only billing may use the ledger"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_self_signed_client_can_be_trusted_directly() {
     let billing = Identity::self_signed(["billing.example.com"]).expect("a valid name");
     let server = serve(ServerConfig::development().with_client_ca_cert(billing.certificate_pem())).await;
@@ -233,7 +233,7 @@ async fn check_refused(client: ClientConfigBuilder, authority: &Authority, clien
     expect_log(server_reason).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_without_a_certificate_is_refused() {
     let authority = Authority::new("Clients CA");
     let anonymous = ClientConfig::development();
@@ -241,14 +241,14 @@ async fn a_client_without_a_certificate_is_refused() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_of_a_foreign_authority_is_refused() {
     let foreign = client(&Authority::new("Foreign CA"), "spiffe://prod/billing");
     let authority = Authority::new("Clients CA");
     check_refused(foreign, &authority, "does not trust the issuer", "issued by `Foreign CA`) was rejected").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_with_an_expired_certificate_is_refused() {
     let authority = Authority::new("Clients CA");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
@@ -264,14 +264,14 @@ async fn a_client_with_an_expired_certificate_is_refused() {
     check_refused(expired, &authority, "certificate has expired", "expired on").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_is_not_allowed_is_refused() {
     let authority = Authority::new("Clients CA");
     let other = client(&authority, "spiffe://test/billing");
     check_refused(other, &authority, "does not permit this client", "contains none of its names").await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_configuration_refuses_a_certificate_for_servers_only() {
     let authority = Authority::new("Clients CA");
     let mut params = named("spiffe://prod/billing");

@@ -55,7 +55,7 @@ async fn dashboard_shows_methods_without_errors() -> Result<(), Box<dyn Error>> 
     check_page(format!("http://{}/", admin.local_addr()), true, &["Greeting.greet", "of 10,000"]).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program `chromium`"]
 async fn chromium_option_enables_dark_mode() -> Result<(), Box<dyn Error>> {
     let script = "document.write('dark: ' + matchMedia('(prefers-color-scheme: dark)').matches)";

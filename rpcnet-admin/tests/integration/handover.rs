@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use rpcnet::{Server, ServerConfig};
 use rpcnet_admin::Admin;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn endpoint_moves_to_the_process_that_takes_over_the_port() -> Result<(), Box<dyn std::error::Error>> {
     let directory = tempfile::tempdir()?;
     let config = || ServerConfig::development().with_handover_socket(directory.path().join("handover.sock"));

@@ -5,7 +5,7 @@ use rpcnet_cluster::{ClusterMembership, Profile, ServerBuilderExt as _};
 
 use crate::common::{all_alive, config, id, key, keyless, serve, start, until, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_joins_through_an_rpc_address() {
     let (seed, server, _bulk) = serve(config("seed")).await;
     assert_ne!(seed.gossip_addr().port(), server.local_addr().port() + 1, "the guess would be wrong");
@@ -15,7 +15,7 @@ async fn node_joins_through_an_rpc_address() {
     all_alive(&seed, 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
     // All nodes share one thread. With short timeouts, they would declare each other failed on a busy machine.
     let config = |id: &str| config(id).with_profile(Profile::Wan);
@@ -36,7 +36,7 @@ async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
     within("another look", late.resync()).await.ok();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_tags_are_exchanged_over_quic() {
     let (seed, _server, _bulk) = serve(config("seed")).await;
     let (node, _node_server, _node_bulk) = serve(config("node").with_seeds([seed.to_seed().to_string()])).await;
@@ -47,7 +47,7 @@ async fn large_tags_are_exchanged_over_quic() {
     within("the tag", seen).await.expect("the node runs");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_without_the_cluster_key_are_rejected_and_counted() {
     let (seed, server, bulk) = serve(config("seed")).await;
     let client = Client::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
@@ -63,7 +63,7 @@ async fn requests_without_the_cluster_key_are_rejected_and_counted() {
     assert_eq!(foreign.node_count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn service_without_a_node_rejects_requests() {
     let bulk = rpcnet_cluster::MembershipSyncService::new().expect("random bytes");
     let config = rpcnet::ServerConfig::development().build().expect("valid");
@@ -73,7 +73,7 @@ async fn service_without_a_node_rejects_requests() {
     assert_eq!(error.body(), "the server's cluster node has not started yet");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resync_fetches_the_state_from_a_member_with_an_rpc_server() {
     let (seed, server, _bulk) = serve(config("seed")).await;
     let node: ClusterMembership = start(config("node")).await;

@@ -4,7 +4,7 @@ use rpcnet_cluster::{ClusterEvent, ClusterHealth, FailureDetectorConfig, Quorum}
 
 use crate::common::{self, cluster, config, id, start, until, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn monitored_nodes_have_heartbeats_and_a_low_phi() {
     let nodes = cluster(2).await;
     let health = ClusterHealth::new(nodes[0].clone());
@@ -25,7 +25,7 @@ async fn monitored_nodes_have_heartbeats_and_a_low_phi() {
     assert_eq!(health.node_health(&id("nobody")).await, None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn phi_threshold_depends_on_tags() {
     let slow = FailureDetectorConfig::default().with_phi_threshold_for_tag("line", "slow", 20.0);
     let node = start(config("node").with_failure_detector(slow)).await;
@@ -39,7 +39,7 @@ async fn phi_threshold_depends_on_tags() {
     assert_eq!((threshold(&fast).await, threshold(&slow).await), (Some(8.0), Some(20.0)));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_is_degraded_while_any_component_is_unhealthy() {
     let nodes = cluster(2).await;
     let (own, other) = (ClusterHealth::new(nodes[0].clone()), ClusterHealth::new(nodes[1].clone()));
@@ -58,7 +58,7 @@ async fn node_is_degraded_while_any_component_is_unhealthy() {
     assert!(matches!(event, ClusterEvent::NodeUpdated(_)), "the node was not suspected: {event:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn quorum_is_lost_and_regained_with_its_nodes() {
     let mut nodes = cluster(3).await;
     let quorum = Quorum::majority_of(3);

@@ -44,7 +44,7 @@ async fn slow_timeout<T>(limit: Duration, future: impl Future<Output = T>) -> Re
     result
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_stay_joined_until_they_leave() {
     let nodes = pair("a", "b").await;
     assert!(nodes[1].is_joined());
@@ -52,7 +52,7 @@ async fn nodes_stay_joined_until_they_leave() {
     assert!(!nodes[1].is_joined());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_that_joins_again_waits_for_the_new_seeds() {
     let (nodes, others) = (pair("a", "b").await, pair("c", "d").await);
     let (_silent, unreachable) = silent_seed().await;
@@ -64,7 +64,7 @@ async fn member_that_joins_again_waits_for_the_new_seeds() {
         .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn silent_seed_does_not_delay_a_member_that_joins_again() {
     let (nodes, others) = (pair("a", "b").await, pair("c", "d").await);
     let (silent, _) = silent_seed().await;
@@ -74,7 +74,7 @@ async fn silent_seed_does_not_delay_a_member_that_joins_again() {
     joined.expect("the other seed answers at once").expect("it runs");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_keeps_waiting_for_its_seeds_after_another_node_joins_it() {
     let nodes = [start(config("a")).await, start(config("b")).await];
     let (_silent, unreachable) = silent_seed().await;
@@ -86,7 +86,7 @@ async fn node_keeps_waiting_for_its_seeds_after_another_node_joins_it() {
     assert!(timeout(Duration::from_millis(300), joining).await.is_err(), "no seed has answered");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn node_that_is_its_own_only_seed_joins_at_once() {
     let node = start(config("node")).await;
     slow_timeout(Duration::from_secs(2), node.join([node.to_seed()]))
@@ -95,13 +95,13 @@ async fn node_that_is_its_own_only_seed_joins_at_once() {
         .expect("it runs");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gossip_port_is_accepted_in_place_of_the_rpc_port() {
     let nodes = [start(config("a")).await, start(config("b")).await];
     within("the node to join", nodes[1].join([nodes[0].gossip_addr()])).await.expect("the seed runs");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn joining_without_seeds_fails_at_once() {
     let node = start(config("node")).await;
     let error = node.join([""; 0]).await.expect_err("there are none");

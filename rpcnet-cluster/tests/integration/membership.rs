@@ -10,7 +10,7 @@ use rpcnet_cluster::{
 
 use crate::common::{all_alive, cluster, config, event, id, reserved_addr, start, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn five_nodes_form_a_cluster_from_one_seed() {
     let nodes = cluster(5).await;
     for node in &nodes {
@@ -21,7 +21,7 @@ async fn five_nodes_form_a_cluster_from_one_seed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tag_changes_reach_other_nodes_and_emit_events() {
     let nodes = cluster(3).await;
     let mut events = nodes[2].subscribe();
@@ -39,7 +39,7 @@ async fn tag_changes_reach_other_nodes_and_emit_events() {
     within("the tag to disappear", gone).await.expect("the node runs");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leaving_node_is_marked_as_left_not_failed() {
     let nodes = cluster(3).await;
     let mut events = nodes[0].subscribe();
@@ -58,7 +58,7 @@ async fn leaving_node_is_marked_as_left_not_failed() {
     assert!(matches!(nodes[2].join([nodes[0].to_seed()]).await, Err(JoinError::Left(_))));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_node_is_suspected_and_then_fails() {
     let mut nodes = cluster(3).await;
     let mut events = nodes[0].subscribe();
@@ -80,7 +80,7 @@ async fn silent_node_is_suspected_and_then_fails() {
     assert_eq!((nodes[0].node_count(), nodes[0].nodes().len()), (2, 2));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restarted_node_gets_a_new_generation() {
     let (nodes, addr) = (cluster(2).await, reserved_addr());
     let node = start(at(addr, config("node-2"))).await;
@@ -109,7 +109,7 @@ async fn restarted_node_gets_a_new_generation() {
 /// The closed port of the killed process shows the other nodes that the process has ended, before any of them suspects
 /// the node.
 #[cfg(target_os = "linux")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_node_joins_at_another_address_without_a_conflict() {
     use futures::poll;
     use rpcnet_cluster::Profile;
@@ -154,7 +154,7 @@ async fn killed_node_joins_at_another_address_without_a_conflict() {
     assert_eq!((ended.state(), ended.gossip_address), (MemberState::Failed, former));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_joins_once_its_seed_has_started() {
     let addr = reserved_addr();
     let silent = tokio::net::UdpSocket::bind(addr).await.expect("a free port");
@@ -172,7 +172,7 @@ fn at(addr: SocketAddr, config: ClusterConfigBuilder) -> ClusterConfigBuilder {
     config.with_server_addr(SocketAddr::new(addr.ip(), 0)).with_gossip_port(addr.port())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_subscribers_get_a_lagged_event() {
     let seed = start(config("seed").with_max_buffered_events(16)).await;
     let other = start(config("other")).await;
@@ -191,7 +191,7 @@ async fn slow_subscribers_get_a_lagged_event() {
     assert_eq!(view.known_node(&id("other")).and_then(|node| node.tags.get("value")), Some("99"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn heartbeats_of_monitored_nodes_are_measured() {
     let nodes = cluster(2).await;
     let other = id("node-1");
@@ -208,7 +208,7 @@ async fn heartbeats_of_monitored_nodes_are_measured() {
     assert_eq!(nodes[0].phi(&id("nobody")).await, None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshot_round_trips_through_json_and_has_seeds() {
     let nodes = cluster(3).await;
     nodes[0].set_tag("role", "director").expect("a valid tag");
@@ -224,7 +224,7 @@ async fn snapshot_round_trips_through_json_and_has_seeds() {
     all_alive(&nodes[0], 4).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_node_has_no_quorum_and_cannot_resync() {
     let node = start(config("alone")).await;
     assert!(node.resync().await.is_err());
@@ -233,7 +233,7 @@ async fn single_node_has_no_quorum_and_cannot_resync() {
 }
 
 /// A socket that accepts IPv4 and IPv6 reaches members of both families.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_with_ipv4_and_ipv6_addresses_form_one_cluster() {
     let (bulk, config) =
         (MembershipSyncService::new().expect("random bytes"), |id| config(id).with_server_addr("[::]:0"));

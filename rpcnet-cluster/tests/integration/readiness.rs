@@ -17,7 +17,7 @@ async fn serve(addr: SocketAddr, seeds: &[String]) -> ClusterServer {
     server.enable_cluster(config).start().await.expect("free ports")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_without_seeds_is_ready_until_it_leaves() {
     let server = serve(ANY_PORT, &[]).await;
     assert_eq!(server.readiness(), Ok(()));
@@ -41,7 +41,7 @@ async fn server_that_is_its_own_only_seed_is_ready() {
     until("the server to be ready", || server.readiness().is_ok()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_with_other_nodes_as_seeds_is_ready_once_it_has_joined() {
     let silent = UdpSocket::bind(ANY_PORT).await.expect("a free port");
     let server = serve(ANY_PORT, &[format!("gossip://{}", silent.local_addr().expect("it is bound"))]).await;

@@ -25,7 +25,7 @@ async fn registered(registry: &WorkerRegistry, condition: impl Fn(&WorkerRegistr
     common::until("the registry to update", || condition(registry)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn selects_workers_by_tags() {
     let (director, registry, workers) = pool().await;
     let worker = registry.select_worker("zone=us").expect("there is one");
@@ -41,7 +41,7 @@ async fn selects_workers_by_tags() {
     assert_eq!(directors.iter().map(|node| &node.id).collect::<Vec<_>>(), [&id("director")]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prefers_healthy_workers_to_failing_or_degraded_ones() {
     let (_director, registry, workers) = pool().await;
     registry.report_failure(&id("one"));
@@ -55,7 +55,7 @@ async fn prefers_healthy_workers_to_failing_or_degraded_ones() {
     assert_eq!(degraded.iter().map(|worker| worker.id()).collect::<Vec<_>>(), [&id("two")]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_or_retagged_workers_leave_the_registry() {
     let (director, registry, workers) = pool().await;
     let [one, two] = workers;
@@ -67,7 +67,7 @@ async fn failed_or_retagged_workers_leave_the_registry() {
     assert!(registry.select_worker(None).is_err());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counts_calls_in_flight() {
     let (_director, registry, _workers) = pool().await;
     let worker = registry.select_worker("zone=eu").expect("there is one");

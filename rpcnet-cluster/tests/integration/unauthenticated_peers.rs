@@ -30,7 +30,7 @@ fn answers(socket: &UdpSocket) -> Vec<usize> {
     std::iter::from_fn(|| socket.try_recv(&mut buffer).ok()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_gets_no_response_and_is_counted() {
     let (node, stranger) = (start(config("node")).await, attacker_socket().await);
     stranger.connect(node.gossip_addr()).await.expect("a local address");
@@ -43,7 +43,7 @@ async fn garbage_gets_no_response_and_is_counted() {
     assert_eq!(node.node_count(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_another_key_cannot_join() {
     let node = start(config("node")).await;
     let other = start(keyless("other").with_key(key(2)).with_seeds([node.to_seed().to_string()])).await;
@@ -53,7 +53,7 @@ async fn node_with_another_key_cannot_join() {
     assert_eq!((node.node_count(), other.node_count()), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_with_and_without_keys_cannot_join_each_other() {
     let sealed = start(config("sealed")).await;
     let plain = start(keyless("plain").with_seeds([sealed.to_seed().to_string()])).await;
@@ -63,7 +63,7 @@ async fn nodes_with_and_without_keys_cannot_join_each_other() {
     assert_eq!((sealed.node_count(), plain.node_count(), other.node_count()), (1, 1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn flood_of_packets_does_not_stop_other_tasks_of_the_thread() {
     static IS_OVER: AtomicBool = AtomicBool::new(false);
     let (node, attacker) = (start(keyless("node")).await, attacker_socket().await);
@@ -104,7 +104,7 @@ async fn requeue() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_receives_packets_on_a_thread_that_is_always_busy() {
     const PACKETS: u64 = 20_000;
     let node = start(config("node")).await;
@@ -167,7 +167,7 @@ impl Tap {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replayed_packets_have_no_effect() {
     let tap = Tap::new().await;
     let tapped = start(config("tapped").with_advertise_gossip_addr(tap.addr())).await;
@@ -215,7 +215,7 @@ async fn replayed_packets_have_no_effect() {
     assert!(answers(&attacker).iter().all(|answer| *answer <= smallest), "no amplification");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn key_rotation_loses_no_node() {
     let nodes = common::cluster(3).await;
     let mut events = nodes[0].subscribe();

@@ -55,7 +55,7 @@ impl Authority {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_server_sees_address_and_token_while_health_needs_none() -> TestResult {
     let server =
         Server::builder(ServerConfig::without_port().build()?).interceptor(RequireBearerToken::one_of(["secret"]));
@@ -76,7 +76,7 @@ async fn the_server_sees_address_and_token_while_health_needs_none() -> TestResu
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificates_decide_about_calls_and_can_be_replaced() -> TestResult {
     let authority = Authority::new()?;
     let config = authority.server()?.with_max_connection_age(Duration::from_secs(2)).build()?;
@@ -97,7 +97,7 @@ async fn certificates_decide_about_calls_and_can_be_replaced() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_listener_cannot_be_less_protected_than_its_server() -> TestResult {
     let development = ServerConfig::development().build()?;
     let (open, _) = serve(development.clone()).await?;
@@ -116,7 +116,7 @@ async fn a_listener_cannot_be_less_protected_than_its_server() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn axum_names_the_caller_and_cannot_bypass_required_certificates() -> TestResult {
     let (server, _) = serve(Authority::new()?.server()?.build()?).await?;
     let service = builder(server.channel()).into_service().await?;
@@ -137,7 +137,7 @@ async fn axum_names_the_caller_and_cannot_bypass_required_certificates() -> Test
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_server_evicts_the_caller_with_the_most_calls() -> TestResult {
     let (server, _) = serve(ServerConfig::development().with_max_concurrent_calls(1000).build()?).await?;
     let client =

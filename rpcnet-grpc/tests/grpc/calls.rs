@@ -41,7 +41,7 @@ async fn tonic_makes_all_kinds_of_call() -> TestResult {
     until(|| monitor.load().streaming_calls + monitor.load().memory_for_messages == 0).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tonic_gets_codes_messages_and_bounded_details() -> TestResult {
     let setup = start().await?;
     let fail = async |path: &str, text: &str| -> TestResult<tonic::Status> {
@@ -61,7 +61,7 @@ async fn tonic_gets_codes_messages_and_bounded_details() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handler_sets_the_details_of_its_status() -> TestResult {
     let setup = start().await?;
     for path in ["/shop.Shop/Echo", "/shop.Shop/Split"] {
@@ -71,7 +71,7 @@ async fn a_handler_sets_the_details_of_its_status() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn headers_that_resemble_reserved_ones_reach_the_handler() -> TestResult {
     let setup = start().await?;
     let mut answer = setup.client.send("Echo", &[("content-language", "de")], message("language")).await?;
@@ -79,7 +79,7 @@ async fn headers_that_resemble_reserved_ones_reach_the_handler() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_methods_fail_before_their_requests_end() -> TestResult {
     let setup = start().await?;
     let (_upload, answer) = setup.client.open("Other", &[]);
@@ -87,7 +87,7 @@ async fn unknown_methods_fail_before_their_requests_end() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_becomes_headers_and_trailers_with_any_status() -> TestResult {
     let setup = start().await?;
     let sent = [("x-a", "1"), ("x-a", "2"), ("x-key-bin", "/w=="), ("x-key-bin", "AA,AQ"), ("trailer-x-end", "z")];
@@ -110,7 +110,7 @@ async fn metadata_becomes_headers_and_trailers_with_any_status() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadlines_and_cancellation_reach_the_handler() -> TestResult {
     let Setup { client, server, gateway: _gateway, .. } = start().await?;
     for (method, without_deadline) in [("Echo", "60"), ("Split", "0")] {
@@ -132,7 +132,7 @@ async fn deadlines_and_cancellation_reach_the_handler() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bidirectional_calls_send_headers_before_the_first_request() -> TestResult {
     let setup = start().await?;
     for (method, first) in [("Chat", message("a")), ("Room", envelope(0, &b"\x0a\x03\x0a\x01a"[..]))] {
@@ -147,7 +147,7 @@ async fn bidirectional_calls_send_headers_before_the_first_request() -> TestResu
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reflection_lists_and_describes_services_unless_it_is_off() -> TestResult {
     let on = start().await?;
     let off = start_with(ServerConfig::development(), |gateway| gateway.with_reflection(false)).await?;
@@ -164,7 +164,7 @@ async fn reflection_lists_and_describes_services_unless_it_is_off() -> TestResul
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn start_needs_matching_descriptions() -> TestResult {
     let channel = InProcess::new(ShopServer::new(MyShop::default()));
     let error = builder(channel.clone()).start(ANY_PORT).await.expect_err("no reflection");
@@ -181,7 +181,7 @@ async fn start_needs_matching_descriptions() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn a_fast_handler_starts_in_the_task_of_its_caller() -> TestResult {
     let (server, shop) = serve(ServerConfig::without_port().build()?).await?;
     let client = ShopClient::new(server.channel());

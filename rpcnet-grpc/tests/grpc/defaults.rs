@@ -9,7 +9,7 @@ use tonic::Code;
 
 use crate::{TestResult, client::*, shop::*, until};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_gateway_limits_the_size_and_it_counts_the_bytes_of_the_client() -> TestResult {
     let leaves = envelope(0, b"\x0a\0".repeat(400_000));
     assert_eq!(start().await?.client.send("Plant", &[], leaves).await?.text().await?, "400000");
@@ -20,7 +20,7 @@ async fn only_the_gateway_limits_the_size_and_it_counts_the_bytes_of_the_client(
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_burst_beyond_the_memory_of_the_server_is_served() -> TestResult {
     const CALLS: usize = 64;
     let setup = start().await?;
@@ -36,7 +36,7 @@ async fn a_burst_beyond_the_memory_of_the_server_is_served() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_token_reaches_a_local_server_and_never_the_wire() -> TestResult {
     let setup = start().await?;
     let token = "a".repeat(15_000);
@@ -53,7 +53,7 @@ async fn a_large_token_reaches_a_local_server_and_never_the_wire() -> TestResult
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn details_of_any_form_arrive_unchanged() -> TestResult {
     let setup = start().await?;
     for (method, text) in [("Echo", "opaque"), ("Split", "opaque"), ("Split", "a opaque")] {
@@ -64,7 +64,7 @@ async fn details_of_any_form_arrive_unchanged() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_connection_without_tls_is_replaced() -> TestResult {
     let config = ServerConfig::development().with_max_connection_age(Duration::from_secs(1));
     let setup = start_with(config, |gateway| gateway).await?;
@@ -72,7 +72,7 @@ async fn an_old_connection_without_tls_is_replaced() -> TestResult {
     until(|| setup.client.is_closed()).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_of_gzip_are_read() -> TestResult {
     let member = CompressionRegistry::default().compress("gzip", b"\x0a\0")?;
     let body = envelope(1, Bytes::from(member.repeat(3)));
@@ -80,7 +80,7 @@ async fn all_members_of_gzip_are_read() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watching_an_unknown_service_says_so_until_the_shutdown() -> TestResult {
     let setup = start().await?;
     let mut watch = setup.client.call("grpc.health.v1.Health/Watch", "other").await?;

@@ -8,7 +8,7 @@ use tonic::Code;
 
 use crate::{TestResult, client::*, shop::*, until};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_and_streams_outlast_their_worker() -> TestResult {
     for (method, text, expected) in [("Echo", "wait", &["wait"][..]), ("Count", "", &["a", "b", "wait", "c"])] {
         let config = ServerConfig::development().build()?;
@@ -45,7 +45,7 @@ async fn calls_and_streams_outlast_their_worker() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unread_stream_from_a_remote_server_is_evicted() -> TestResult {
     let server = Server::builder(ServerConfig::development().build()?).service(ShopServer::new(MyShop::default()));
     let server = server.reflection().start().await?;

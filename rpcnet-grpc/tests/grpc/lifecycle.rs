@@ -7,7 +7,7 @@ use tonic::Code;
 
 use crate::{LONG, TestResult, client::*, shop::*, until};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn health_follows_readiness_and_draining() -> TestResult {
     let Setup { server, client, shop, gateway: _gateway } = start().await?;
     server.add_readiness_check("warm", move || shop.log.lock().first().map(drop).ok_or("cold".into()));
@@ -48,7 +48,7 @@ async fn shutdown_of_the_server_or_the_gateway_lets_calls_finish() -> TestResult
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn shutdown_is_incomplete_while_the_end_of_a_response_is_unsent() -> TestResult {
     let setup = start().await?;
     let client = Http2::with_window(setup.gateway.local_addr(), 100).await?;
@@ -58,7 +58,7 @@ async fn shutdown_is_incomplete_while_the_end_of_a_response_is_unsent() -> TestR
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_are_cut_off_end_as_unavailable() -> TestResult {
     const SHORT: Duration = Duration::from_millis(20);
     for way in ["server", "gateway", "drop server", "drop gateway"] {
@@ -83,7 +83,7 @@ async fn calls_that_are_cut_off_end_as_unavailable() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopping_server_cancels_and_refuses_typed_calls_on_its_channel() -> TestResult {
     let setup = start().await?;
     let client = ShopClient::new(setup.server.channel());

@@ -17,7 +17,7 @@ fn compressed(bytes: usize) -> TestResult<Bytes> {
     Ok(envelope(1, CompressionRegistry::default().compress("gzip", &note("a".repeat(bytes)).encode_to_vec())?))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_messages_get_their_status_and_never_complete_a_stream() -> TestResult {
     let config = ServerConfig::development().with_max_message_size(100_000);
     let setup = start_with(config, |gateway| gateway.with_max_request_size(200_000)).await?;
@@ -46,7 +46,7 @@ async fn bad_messages_get_their_status_and_never_complete_a_stream() -> TestResu
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_names_of_fields_do_not_count_towards_the_size_of_a_request() -> TestResult {
     let setup = start_with(ServerConfig::development(), |gateway| gateway.with_max_request_size(4000)).await?;
     let leaves = envelope(0, b"\x0a\0".repeat(1000));
@@ -54,7 +54,7 @@ async fn the_names_of_fields_do_not_count_towards_the_size_of_a_request() -> Tes
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reset_upload_is_an_error_for_the_handler() -> TestResult {
     let setup = start().await?;
     let (upload, _answer) = setup.client.open("Join", &[]);
@@ -64,7 +64,7 @@ async fn a_reset_upload_is_an_error_for_the_handler() -> TestResult {
     setup.shop.until_logged("cut").await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_counts_partial_and_decompressed_requests_until_they_end() -> TestResult {
     let setup =
         start_with(ServerConfig::development(), |gateway| gateway.with_max_memory_for_messages(1 << 20)).await?;
@@ -81,7 +81,7 @@ async fn memory_counts_partial_and_decompressed_requests_until_they_end() -> Tes
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_stream_releases_the_memory_of_its_items() -> TestResult {
     let config = ServerConfig::development().with_max_message_size(200_000).with_max_memory_for_messages(8 << 20);
     let setup = start_with(config, |gateway| gateway.with_max_memory_for_messages(8 << 20)).await?;
@@ -92,7 +92,7 @@ async fn a_long_stream_releases_the_memory_of_its_items() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_stalled_and_idle_clients_are_disconnected() -> TestResult {
     const SHORT: Duration = Duration::from_secs(1);
     let configure = |gateway: Builder| gateway.with_stall_timeout(SHORT).with_idle_timeout(SHORT);
@@ -105,7 +105,7 @@ async fn silent_stalled_and_idle_clients_are_disconnected() -> TestResult {
     until(|| setup.client.is_closed()).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_address_gets_half_of_the_connections() -> TestResult {
     let setup = start_with(ServerConfig::development(), |gateway| gateway.with_max_connections(2)).await?;
     assert!(setup.client.is_serving("").await?);
@@ -114,7 +114,7 @@ async fn one_address_gets_half_of_the_connections() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_count_towards_the_slots_and_the_limit_of_their_connection() -> TestResult {
     let shop = MyShop::default();
     let config = ServerConfig::development().with_max_unary_calls_per_connection(2).build()?;
@@ -135,7 +135,7 @@ async fn calls_count_towards_the_slots_and_the_limit_of_their_connection() -> Te
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_burst_beyond_the_memory_waits_in_the_client() -> TestResult {
     let configure = |gateway: Builder| gateway.with_max_memory_for_messages(1 << 20).with_max_calls_per_connection(4);
     let setup = start_with(ServerConfig::development(), configure).await?;

@@ -8,7 +8,7 @@ use tonic::Code;
 
 use crate::{TestResult, client::*, shop::*};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_and_large_items_keep_their_order() -> TestResult {
     let setup = start().await?;
     let word = |index: usize| index.to_string().repeat(if index % 1000 == 999 { 10_000 } else { 1 });
@@ -41,7 +41,7 @@ impl Numbers for Countdown {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_items_before_an_invalid_one_arrive() -> TestResult {
     let proto = "syntax = 'proto3'; message Empty {} message Number { uint32 value = 1; }
         service Numbers { rpc Count(Empty) returns (stream Number); }";
@@ -74,7 +74,7 @@ impl Texts for Lengths {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_items_need_no_memory_and_precede_the_refusal_of_a_large_one() -> TestResult {
     let proto = "syntax = 'proto3'; message Empty {} message Text { string value = 1; }
         service Texts { rpc Read(Empty) returns (stream Text); }";

@@ -35,7 +35,7 @@ async fn json(response: Response<Incoming>) -> TestResult<Value> {
     Ok(serde_json::from_slice(&response.collect().await?.to_bytes())?)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connect_calls_use_json_and_get_only_without_side_effects() -> TestResult {
     let setup = start().await?;
     assert_eq!(json(send(&setup, "POST Echo", &[JSON], r#"{"text":"a"}"#).await?).await?, json!({"text": "a"}));
@@ -48,7 +48,7 @@ async fn connect_calls_use_json_and_get_only_without_side_effects() -> TestResul
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_end_with_their_trailers_in_the_body() -> TestResult {
     let setup = start().await?;
     for (content_type, end) in [
@@ -63,7 +63,7 @@ async fn streams_end_with_their_trailers_in_the_body() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_allowed_origins_and_hosts_reach_the_handler() -> TestResult {
     let setup =
         start_with(ServerConfig::development(), |gateway| gateway.with_allowed_origin("https://App.example/")).await?;
@@ -82,7 +82,7 @@ async fn only_allowed_origins_and_hosts_reach_the_handler() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_host_name_with_a_scheme_prevents_the_start() -> TestResult {
     let started = start_with(ServerConfig::development(), |gateway| gateway.with_allowed_host("https://api.example"));
     let error = started.await.err().ok_or("the gateway has started")?;
@@ -90,7 +90,7 @@ async fn a_host_name_with_a_scheme_prevents_the_start() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_text_mode_has_base64_in_both_directions() -> TestResult {
     let setup = start().await?;
     let text = [("content-type", "application/grpc-web-text")];

@@ -6,7 +6,7 @@ async fn status(addr: SocketAddr, line: &str) -> Result<u16, Box<dyn Error>> {
     Ok(parse(&send(addr, line, "").await?)?.0)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readiness_fails_while_draining_and_without_the_server() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let addr = gateway.local_addr();
@@ -41,7 +41,7 @@ impl Gate for MyGate {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_closes_idle_connections_and_waits_for_streams() -> TestResult {
     let gate = Arc::new(Notify::new());
     let (_server, gateway) = serve(GateServer::new(MyGate(Arc::clone(&gate)))).await?;
@@ -61,7 +61,7 @@ async fn shutdown_closes_idle_connections_and_waits_for_streams() -> TestResult 
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_outlast_a_shutdown_get_an_error() -> TestResult {
     let orders = MyOrders::default();
     let hanging = Arc::clone(&orders.hanging);
@@ -81,7 +81,7 @@ async fn calls_that_outlast_a_shutdown_get_an_error() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serves_below_a_prefix_of_another_router() -> TestResult {
     let (server, _) = start(|gateway| gateway).await?;
     let client = Client::connect(server.local_addr(), ClientConfig::development().build()?).await?;
@@ -112,7 +112,7 @@ async fn serves_below_a_prefix_of_another_router() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_methods_appear_without_a_restart() -> TestResult {
     let server = async |addr: SocketAddr, is_new: bool| -> Result<Server, Box<dyn Error>> {
         let builder = Server::builder(ServerConfig::development().with_bind_addr(addr).build()?);
@@ -131,7 +131,7 @@ async fn new_methods_appear_without_a_restart() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_requests_for_unknown_methods_share_their_refreshes() -> TestResult {
     let (server, gateway) = start(|gateway| gateway).await?;
     for response in futures::future::join_all((0..50).map(|_| post(gateway.local_addr(), "other", "", ""))).await {

@@ -15,7 +15,7 @@ impl Mirror for MyMirror {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_server_sees_the_http_client_and_drains_the_gateway() -> TestResult {
     let server =
         Server::builder(ServerConfig::development().build()?).interceptor(RequireBearerToken::one_of(["secret"]));

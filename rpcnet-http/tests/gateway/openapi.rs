@@ -114,7 +114,7 @@ async fn document(gateway: &Gateway) -> Result<Value, Box<dyn Error>> {
     Ok(parse(&send(gateway.local_addr(), "GET /openapi.json", "").await?)?.1.parse()?)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_and_responses_match_the_document() -> TestResult {
     let (_server, gateway) = serve(MirrorServer::new(MyMirror)).await?;
     let document = document(&gateway).await?;
@@ -151,7 +151,7 @@ async fn requests_and_responses_match_the_document() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_document_has_the_forms_and_names_that_generators_need() -> TestResult {
     let (_server, gateway) = serve(MirrorServer::new(MyMirror)).await?;
     let document = document(&gateway).await?;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_send_everything_before_they_read_get_the_refusal() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let data = "a".repeat(16 << 20);
@@ -29,7 +29,7 @@ async fn clients_that_send_everything_before_they_read_get_the_refusal() -> Test
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_connection_is_reused_after_a_small_refused_request() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let mut connection = TcpStream::connect(gateway.local_addr()).await?;
@@ -39,7 +39,7 @@ async fn the_connection_is_reused_after_a_small_refused_request() -> TestResult 
     read_until(&mut connection, "200 OK").await.map(drop)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_scheme_of_a_token_has_any_case_and_401_names_it() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     for (value, status) in [("bearer secret", 200), ("BEARER  secret", 200), ("Bearer SECRET", 401), ("Basic a", 401)] {
@@ -51,7 +51,7 @@ async fn the_scheme_of_a_token_has_any_case_and_401_names_it() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn head_is_answered_like_get_and_wrong_verbs_get_405() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let addr = gateway.local_addr();
@@ -75,7 +75,7 @@ async fn head_is_answered_like_get_and_wrong_verbs_get_405() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn allowed_pages_may_send_cookies_and_any_header() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway.with_allowed_origin("HTTPS://App.example:443")).await?;
     let headers = "Origin: https://app.example\r\nAccess-Control-Request-Headers: baggage,sentry-trace\r\n";
@@ -87,7 +87,7 @@ async fn allowed_pages_may_send_cookies_and_any_header() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn telemetry_and_other_valid_headers_do_not_fail_a_call() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway.with_forwarded_header("baggage")).await?;
     let members = |name, count| (0..count).map(|key| format!("{name}: k{key}={}\r\n", "v".repeat(256))).collect();
@@ -141,7 +141,7 @@ impl Files for MyFiles {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn base64_stands_for_bytes() -> TestResult {
     let (_server, gateway) = serve(FilesServer::new(MyFiles)).await?;
     for arguments in [
@@ -165,7 +165,7 @@ async fn base64_stands_for_bytes() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_origin_that_no_page_has_allows_no_page_and_other_clients_are_served() -> TestResult {
     let (_server, gateway) =
         start(|gateway| gateway.with_allowed_origin("*").with_allowed_host("a.example:8443")).await?;

@@ -2,7 +2,7 @@
 
 use super::*;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tagged_events_end_with_end_or_error() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let events = async |body: &str, headers: &str| -> Result<Vec<serde_json::Value>, Box<dyn Error>> {
@@ -25,7 +25,7 @@ async fn tagged_events_end_with_end_or_error() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tagged_events_forbid_a_repetition_before_the_first_item() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let (_, text) = post(gateway.local_addr(), "watch/events", r#"{"to":0}"#, "").await?;
@@ -33,7 +33,7 @@ async fn tagged_events_forbid_a_repetition_before_the_first_item() -> TestResult
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tagged_events_report_errors_of_unread_requests() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway.with_max_request_size(4)).await?;
     for (method, kind) in [("watch/events", "MESSAGE_TOO_LARGE"), ("removed/events", "UNKNOWN_METHOD")] {
@@ -43,7 +43,7 @@ async fn tagged_events_report_errors_of_unread_requests() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_returns_a_complete_stream_or_an_error_status() -> TestResult {
     let (_server, gateway) = start(|gateway| gateway).await?;
     let addr = gateway.local_addr();
@@ -75,7 +75,7 @@ impl Feed for MyFeed {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_ends_at_the_timeout_of_the_channel() -> TestResult {
     let (server, _) = serve(FeedServer::new(MyFeed(Default::default()))).await?;
     let config = ClientConfig::development().with_timeout(Duration::from_secs(2)).build()?;

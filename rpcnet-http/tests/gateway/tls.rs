@@ -12,7 +12,7 @@ use tokio_rustls::{TlsConnector, rustls};
 
 use crate::TestResult;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tls_12_is_served_only_if_it_is_allowed() -> TestResult {
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let config = ServerConfig::builder().with_cert_and_key(own.cert.pem(), own.signing_key.serialize_pem());

@@ -108,7 +108,7 @@ fn refusal<T: Debug, E: Debug>(result: Result<T, CallError<E>>) -> RpcError {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_would_lose_data_are_refused_and_logged_once() -> Result<(), Box<dyn Error>> {
     LazyLock::force(&WARNINGS);
     let server = Server::builder(config()).service(renamed::new::ShopServer::new(())).start().await?;
@@ -124,7 +124,7 @@ async fn calls_that_would_lose_data_are_refused_and_logged_once() -> Result<(), 
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_wait_for_the_first_version_comparison() -> Result<(), Box<dyn Error>> {
     // The comparison takes the connection's only call permit, which the calls also need.
     let config = ServerConfig::development().with_max_unary_calls_per_connection(1).build()?;
@@ -169,7 +169,7 @@ fn calls_time_out_if_the_runtime_that_compares_versions_is_not_running() -> Resu
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_succeed_if_an_interceptor_refuses_the_version_comparison() -> Result<(), Box<dyn Error>> {
     let refuse = |call: &mut Call| match call.method().full_name() {
         "Extended.order" => Ok(()),
@@ -184,7 +184,7 @@ async fn calls_succeed_if_an_interceptor_refuses_the_version_comparison() -> Res
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_versions_on_one_connection_are_compared_separately() -> Result<(), Box<dyn Error>> {
     let server = Server::builder(config()).service(separate::new::ShopServer::new(())).start().await?;
     let connection = connect(&server).await?;
@@ -221,7 +221,7 @@ impl Breakable for () {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_service_that_cannot_be_described_still_works() -> Result<(), Box<dyn Error>> {
     let server = Server::builder(config()).service(BreakableServer::new(())).start().await?;
     let client = BreakableClient::new(connect(&server).await?);
@@ -229,7 +229,7 @@ async fn a_service_that_cannot_be_described_still_works() -> Result<(), Box<dyn 
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compatible_differences_are_not_logged() -> Result<(), Box<dyn Error>> {
     LazyLock::force(&WARNINGS);
     let server = Server::builder(config()).service(extended::new::ShopServer::new(())).start().await?;

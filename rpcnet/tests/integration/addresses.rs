@@ -26,12 +26,12 @@ async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
         .expect("a free port")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_while_the_clients_address_changes() {
     change_the_clients_address(development()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_while_the_clients_address_changes_with_several_io_threads() {
     change_the_clients_address(development().with_io_threads(4)).await;
 }
@@ -59,7 +59,7 @@ async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stateless_reset_closes_unknown_connection() {
     reset_after_restart(None, None).await;
 }
@@ -115,7 +115,7 @@ impl PacketInterceptor for OnlyPathChallenges {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_clients_if_many_of_an_address_keep_a_second_path_blocked() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));

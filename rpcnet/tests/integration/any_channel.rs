@@ -20,7 +20,7 @@ trait Numbers {
 
 impl Numbers for () {}
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_inside_and_outside_run_once_and_in_order() -> Result<(), Box<dyn std::error::Error>> {
     let server = Server::builder(development().build()?).service(NumbersServer::new(())).start().await?;
     let seen = Arc::new(Mutex::new(Vec::new()));

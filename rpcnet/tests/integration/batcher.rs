@@ -57,7 +57,7 @@ async fn weight_of_the_waiting_inputs_ends_the_delay() {
     assert_eq!(schedule(batcher, &[10, 25]).await, [(1, 1025), (1, 61_025)]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failure_affects_only_its_batch() {
     let double = |inputs: Vec<u32>| match inputs[0] {
         0 => panic!("a faulty model"),

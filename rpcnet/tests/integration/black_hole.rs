@@ -31,7 +31,7 @@ fn default_client() -> ClientConfigBuilder {
     ClientConfig::development().with_reconnect_backoff(Duration::from_millis(5), Duration::from_millis(50))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_in_flight_fails_soon_when_the_path_dies() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -45,7 +45,7 @@ async fn call_in_flight_fails_soon_when_the_path_dies() {
     assert_eq!(client.echo("again".into()).await.expect("over a new connection"), "again");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_sent_on_a_dead_path_fails_soon() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -57,7 +57,7 @@ async fn call_sent_on_a_dead_path_fails_soon() {
     assert!(error.to_string().contains("acknowledged no packet"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_fails_soon_when_the_path_dies() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -71,7 +71,7 @@ async fn stream_fails_soon_when_the_path_dies() {
     assert!(error.to_string().contains("acknowledged no packet"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_call_on_a_dead_path_fails_soon() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -82,7 +82,7 @@ async fn large_call_on_a_dead_path_fails_soon() {
     assert!(error.to_string().contains("acknowledged no packet"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_call_moves_to_a_working_path() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, mut new_observer, _) = serve(development()).await;
@@ -97,7 +97,7 @@ async fn idempotent_call_moves_to_a_working_path() {
     call.await.expect("no panic").expect("from the new server");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connection_survives_a_silent_period() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -114,7 +114,7 @@ async fn idle_connection_survives_a_silent_period() {
     assert!(futures::poll!(Box::pin(connection.changed())).is_pending(), "the client closed the connection");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_response_does_not_close_the_connection() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -127,7 +127,7 @@ async fn slow_response_does_not_close_the_connection() {
     call.await.expect("no panic").expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_succeeds_after_a_silent_period() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::lossy(server.local_addr(), 0.0, Duration::from_millis(100));
@@ -143,7 +143,7 @@ async fn call_succeeds_after_a_silent_period() {
 }
 
 #[cfg(feature = "tcp")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tcp_is_used_if_udp_is_cut_after_the_handshake() {
     use rpcnet::Carrier;
     use tokio::net::{TcpListener, TcpStream};
@@ -172,7 +172,7 @@ async fn tcp_is_used_if_udp_is_cut_after_the_handshake() {
     ProbeClient::new(client).echo("through".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_in_flight_wait_for_a_silent_server_by_default() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());

@@ -119,7 +119,7 @@ async fn request_that_arrives_while_the_thread_is_blocked_counts_only_once() {
 }
 
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_calls_do_not_wake_the_io_thread() {
     use std::{fs, future::pending};
 

@@ -103,7 +103,7 @@ fn responses_outlive_the_client_and_their_drop_closes_the_connection() {
     runtime.block_on(async { tokio::time::timeout(Duration::from_secs(20), closed).await }).expect("no idle timeout");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn works_in_spawn_blocking_and_can_be_dropped_in_async_code() {
     let client = tokio::task::spawn_blocking(|| {
         let client = NumbersBlockingClient::new(async { Ok(InProcess::new(NumbersServer::new(MyNumbers))) });

@@ -64,7 +64,7 @@ impl Served {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn more_handlers_block_at_once_than_there_are_workers() {
     const CALLS: usize = 100;
     let meet = async |all: Arc<Barrier>| {
@@ -73,7 +73,7 @@ async fn more_handlers_block_at_once_than_there_are_workers() {
     serve(development(), Barrier::new(CALLS), meet).await.call_at_once(CALLS).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_block_at_once_after_they_have_waited() {
     const CALLS: usize = 100;
     let meet = async |all: Arc<Barrier>| {
@@ -83,7 +83,7 @@ async fn handlers_block_at_once_after_they_have_waited() {
     serve(development(), Barrier::new(CALLS), meet).await.call_at_once(CALLS).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_answers_while_more_handlers_block_than_the_runtime_has_threads() {
     const CALLS: u32 = 600;
     const MOST_CALLS: u32 = 400;
@@ -116,7 +116,7 @@ async fn server_answers_while_more_handlers_block_than_the_runtime_has_threads()
     calls.await.expect("no panic").expect("all calls complete");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_wait_while_they_hold_a_connection_of_a_synchronous_pool() {
     const QUERY: Duration = Duration::from_millis(5);
     let query = async |pool: Arc<Semaphore>| {
@@ -129,7 +129,7 @@ async fn handlers_wait_while_they_hold_a_connection_of_a_synchronous_pool() {
     serve(development(), Semaphore::new(2), query).await.call_at_once(50).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn inline_handler_gets_a_lock_that_an_earlier_call_of_its_connection_holds() {
     #[derive(Default)]
     struct Shared {
@@ -146,7 +146,7 @@ async fn inline_handler_gets_a_lock_that_an_earlier_call_of_its_connection_holds
     serve(development().__with_forced_inline_handlers(), Shared::default(), lock).await.call_at_once(2).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn switch_gives_every_handler_a_task() {
     const CALLS: usize = 500;
     let served = serve(development().with_inline_handlers(false), (), async |_| ()).await;
@@ -163,7 +163,7 @@ async fn handler_can_block_although_its_local_caller_cannot() {
     LocalSet::new().run_until(call).await.expect("no panic");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn burst_of_handlers_that_wait_and_then_compute_completes() {
     const COMPUTATION: Duration = Duration::from_millis(3);
     let compute = async |_| {

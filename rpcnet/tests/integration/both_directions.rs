@@ -170,7 +170,7 @@ fn peer_lasts_as_long_as_its_connection() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_go_in_one_direction_unless_both_ends_agree() {
     let (hub, plain, device) = (start(hub_config()).await, start(development()).await, start(development()).await);
     let config = relaxed_client().build().expect("valid");
@@ -182,7 +182,7 @@ async fn calls_go_in_one_direction_unless_both_ends_agree() {
     assert!(hub.server.peers().is_empty() && plain.server.peers().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_apply_to_calls_from_the_server() {
     let builder = Server::builder(ServerConfig::without_port().build().expect("valid"));
     let device = start_with(builder.interceptor(RequireBearerToken::one_of(["secret"]))).await;
@@ -193,7 +193,7 @@ async fn interceptors_apply_to_calls_from_the_server() {
     assert_eq!(ChainClient::new(peer).nest(0).await.map_err(text), Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn allow_checks_the_verified_names_of_the_calling_server() {
     let device = start(ServerConfig::without_port()).await;
     for (name, is_verified, expected) in [
@@ -212,7 +212,7 @@ async fn allow_checks_the_verified_names_of_the_calling_server() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_of_clients_have_the_size_limit_of_the_server() {
     let (hub, device) = (start(hub_config().with_max_message_size(100_000)).await, start(development()).await);
     let (_client, peer) = dial(&device, &hub).await;
@@ -221,7 +221,7 @@ async fn responses_of_clients_have_the_size_limit_of_the_server() {
     assert_eq!(rpc(probe.produce(110_000).await).kind(), ErrorKind::MessageTooLarge);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_offers_to_serve_but_sends_no_hello_is_disconnected() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -232,7 +232,7 @@ async fn client_that_offers_to_serve_but_sends_no_hello_is_disconnected() {
     assert!(hub.server.peers().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopped_server_does_not_connect_and_has_no_peers_to_wait_for() {
     let (hub, device) = (start(hub_config()).await, start(hub_config()).await);
     device.server.shutdown_now().await;
@@ -241,7 +241,7 @@ async fn stopped_server_does_not_connect_and_has_no_peers_to_wait_for() {
     assert!(device.server.wait_for_peer(|_| true).await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_has_no_id_of_a_trust_domain_from_another_authority() {
     let (key, id) = (rcgen::KeyPair::generate().expect("a key"), "spiffe://prod/admin");
     let mut params = rcgen::CertificateParams::new(["hub.example".to_owned()]).expect("a name");

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::common::{self, ProbeClient, connect, development, serve, silence_panics};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echoes_values_of_any_size() {
     let (_server, _observer, client) = serve(development()).await;
     for length in [0u32, 1, 1000, 65_000, 65_536, 70_000, 1 << 20, (4 << 20) - 100] {
@@ -23,7 +23,7 @@ async fn echoes_values_of_any_size() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn busy_polling_completes_sequential_and_concurrent_calls() {
     const BUSY: Duration = Duration::from_micros(200);
     let (server, _observer, _) = serve(development().with_busy_polling(BUSY)).await;
@@ -40,7 +40,7 @@ async fn busy_polling_completes_sequential_and_concurrent_calls() {
     assert_eq!(server.shutdown(Duration::from_secs(30)).await, ShutdownOutcome::Complete);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn panic_affects_only_its_own_call() {
     silence_panics();
     let (_server, _observer, client) = serve(development()).await;
@@ -55,7 +55,7 @@ async fn panic_affects_only_its_own_call() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_arrive_in_any_order() {
     let (_server, observer, client) = serve(development()).await;
     // On a busy machine, a thousand calls can take longer than the default timeout.
@@ -67,7 +67,7 @@ async fn responses_arrive_in_any_order() {
     slow.await.expect("no panic").expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serves_many_clients_with_many_calls() {
     let (server, _observer, _client) = serve(development()).await;
     let mut calls = JoinSet::new();
@@ -206,7 +206,7 @@ impl Shop for MyShop {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_errors_use_the_display_and_source_of_application_errors() {
     let client = ShopClient::new(InProcess::new(ShopServer::new(MyShop)));
 

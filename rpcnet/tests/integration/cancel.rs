@@ -15,7 +15,7 @@ async fn cpu_bound_handler_sees_cancellation() {
     observer.expect(Event::Finished).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unpolled_future_makes_no_call() {
     let (_server, mut observer, client) = serve(development()).await;
     drop(client.wait());
@@ -26,7 +26,7 @@ async fn unpolled_future_makes_no_call() {
     observer.expect(Event::Dropped).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_calls_release_all_resources() {
     const IN_FLIGHT: usize = 250;
     // Each round uses all call ids, so a leaked id would prevent the next round from starting.
@@ -47,7 +47,7 @@ async fn cancelled_calls_release_all_resources() {
     client.echo("unharmed".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_a_disconnected_client_are_cancelled() {
     let (server, mut observer, _client) = serve(development()).await;
     let other = common::connect(&server).await;
@@ -58,7 +58,7 @@ async fn calls_of_a_disconnected_client_are_cancelled() {
     observer.expect(Event::Dropped).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_a_disconnected_client_stay_in_flight_until_their_handlers_end() {
     const CALLS: usize = 11;
     let (server, mut observer, _client) = serve(development()).await;

@@ -58,7 +58,7 @@ async fn names(client: Client) -> Vec<String> {
     CallersClient::new(client).me().await.expect("a response").1
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feature_alone_opens_no_tcp_port() {
     let server = serve(development().with_bind_addr(own_addr())).await;
     TcpListener::bind(server.local_addr()).await.expect("free for another program");
@@ -68,7 +68,7 @@ async fn feature_alone_opens_no_tcp_port() {
     assert!(error.contains("(TCP): the address is in use"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_falls_back_to_tcp_and_returns_to_quic_when_it_reconnects() {
     let (service, mut observer) = probe();
     let config = development().with_tcp_fallback(true).build().expect("valid");
@@ -98,7 +98,7 @@ async fn client_falls_back_to_tcp_and_returns_to_quic_when_it_reconnects() {
     until("QUIC is used again", || connection.carrier() == Carrier::Quic).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_ends_verify_certificates_and_use_replaced_ones() {
     let identity = |name| Identity::self_signed([name]).expect("a name");
     for scheme in ["tcp", "wss"] {
@@ -134,7 +134,7 @@ async fn both_ends_verify_certificates_and_use_replaced_ones() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unix_socket_needs_no_certificates_and_names_the_user() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("rpc.sock");
@@ -171,7 +171,7 @@ async fn upgrade(addr: SocketAddr, headers: &str) -> (TcpStream, String) {
     (stream, String::from_utf8_lossy(&start[9..]).into_owned())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plaintext_websocket_checks_origins_and_believes_only_trusted_proxies() {
     for (proxy, expected) in [("127.0.0.0/8", "198.51.100.7"), ("10.0.0.1", "127.0.0.1")] {
         let config = ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0");
@@ -189,7 +189,7 @@ async fn plaintext_websocket_checks_origins_and_believes_only_trusted_proxies() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_that_requires_certificates_refuses_clients_without_tls() {
     let billing = Identity::self_signed(["billing.example"]).expect("a name");
     let server = serve(development().with_client_ca_cert(billing.certificate_pem())).await;
@@ -207,7 +207,7 @@ async fn server_that_requires_certificates_refuses_clients_without_tls() {
     assert!(error.contains("403 Forbidden"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_scheme_or_configuration_names_the_cause() {
     let server = serve(development().with_tcp_fallback(true).with_plaintext_websocket("127.0.0.1:0")).await;
     let (tls, plain) = (server.local_addr(), server.plaintext_websocket_addr().expect("configured"));
@@ -222,7 +222,7 @@ async fn wrong_scheme_or_configuration_names_the_cause() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_address_gets_half_of_the_handshakes() {
     let config =
         development().with_tcp_fallback(true).with_max_concurrent_handshakes(4).with_handshake_timeout(TEST_TIMEOUT);
@@ -257,7 +257,7 @@ fn shutdown_delivers_large_responses_and_then_refuses_clients() {
 }
 
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn listeners_are_handed_over() {
     for has_tls in [true, false] {
         let directory = tempfile::tempdir().expect("a directory");
@@ -289,7 +289,7 @@ async fn listeners_are_handed_over() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_keeps_the_owner_group_and_mode_of_a_socket_file() {
     use std::{
         fs,
@@ -323,7 +323,7 @@ async fn restart_keeps_the_owner_group_and_mode_of_a_socket_file() {
 }
 
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restart_keeps_the_access_control_list_of_a_socket_file() {
     use rustix::fs::{XattrFlags, getxattr, setxattr};
 

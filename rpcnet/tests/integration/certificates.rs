@@ -23,7 +23,7 @@ async fn connect(target: impl Into<rpcnet::Target>, config: ClientConfigBuilder)
     ProbeClient::connect(target, config).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn development_certificate_is_valid_for_localhost_and_127_0_0_1() {
     let server = server().await;
     let port = server.local_addr().port();
@@ -34,7 +34,7 @@ async fn development_certificate_is_valid_for_localhost_and_127_0_0_1() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_authority_is_a_tls_error_with_advice() {
     let server = server().await;
     let stranger = Identity::self_signed(["localhost"]).expect("a name");
@@ -43,7 +43,7 @@ async fn unknown_authority_is_a_tls_error_with_advice() {
     assert!(error.to_string().contains("with_ca_cert"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn name_mismatch_error_contains_both_names() {
     let server = server().await;
     let elsewhere = ClientConfig::builder().with_ca_cert(file("ca.pem")).with_server_name("example.org");
@@ -53,7 +53,7 @@ async fn name_mismatch_error_contains_both_names() {
     assert!(text.contains("example.org") && text.contains("localhost"), "{text}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_server_name_is_an_error() {
     let trusting = || ClientConfig::builder().with_ca_cert(file("ca.pem"));
     assert!(trusting().with_server_name("no name").build().is_err());
@@ -63,7 +63,7 @@ async fn invalid_server_name_is_an_error() {
     assert!(error.to_string().contains("bad_host..name"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connecting_to_a_server_of_another_protocol_fails_with_advice() {
     // The server sends no error, so the client has to time out.
     let hasty = || ClientConfig::development().with_connect_timeout(Duration::from_secs(6)).build().expect("valid");

@@ -26,7 +26,7 @@ fn multi_thread() -> Runtime {
     Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_closes_its_connection_when_its_runtime_ends() {
     for runtime in [current_thread, multi_thread] {
         for held in [Held::Outside, Held::Inside, Held::DroppedBefore] {

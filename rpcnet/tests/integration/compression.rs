@@ -42,7 +42,7 @@ fn text() -> Bytes {
     (0..10_000).map(|id| format!(r#"{{"id":{id},"name":"customer {id}","active":true}},"#)).collect::<String>().into()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_messages_are_compressed_if_both_peers_support_it() {
     let length = text().len() as u64;
     for (server_supports, client_supports) in [(false, false), (false, true), (true, false), (true, true)] {
@@ -60,7 +60,7 @@ async fn large_messages_are_compressed_if_both_peers_support_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decompressed_requests_count_towards_the_servers_memory_limit() {
     let (server, identity) = serve(true).await;
     let client = connect(&server, &identity, true).await;
@@ -70,7 +70,7 @@ async fn decompressed_requests_count_towards_the_servers_memory_limit() {
     until("it is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_memory_is_counted_even_for_tiny_compressed_responses() {
     let (server, identity) = serve(true).await;
     let window = Limits::new().with_unidirectional_data_window(10).expect("valid limits");
@@ -86,7 +86,7 @@ fn compressed_request() -> Vec<u8> {
     request_with_flags("echo", 0, 1, &[4, 0, 0x84, 1, 0, 1])
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_compressed_requests_fail_only_their_call() {
     let (server, identity) = serve(true).await;
     let mut client = RawClient::connect_with_flags(server.local_addr(), &identity, &SUPPORTED).await;
@@ -112,7 +112,7 @@ async fn invalid_compressed_requests_fail_only_their_call() {
     until("no memory is held", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compressed_requests_are_refused_where_they_are_not_supported() {
     for (server_supports, client_supports, stream) in
         [(false, true, LARGE_CALL), (true, false, LARGE_CALL), (true, true, LANE), (true, true, CALL_STREAM)]

@@ -8,7 +8,7 @@ const FILE: &str =
     "[server]\ndevelopment = true\nmax_connections = 7\nmax_concurrent_calls = 70\n[client]\ndevelopment = true";
 
 /// Loads the settings. Does nothing unless `settings_apply_to_a_server_and_a_client` has started this process.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "the other test starts it"]
 async fn process_with_settings() {
     if env::var_os("RPCNET_CONFIG").is_none() {

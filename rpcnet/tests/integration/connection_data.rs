@@ -42,7 +42,7 @@ impl Daemon for Sessions {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_connection_has_a_value_that_ends_with_it() -> Result<(), Box<dyn std::error::Error>> {
     let folder = tempfile::tempdir()?;
     let socket = folder.path().join("socket");

@@ -70,7 +70,7 @@ async fn start() -> (Server, ReportsClient, Arc<AtomicU32>) {
     (server, ReportsClient::new(client), runs)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_call_is_retried() {
     for size in REQUEST_BYTES {
         let (_server, client, runs) = start().await;
@@ -80,7 +80,7 @@ async fn idempotent_call_is_retried() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_call_fails_and_runs_once() {
     for size in REQUEST_BYTES {
         let (_server, client, runs) = start().await;

@@ -10,7 +10,7 @@ use crate::common::{self, Event, Probe, ProbeClient, ProbeError, ProbeServer, de
 /// A timeout that is long enough for a call to reach its handler on a busy machine.
 const SOON: Duration = Duration::from_secs(2);
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_limits_the_duration_of_unary_calls() {
     let (_server, mut observer, client) = serve(development().with_max_unary_timeout(SOON)).await;
     let error = client.with_timeout(Duration::from_secs(3600)).wait().await.expect_err("it never ends");
@@ -19,7 +19,7 @@ async fn server_limits_the_duration_of_unary_calls() {
     observer.expect(Event::Dropped).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_call_is_not_sent() {
     let (_server, mut observer, client) = serve(development()).await;
     let error = client.with_timeout(Duration::ZERO).wait().await.expect_err("too late");
@@ -41,7 +41,7 @@ fn futures_now<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_timeout_overrides_method_and_client_timeouts() {
     let (_server, _observer, client) = serve(development()).await;
     let left = |left: Result<Option<Duration>, _>| left.expect("a response").expect("a deadline").as_secs_f64();
@@ -77,7 +77,7 @@ impl<C: Channel> Relay for MyRelay<C> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_call_inherits_the_remaining_time() {
     let (_server, _observer, behind) = serve(development()).await;
     let config = development().build().expect("a valid configuration");
@@ -153,7 +153,7 @@ impl<C: Channel> Stock for Next<ProbeClient<C>> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_error_names_the_slow_server_behind_two_others() {
     let (_probe, _observer, probe) = serve(development()).await;
     let config = || development().build().expect("a valid configuration");
@@ -198,7 +198,7 @@ impl<C: Channel> Totals for Next<ProbeClient<C>> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
     let (_probe, _observer, probe) = serve(development()).await;
     let config = development().build().expect("a valid configuration");
@@ -213,7 +213,7 @@ async fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handler_gets_the_error_if_another_server_stops_its_nested_call_early() {
     // This server stops its handlers earlier than their callers request.
     let (_probe, _observer, probe) = serve(development().with_max_unary_timeout(SOON)).await;
@@ -225,7 +225,7 @@ async fn handler_gets_the_error_if_another_server_stops_its_nested_call_early() 
     assert!(seen.contains("the deadline passed and the handler was stopped"), "{seen}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadline_error_contains_the_method_and_the_server_address() {
     let (server, _observer, client) = serve(development()).await;
     let client = client.with_timeout(SOON);
@@ -239,7 +239,7 @@ async fn deadline_error_contains_the_method_and_the_server_address() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadline_error_tells_that_the_server_was_at_its_limit_of_concurrent_calls() {
     let (server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let first = tokio::spawn(client.wait_without_cancel());
@@ -327,7 +327,7 @@ async fn in_time<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(common::TEST_TIMEOUT, future).await.expect("the deadline ends it")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn response_stream_that_is_always_ready_ends_at_the_deadline() {
     let (_server, client) = busy().await;
     let mut numbers = client.with_timeout(SOON).numbers().await.expect("a stream");
@@ -344,7 +344,7 @@ async fn response_stream_that_is_always_ready_ends_at_the_deadline() {
     assert!(in_time(numbers.next()).await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_whose_request_stream_is_always_ready_ends_at_the_deadline() {
     let (_server, client) = busy().await;
     let error = in_time(client.with_timeout(SOON).sum(stream::iter(0..))).await.expect_err("endless");

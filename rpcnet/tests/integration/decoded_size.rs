@@ -97,12 +97,12 @@ fn is_overloaded<E>(error: &CallError<E>) -> bool {
     error.rpc_error().is_some_and(|error| (error.kind(), error.executed()) == (ErrorKind::Overloaded, Executed::No))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decoded_arguments_count_towards_the_memory_of_their_client() {
     check(async |client| ListsClient::new(client).hold(lists()).await, |error| is_overloaded(&error)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decoded_stream_items_count_towards_the_memory_of_their_client() {
     let call = async |client| ListsClient::new(client).hold_item(stream::iter([lists()])).await;
     let is_refused =
@@ -111,14 +111,14 @@ async fn decoded_stream_items_count_towards_the_memory_of_their_client() {
 }
 
 #[cfg(feature = "json")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decoded_json_counts_towards_the_memory_of_its_client() {
     let arguments = format!("{{\"lists\": [{}[]]}}", "[],".repeat(199_999));
     let call = async |client| rpcnet::JsonClient::new(client).unary("Lists.hold", arguments.clone()).await;
     check(call, |error| is_overloaded(&error)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_can_never_fit_is_too_large_instead_of_overloaded() {
     let config = development().with_max_message_size(1 << 20).with_max_memory_for_messages(LIMIT_BYTES);
     let service = MyLists { held_bytes: Arc::default(), release: Arc::new(Semaphore::new(0)) };

@@ -4,7 +4,7 @@ use std::{collections::HashSet, net::UdpSocket, time::Duration};
 
 use rpcnet::{ClientConfig, Server, ServerConfig};
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn dialing_worker_starts_two_handshakes_in_three_seconds() {
     let director = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     director.set_nonblocking(true).expect("a socket");

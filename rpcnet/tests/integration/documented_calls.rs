@@ -30,7 +30,7 @@ impl Clock for Services {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_responds_to_the_documented_requests_as_documented() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -54,7 +54,7 @@ async fn server_responds_to_the_documented_requests_as_documented() {
     assert_eq!(streams.len(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn director_sends_outlooks_on_request_and_renews_other_cluster_clients() {
     const LOAD_REPORTS: u8 = 0x01;
     const OUTLOOKS: u8 = 0x80;

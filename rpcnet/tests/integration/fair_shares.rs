@@ -163,7 +163,7 @@ fn unsent_response_of_inline_handler_counts_towards_the_memory_limit() {
     assert_eq!(application.block_on(call).expect("no panic").expect("a response").len(), LARGE);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn discarded_responses_are_counted_as_refusals() {
     const CALLS: usize = 50;
     let together = Arc::new(Barrier::new(CALLS));
@@ -188,7 +188,7 @@ async fn discarded_responses_are_counted_as_refusals() {
     assert_eq!(counted, Some(("response_discarded", errors.len() as u64)));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_items_wait_for_memory() {
     const CALLS: usize = 20;
     let together = Arc::new(Barrier::new(CALLS));
@@ -262,7 +262,7 @@ async fn unread_streams_leave_memory_for_other_clients() {
     common::until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_with_many_calls_leaves_capacity_for_others() {
     let config = development().with_max_concurrent_calls(1000).build().expect("valid");
     let waits = |_| std::future::pending::<Result<Vec<u8>, RpcError>>();
@@ -527,7 +527,7 @@ async fn only_few_large_items_wait_for_memory() {
     assert!(is_discarded());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
     const CALLS: usize = 6;
     let together = Arc::new(Barrier::new(CALLS));
@@ -548,12 +548,12 @@ async fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
     respond_while_unread_requests_fill_the_memory(80_000).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
     respond_while_unread_requests_fill_the_memory(8_000).await;
 }

@@ -113,7 +113,7 @@ fn failure<T: Debug>(result: Result<T, CallError<String>>) -> RpcError {
     result.expect_err("a failure").rpc_error().expect("no decoded error").clone()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_kinds_of_calls_keep_values_and_propagated_metadata() -> Outcome {
     let server = Server::builder(ServerConfig::development().build()?);
     let server = server.service(ModelServer::forward(worker())).start().await?;
@@ -139,7 +139,7 @@ async fn all_kinds_of_calls_keep_values_and_propagated_metadata() -> Outcome {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_keep_the_class_that_the_worker_has_sent() -> Outcome {
     let json = JsonClient::new(director(worker())).with_raw_errors();
     let list = r#"{"points":[{"x":0}]}"#;
@@ -155,7 +155,7 @@ async fn errors_keep_the_class_that_the_worker_has_sent() -> Outcome {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undecodable_request_does_not_complete_an_upload() {
     let requests = stream::iter([r#"{"x":1}"#, "true"].map(str::to_owned));
     let json = JsonClient::new(director(worker()));
@@ -188,7 +188,7 @@ async fn cancellation_reaches_the_worker() {
     assert_eq!(permits.capacity(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failures_tell_whether_the_handler_ran_and_hide_their_text() {
     use ErrorKind as Kind;
     let kept = [
@@ -215,7 +215,7 @@ async fn failures_tell_whether_the_handler_ran_and_hide_their_text() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn director_enforces_allow() {
     let workers = worker().with_interceptor(Fail(RpcError::overloaded("the call was forwarded")));
     assert_eq!(failure(ModelClient::new(director(workers)).reload().await).kind(), ErrorKind::PermissionDenied);

@@ -251,7 +251,7 @@ async fn streams_survive_hand_overs_between_different_numbers_of_endpoints() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_resumes_after_its_successor_is_killed() {
     let (path, addr) = (socket_path(), own_addr().to_string());
     let start = || {
@@ -275,7 +275,7 @@ async fn server_resumes_after_its_successor_is_killed() {
     tokio::task::spawn_blocking(move || first.wait_for("complete")).await.expect("it ends by itself");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serve_returns_after_the_port_was_handed_over() {
     let (path, addr) = (socket_path(), own_addr());
     let config = || development().with_bind_addr(addr).with_handover_socket(&path).build().expect("valid");
@@ -298,7 +298,7 @@ async fn serve_returns_after_the_port_was_handed_over() {
     served.expect("no panic").expect("no failure");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drain_hooks_can_recognize_a_hand_over() {
     for is_handed_over in [true, false] {
         let path = socket_path();
@@ -316,7 +316,7 @@ async fn drain_hooks_can_recognize_a_hand_over() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hand_over_fails_for_another_address() {
     let path = socket_path();
     let (server, _observer, client) = common::serve(development().with_handover_socket(&path)).await;
@@ -326,7 +326,7 @@ async fn hand_over_fails_for_another_address() {
     client.echo("hello".into()).await.expect("the first server still accepts calls");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_waits_for_its_predecessor_to_close_the_port() {
     let before = std::net::UdpSocket::bind(own_addr()).expect("a free port");
     let addr = before.local_addr().expect("bound");
@@ -341,7 +341,7 @@ async fn server_waits_for_its_predecessor_to_close_the_port() {
     starting.await.expect("the port is free").shutdown_now().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaces_stale_sockets_but_no_other_files() {
     let path = socket_path();
     let config = development().with_handover_socket(&path).build().expect("valid");

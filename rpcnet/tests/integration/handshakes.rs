@@ -46,7 +46,7 @@ async fn flood(server: SocketAddr, handshakes: usize) -> UdpSocket {
     socket
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incomplete_handshakes_do_not_block_other_clients() {
     let (server, _observer, _client) = serve(development().with_max_concurrent_handshakes(HANDSHAKES_MAX)).await;
     let _flood = flood(server.local_addr(), 3 * HANDSHAKES_MAX).await;
@@ -55,7 +55,7 @@ async fn incomplete_handshakes_do_not_block_other_clients() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_limit_applies_across_io_threads() {
     let (server, _observer, _first) = serve(development().with_io_threads(4).with_max_connections(2)).await;
     let _second = connect(&server).await;

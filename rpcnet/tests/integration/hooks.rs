@@ -9,7 +9,7 @@ use crate::common::{self, Event, development, rpc, serve};
 
 const PATIENT: Duration = common::TEST_TIMEOUT;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hooks_run_before_draining_and_after_stopping() {
     let (server, mut observer, client) = serve(development()).await;
     let (told, mut heard) = mpsc::unbounded_channel();
@@ -35,7 +35,7 @@ async fn hooks_run_before_draining_and_after_stopping() {
     call.await.expect("no panic").expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_hook_runs_once_and_in_order() {
     let (server, _observer, _client) = serve(development()).await;
     let (told, mut heard) = mpsc::unbounded_channel();
@@ -51,7 +51,7 @@ async fn each_hook_runs_once_and_in_order() {
     assert_eq!(heard.recv().await, None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_hooks_do_not_block_the_shutdown() {
     common::silence_panics();
     let (server, _observer, client) = serve(development()).await;
@@ -62,7 +62,7 @@ async fn failing_hooks_do_not_block_the_shutdown() {
     timeout(PATIENT, server.shutdown(Duration::from_secs(1))).await.expect("the shutdown ends");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_server_runs_stop_hooks() {
     let (server, _observer, _client) = serve(development()).await;
     let (told, mut heard) = mpsc::unbounded_channel();
@@ -71,7 +71,7 @@ async fn dropped_server_runs_stop_hooks() {
     assert_eq!(timeout(PATIENT, heard.recv()).await, Ok(Some(())));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stop_hooks_of_a_dropped_server_run_after_its_connections_are_closed() {
     let (server, mut observer, client) = serve(development().with_bind_addr(common::own_addr())).await;
     // The server waits for this handler for a quarter of a second.
@@ -88,7 +88,7 @@ async fn stop_hooks_of_a_dropped_server_run_after_its_connections_are_closed() {
     call.await.expect("no panic").expect_err("the connection was closed");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readiness_lists_failing_checks() {
     let (server, _observer, client) = serve(development()).await;
     assert_eq!(server.readiness(), Ok(()));
@@ -110,7 +110,7 @@ async fn readiness_lists_failing_checks() {
     assert!(matches!(refused.kind(), ErrorKind::Connection | ErrorKind::Draining), "{refused}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn monitor_reports_the_load() {
     let (server, mut observer, client) = serve(development()).await;
     let monitor = server.monitor();

@@ -213,7 +213,7 @@ async fn check_lane_is_refused(name: &str, bytes: &[u8]) {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn protocol_violations_on_a_lane_close_only_that_connection() {
     check_lane_is_refused("garbage", &[0xff; 64]).await;
     check_lane_is_refused("a frame cut short", &request(0)[..10]).await;
@@ -229,7 +229,7 @@ async fn protocol_violations_on_a_lane_close_only_that_connection() {
     check_lane_is_refused("too many metadata entries", &common::wire::request_with_metadata("hold", 0, &entries)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unexpected_streams_close_only_that_connection() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -250,7 +250,7 @@ async fn unexpected_streams_close_only_that_connection() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_without_hello() {
     let attacked = AttackedServer::with(|config| config.with_handshake_timeout(HANDSHAKE_MAX)).await;
     let silent = attacked.quic("rpcnet/1").await.expect("a handshake");
@@ -261,7 +261,7 @@ async fn disconnects_client_without_hello() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_of_another_version_gets_the_servers_versions() {
     let attacked = AttackedServer::with(|config| config.with_handshake_timeout(HANDSHAKE_MAX)).await;
     let mut connection = attacked.quic("rpcnet/1").await.expect("a handshake");
@@ -278,7 +278,7 @@ async fn client_of_another_version_gets_the_servers_versions() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_ends_expired_calls() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -289,7 +289,7 @@ async fn server_ends_expired_calls() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_gets_all_responses_after_finishing_its_lane() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -300,7 +300,7 @@ async fn client_gets_all_responses_after_finishing_its_lane() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_call_gets_one_response_and_frees_its_id() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -317,7 +317,7 @@ async fn cancelled_call_gets_one_response_and_frees_its_id() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refuses_too_large_request_on_a_lane() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -327,7 +327,7 @@ async fn refuses_too_large_request_on_a_lane() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_connection_cancels_a_large_call() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -337,7 +337,7 @@ async fn lost_connection_cancels_a_large_call() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stopping_the_server_cancels_a_large_call() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -347,7 +347,7 @@ async fn stopping_the_server_cancels_a_large_call() {
     common::until("the handler is dropped", || attacked.server.calls_in_flight() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refuses_unknown_critical_fields_and_ignores_optional_ones() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -367,7 +367,7 @@ async fn refuses_unknown_critical_fields_and_ignores_optional_ones() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_other_application_protocols() {
     let attacked = AttackedServer::start().await;
     assert!(attacked.quic("h3").await.is_err());
@@ -375,7 +375,7 @@ async fn rejects_other_application_protocols() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_or_cancelled_large_requests_are_released() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -398,7 +398,7 @@ async fn truncated_or_cancelled_large_requests_are_released() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partial_request_is_refused_when_the_server_stops() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -410,7 +410,7 @@ async fn partial_request_is_refused_when_the_server_stops() {
     assert_eq!(answer[8], 0x12, "draining");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_ignores_the_go_away_is_refused_new_calls() {
     let attacked = AttackedServer::start().await;
     let (mut connection, mut control) = attacked.greeted().await;
@@ -473,13 +473,13 @@ async fn close_code_unread(mut connection: s2n_quic::Connection) -> u64 {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_never_reads_responses() {
     check_unread("small", 1000).await;
     check_unread("large", 50).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_client_uses_only_its_share_and_is_disconnected() {
     let attacked = AttackedServer::with(|config| tight(config).with_stall_timeout(Duration::from_secs(6))).await;
     let (mut connection, control) = attacked.greeted().await;
@@ -502,7 +502,7 @@ async fn stalled_client_uses_only_its_share_and_is_disconnected() {
     common::until("all memory is released", || attacked.server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_with_too_many_lanes() {
     let attacked = AttackedServer::start().await;
     let (mut connection, _control) = attacked.greeted().await;
@@ -514,7 +514,7 @@ async fn disconnects_client_with_too_many_lanes() {
     attacked.check_unaffected().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_of_partial_requests_is_released_on_disconnect() {
     let attacked = AttackedServer::with(tight).await;
     for _ in 0..5 {
@@ -565,7 +565,7 @@ async fn faulty_server(
     (addr, config, task)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_opens_more_lanes_for_concurrent_calls() {
     let mut server = wire::quic_server();
     let addr = server.local_addr().expect("bound");
@@ -607,7 +607,7 @@ async fn accepted(connection: &mut s2n_quic::Connection) -> (BidirectionalStream
     (stream, read.into())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_stops_unrequested_response_streams() {
     let mut server = wire::quic_server();
     let addr = server.local_addr().expect("bound");
@@ -640,7 +640,7 @@ async fn client_stops_unrequested_response_streams() {
     serving.await.expect("it was told to stop");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_discards_responses_to_cancelled_calls() {
     let mut server = wire::quic_server();
     let addr = server.local_addr().expect("bound");
@@ -688,7 +688,7 @@ async fn client_discards_responses_to_cancelled_calls() {
     serving.await.expect("no panic");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn version_mismatch_error_contains_the_servers_versions() {
     static NEWER: [u8; 24] = hello(2, 3);
     let (addr, config, _liar) = faulty_server(&NEWER, Vec::new()).await;
@@ -697,7 +697,7 @@ async fn version_mismatch_error_contains_the_servers_versions() {
     assert!(error.to_string().contains("versions 2 to 3"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn protocol_violations_of_a_server_fail_the_calls() {
     let nonsense = [
         vec![0xff; 32],
@@ -715,7 +715,7 @@ async fn protocol_violations_of_a_server_fail_the_calls() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streaming_call_fails_if_the_server_sends_two_started_frames() {
     let mut server = wire::quic_server();
     let addr = server.local_addr().expect("bound");
@@ -737,7 +737,7 @@ async fn streaming_call_fails_if_the_server_sends_two_started_frames() {
     assert_eq!(common::rpc(item).kind(), ErrorKind::Protocol);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn valid_response_before_a_protocol_violation_is_delivered() {
     let good_then_bad = [frame(0x91, &[0, 0, 0, 0, 0, 0, 0xc0]), frame(0x91, &[9, 0, 0, 0, 0, 0])].concat();
     let (addr, config, _liar) = faulty_server(&HELLO, good_then_bad).await;
@@ -745,7 +745,7 @@ async fn valid_response_before_a_protocol_violation_is_delivered() {
     client.wait().await.expect("a valid response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undecodable_response_affects_only_its_own_call() {
     // Responses with the status "ok" to the client's first two calls. Only the first one has an invalid MessagePack
     // message.
@@ -758,7 +758,7 @@ async fn undecodable_response_affects_only_its_own_call() {
     second.expect("nil is the unit value");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_error_contains_the_server_address() {
     let (server, _observer, _client) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();

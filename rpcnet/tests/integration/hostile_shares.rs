@@ -65,7 +65,7 @@ fn assert_unread(closed: &ConnectionError) {
     assert!(matches!(closed, ConnectionError::Application { error, .. } if is_unread((*error).into())), "{closed}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closed_connections_count_towards_the_limit_until_quic_forgets_them() {
     let (server, identity) = server(|config| config.with_max_connections(100)).await;
     // QUIC remembers a closed connection for three times this delay.
@@ -88,7 +88,7 @@ async fn closed_connections_count_towards_the_limit_until_quic_forgets_them() {
     assert!(lane.read().await.ends_with(b"here"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lanes_after_the_fourth_count_towards_the_memory_for_messages() {
     let (server, identity) = server(|config| config).await;
     let mut client = RawClient::connect(server.local_addr(), &identity).await;
@@ -101,7 +101,7 @@ async fn lanes_after_the_fourth_count_towards_the_memory_for_messages() {
     until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_of_lanes_that_are_closed_during_a_shutdown_is_released() {
     let (server, identity) = server(|config| config).await;
     let mut client = RawClient::connect(server.local_addr(), &identity).await;
@@ -150,7 +150,7 @@ fn unread_responses_on_lanes_respect_the_memory_limit() {
     application.block_on(test).expect("no panic");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
     const LIMIT: usize = 8 << 20;
     const CLIENTS: usize = 100;
@@ -183,7 +183,7 @@ async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
     assert!(peak < 2 * LIMIT, "{peak}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
     const LIMIT: usize = 1 << 20;
     let limits =
@@ -214,7 +214,7 @@ async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
     Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("other addresses are not blocked");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
     let (server, identity) = server(|config| config.with_stall_timeout(Duration::from_secs(1))).await;
     let client = quic_client_with_limits(&identity, narrow());
@@ -238,7 +238,7 @@ async fn disconnects_client_that_finishes_a_lane_without_reading_it() {
     until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unary_calls_on_separate_streams_count_towards_the_limit() {
     const CALLS: u32 = 20;
     let (server, identity) = server(|config| config.with_max_unary_calls_per_connection(2)).await;
@@ -255,7 +255,7 @@ async fn unary_calls_on_separate_streams_count_towards_the_limit() {
     until("the other two calls run", || server.calls_in_flight() == 2).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
     const SLOW: Duration = Duration::from_millis(30);
     let identity = Identity::self_signed(["localhost"]).expect("a name");
@@ -332,7 +332,7 @@ async fn fill_with_calls(host: &str, addr: SocketAddr, identity: &Identity) -> V
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_few_addresses_leave_capacity_for_others() {
     let (server, identity) = server(|config| config.with_max_concurrent_calls(1000)).await;
     let addr = server.local_addr();
@@ -346,7 +346,7 @@ async fn calls_of_few_addresses_leave_capacity_for_others() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn greedy_clients_are_disconnected_one_at_a_time() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -378,7 +378,7 @@ async fn greedy_clients_are_disconnected_one_at_a_time() {
     assert!(closed == 1 || started.elapsed() > Duration::from_secs(1), "{closed} clients were disconnected");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pings_are_answered_slowly_after_a_burst() {
     const PINGS: usize = 105;
     let (server, identity) = server(|config| config).await;
@@ -393,7 +393,7 @@ async fn pings_are_answered_slowly_after_a_burst() {
     assert!(started.elapsed() >= Duration::from_millis(400), "{:?}", started.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn address_that_causes_many_panics_is_refused_only_that_method() {
     common::silence_panics();
     let (server, _observer, client) = common::serve(common::development()).await;
@@ -424,7 +424,7 @@ where
     panic!("no call was refused");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_are_accepted_slowly_after_a_burst_of_resets() {
     let (server, identity) = server(|config| config).await;
     let mut client = RawClient::connect(server.local_addr(), &identity).await;

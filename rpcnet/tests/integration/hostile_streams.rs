@@ -116,7 +116,7 @@ fn contains(answer: &[u8], text: &str) -> bool {
     answer.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streamed_messages_respect_the_memory_limit() {
     let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
@@ -132,7 +132,7 @@ async fn streamed_messages_respect_the_memory_limit() {
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_stalls_within_a_streamed_message() {
     let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
@@ -142,7 +142,7 @@ async fn disconnects_client_that_stalls_within_a_streamed_message() {
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_stalls_within_a_request_on_a_lane() {
     let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
@@ -152,7 +152,7 @@ async fn disconnects_client_that_stalls_within_a_request_on_a_lane() {
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_of_calls_in_flight_counts_towards_the_memory_for_messages() {
     let attacked = AttackedServer::start().await;
     // Entries with two-letter names and empty values.
@@ -168,7 +168,7 @@ async fn metadata_of_calls_in_flight_counts_towards_the_memory_for_messages() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_gets_overloaded_error_when_memory_is_short() {
     let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
@@ -182,7 +182,7 @@ async fn stream_gets_overloaded_error_when_memory_is_short() {
     assert!(contains(&answer, "Overloaded"), "{answer:02x?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_stream_is_closed_even_if_the_client_does_not_read_the_refusal() {
     const MEMORY: usize = 200_000;
     let limits = |config: ServerConfigBuilder| {
@@ -206,7 +206,7 @@ async fn refused_stream_is_closed_even_if_the_client_does_not_read_the_refusal()
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_is_not_disconnected_for_a_slow_handler() {
     let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
@@ -222,7 +222,7 @@ async fn client_is_not_disconnected_for_a_slow_handler() {
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_frames_within_a_message_count_towards_the_memory_for_messages() {
     let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
@@ -232,7 +232,7 @@ async fn unknown_frames_within_a_message_count_towards_the_memory_for_messages()
     attacked.holds("all that the parts keep", |bytes| bytes > 99 * HEAD_BYTES_MAX).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_frames_between_messages_count_towards_the_queue_limit() {
     let attacked = AttackedServer::start().await;
     let mut client = attacked.client().await;
@@ -247,7 +247,7 @@ async fn unknown_frames_between_messages_count_towards_the_queue_limit() {
     assert!(tokio::time::timeout(Duration::from_secs(2), sent).await.is_err(), "the server has taken all of it");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_stalls_before_its_request() {
     let head = request("hold", 0, &[]);
     let cases: [(&str, u8, &[u8]); 5] = [
@@ -267,7 +267,7 @@ async fn disconnects_client_that_stalls_before_its_request() {
     futures::future::join_all(checks).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_opens_a_stream_without_data() {
     let attacked = AttackedServer::with_stall_timeout_of(Duration::from_secs(2)).await;
     let mut client = attacked.client().await;
@@ -278,7 +278,7 @@ async fn disconnects_client_that_opens_a_stream_without_data() {
     attacked.holds("nothing", |bytes| bytes == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejects_large_frames_without_message_data() {
     let long = vec![0; HEAD_BYTES_MAX + 1];
     let head = request("hold", 0, &[]);
@@ -306,7 +306,7 @@ async fn open_silent_streams(client: &mut RawClient, streams: usize) -> Vec<Bidi
     silent
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_shortage_disconnects_only_clients_of_the_greedy_address() {
     let attacked = AttackedServer::start().await;
     let addr = attacked.server.local_addr();

@@ -93,7 +93,7 @@ async fn collect(mut items: rpcnet::JsonStream) -> Result<Vec<String>, CallError
     Ok(collected)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_of_all_kinds_exchange_json() {
     let (server, observer, _client) = serve(development()).await;
     let client = JsonClient::new(raw_client(&server).await);
@@ -108,7 +108,7 @@ async fn calls_of_all_kinds_exchange_json() {
     assert_eq!(collect(sums).await.expect("all items"), ["1", "3", "3"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_messages_use_their_own_streams() {
     let (server, _observer, _client) = serve(development()).await;
     let client = JsonClient::new(raw_client(&server).await);
@@ -117,7 +117,7 @@ async fn large_messages_use_their_own_streams() {
     assert_eq!(echoed, bytes);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_of_handlers_are_json() {
     let (server, _observer, _client) = serve(development()).await;
     let client = JsonClient::new(raw_client(&server).await);
@@ -126,7 +126,7 @@ async fn errors_of_handlers_are_json() {
     assert_eq!(error.into_application().as_deref(), Some(r#"{"Refused":{"reason":"no"}}"#));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_arguments_are_refused_with_the_reason() {
     for (arguments, reason) in [
         ("", "EOF"),
@@ -144,7 +144,7 @@ async fn invalid_arguments_are_refused_with_the_reason() {
     assert_eq!(rpc_error(hostile().unary("Hostile.other", "{}").await).kind(), ErrorKind::UnknownMethod);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invalid_request_ends_its_stream() {
     let (service, observer) = probe();
     observer.release(1);
@@ -154,7 +154,7 @@ async fn an_invalid_request_ends_its_stream() {
     assert_eq!(error.kind(), ErrorKind::Internal, "the handler of this test panics: {error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deeply_nested_input_is_refused() {
     let nested = |open: &str, close: &str, depth: usize| format!("{}1{}", open.repeat(depth), close.repeat(depth));
     for depth in [129, 1_000_000] {
@@ -174,7 +174,7 @@ async fn deeply_nested_input_is_refused() {
     assert_eq!(hostile().unary("Hostile.ignored", ignored).await.expect("it is ignored"), "3");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_are_limited_in_both_directions() {
     let (server, _observer, _client) = serve(development().with_max_message_size(100_000)).await;
     let client = JsonClient::new(raw_client(&server).await);
@@ -185,7 +185,7 @@ async fn messages_are_limited_in_both_directions() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::Yes));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_is_sent_in_both_directions() {
     let (mut metadata, received) = (Metadata::default(), CapturedMetadata::default());
     metadata.insert("tenant", "a").expect("valid metadata");
@@ -194,7 +194,7 @@ async fn metadata_is_sent_in_both_directions() {
     assert_eq!(received.get().text("seen"), Some("yes"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_methods_refuse_json() {
     let config = development().build().expect("a valid configuration");
     let server = Server::builder(config)
@@ -216,7 +216,7 @@ impl Interceptor for Cache {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn values_returned_by_interceptors_are_converted_to_json() {
     let handler = || HostileServer::new(MyHostile);
     let expected = r#"["cached",53]"#;
@@ -242,7 +242,7 @@ async fn answered_with(value: impl Serialize + Send + Sync + 'static) -> Result<
     JsonClient::new(InProcess::new(server)).unary("Hostile.tenant", "{}").await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn integers_are_not_mistaken_for_infinity_or_nan() {
     #[derive(Serialize)]
     struct Unsorted {
@@ -256,7 +256,7 @@ async fn integers_are_not_mistaken_for_infinity_or_nan() {
     assert_eq!(answered_with(Unsorted { b: 0xca7f, a: 1 }).await.expect("a value"), r#"{"a":1,"b":51839}"#);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_cannot_answer_json_calls_with_values_that_json_cannot_represent() {
     for error in [
         answered_with(f32::NAN).await,
@@ -269,13 +269,13 @@ async fn interceptors_cannot_answer_json_calls_with_values_that_json_cannot_repr
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_options_that_json_cannot_represent_are_errors() {
     let error = rpc_error(hostile().unary("Hostile.nested_options", "{}").await);
     assert!(error.to_string().contains("JSON"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_can_answer_json_calls_to_raw_handlers() {
     let server = Server::builder(development().build().expect("a valid configuration"))
         .interceptor(Cache)
@@ -287,7 +287,7 @@ async fn interceptors_can_answer_json_calls_to_raw_handlers() {
     assert_eq!(value.expect("a value"), r#"["cached",53]"#);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn recursive_types_without_other_content_are_refused() {
     let error = rpc_error(hostile().unary("Hostile.endless", r#"{"endless": [null, 1]}"#).await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Serialization, Executed::No));
@@ -311,7 +311,7 @@ impl Files for MyFiles {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn strings_are_refused_as_binary_data() {
     let client = JsonClient::new(InProcess::new(FilesServer::new(MyFiles)));
     assert_eq!(client.unary("Files.store", r#"{"data":[104,255]}"#).await.expect("a list"), "[104,255]");

@@ -164,7 +164,7 @@ macro_rules! patterns {
             $(pub(super) fn $name() -> Vec<$type> { vec![$($value),+] })*
         }
 
-        $(#[tokio::test]
+        $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
             let [put, get] = [InProcess::new(PutServer::new(Handler)), InProcess::new(GetServer::new(Handler))];
             for (index, value) in (0..).zip(values::$name()) {

@@ -37,7 +37,7 @@ async fn errors_for(builder: ServerBuilder<impl Interceptor>, error: RpcError) -
     ]
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_of_raw_handlers_name_their_kind() {
     for refusal in [
         RpcError::unauthenticated("not you"),
@@ -56,7 +56,7 @@ async fn refusals_of_raw_handlers_name_their_kind() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusal_of_a_nested_call_is_a_failure_of_the_handler() {
     let denies = |_: &mut Call| Err(RpcError::permission_denied("not this server"));
     let behind = builder().interceptor(denies).register("get", |_| async { Ok("") });

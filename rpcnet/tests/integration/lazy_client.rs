@@ -8,7 +8,7 @@ use crate::common::{development, own_addr, relaxed_client};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_is_created_before_its_server() -> Outcome {
     let addr = own_addr();
     let client = Client::connect_lazy(addr, relaxed_client().build()?)?;

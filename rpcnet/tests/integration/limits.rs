@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::common::{self, Event, connect, development, rpc, serve};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_large_request_is_not_sent() {
     let (_server, _observer, client) = serve(development().with_max_message_size(100_000)).await;
     let error = rpc(client.echo(vec![0; 200_000].into()).await);
@@ -23,7 +23,7 @@ async fn too_large_request_is_not_sent() {
     client.echo(vec![0; 90_000].into()).await.expect("within the limit");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_limit_applies_to_responses() {
     let (server, _observer, _client) = serve(development()).await;
     let config = ClientConfig::development().with_max_message_size(1000).build().expect("a valid configuration");
@@ -32,7 +32,7 @@ async fn client_limit_applies_to_responses() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::Yes));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overloaded_server_refuses_calls_and_recovers() {
     let (server, mut observer, client) = serve(development().with_max_concurrent_calls(2)).await;
     let mut calls = JoinSet::new();
@@ -48,7 +48,7 @@ async fn overloaded_server_refuses_calls_and_recovers() {
     client.echo("again".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_waits_at_the_connections_call_limit() {
     let (_server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let first = tokio::spawn(client.wait_without_cancel());
@@ -62,7 +62,7 @@ async fn call_waits_at_the_connections_call_limit() {
     assert_eq!(second.await.expect("no panic").expect("a response"), "waits");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streaming_calls_wait_at_their_limit_and_leave_streams_for_large_calls() {
     let (server, observer, _) = serve(development().with_max_streaming_calls_per_connection(2)).await;
     let config = ClientConfig::development().with_max_streaming_calls_per_connection(3).build().expect("valid");
@@ -86,7 +86,7 @@ async fn streaming_calls_wait_at_their_limit_and_leave_streams_for_large_calls()
     let _waited = waits.await.expect("no panic").expect("a stream, after another one has ended");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streaming_calls_do_not_count_towards_the_limit_of_unary_calls() {
     let (_server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let unary = tokio::spawn(client.wait_without_cancel());
@@ -99,7 +99,7 @@ async fn streaming_calls_do_not_count_towards_the_limit_of_unary_calls() {
     unary.await.expect("no panic").expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_callers_share_few_call_ids() {
     let (_server, _observer, client) = serve(development().with_max_unary_calls_per_connection(3)).await;
     let mut calls = JoinSet::new();
@@ -114,7 +114,7 @@ async fn many_callers_share_few_call_ids() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_calls_are_not_starved() {
     const CALLS: usize = 300;
     let (_server, _observer, client) = serve(development().with_max_unary_calls_per_connection(3)).await;
@@ -136,7 +136,7 @@ async fn waiting_calls_are_not_starved() {
     callers.join_all().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn duplicate_service_name_is_an_error() {
     let config = development().build().expect("a valid configuration");
     let (first, second) = (common::probe().0, common::probe().0);
@@ -145,7 +145,7 @@ async fn duplicate_service_name_is_an_error() {
     assert!(error.to_string().contains("`Probe`"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_handler_can_only_replace_another_raw_handler() {
     let config = development().build().expect("a valid configuration");
     let server = Server::builder(config.clone())
@@ -160,7 +160,7 @@ async fn raw_handler_can_only_replace_another_raw_handler() {
     assert_eq!(taken.start().await.expect_err("taken").kind(), ErrorKind::Configuration);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_error_names_the_port_in_use() {
     let (server, _observer, _client) = serve(development()).await;
     let config = development().with_bind_addr(server.local_addr()).build().expect("a valid configuration");

@@ -109,7 +109,7 @@ impl Peer {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_release_their_streams() {
     check_streams_after(async |peer| {
         assert_eq!(peer.client.call("count", large()).await.expect("a response"), "100000");
@@ -117,7 +117,7 @@ async fn large_requests_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_responses_release_their_streams() {
     check_streams_after(async |peer| {
         assert_eq!(peer.client.call("produce", "").await.expect("a response").len(), LARGE);
@@ -125,7 +125,7 @@ async fn large_responses_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_large_requests_release_their_streams() {
     check_streams_after(async |peer| {
         assert_eq!(peer.client.call("refuse", large()).await.expect_err("refused").body(), "no");
@@ -133,7 +133,7 @@ async fn failed_large_requests_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_for_unknown_methods_release_their_streams() {
     check_streams_after(async |peer| {
         let error = peer.client.call("nobody's", large()).await.expect_err("there is no such method");
@@ -142,7 +142,7 @@ async fn large_requests_for_unknown_methods_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_large_requests_release_their_streams() {
     check_streams_after(async |peer| {
         let mut sent = pin!(peer.client.call("count", large()));
@@ -151,12 +151,12 @@ async fn cancelled_large_requests_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_cancelled_while_their_handler_runs_release_their_streams() {
     check_streams_after(async |peer| peer.cancel_when_running(peer.client.call("wait", large()), 0).await).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_large_responses_release_their_streams() {
     check_streams_after(async |peer| {
         for turns in 0..6 {
@@ -167,7 +167,7 @@ async fn cancelled_large_responses_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn completed_calls_release_their_streams() {
     check_streams_after(async |peer| {
         let echo = peer.client.call_streaming("echo", stream::iter(["a".into(), "b".into()])).await.expect("a stream");
@@ -176,7 +176,7 @@ async fn completed_calls_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_calls_release_their_streams() {
     check_streams_after(async |peer| {
         let error = peer.client.call_server_streaming("refuse to stream", "").await.expect_err("refused");
@@ -185,7 +185,7 @@ async fn refused_calls_release_their_streams() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_response_streams_are_released() {
     check_streams_after(async |peer| {
         let mut endless = peer.client.call_server_streaming("endless", "").await.expect("a stream");
@@ -194,7 +194,7 @@ async fn dropped_response_streams_are_released() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_uploads_release_their_streams() {
     check_streams_after(async |peer| {
         let requests = stream::iter([Bytes::from("a")]).chain(stream::pending());
@@ -220,7 +220,7 @@ async fn response_is_complete_before_its_stream_ends() {
 }
 
 /// QUIC permits new streams only after a tenth of the limit has ended.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_are_possible_while_all_streaming_calls_are_in_use() {
     let server = Server::builder(development().build().expect("valid"))
         .register("count", |bytes| async move { Ok(bytes.len().to_string()) })

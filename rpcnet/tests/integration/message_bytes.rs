@@ -29,7 +29,7 @@ async fn raw_server() -> (Server, Client) {
     (server, client)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_of_unary_calls_are_counted() {
     let (server, client) = raw_server().await;
     for (method, length) in [("echo", 10), ("late", 100), ("echo", LARGE_BYTES), ("late", LARGE_BYTES)] {
@@ -40,7 +40,7 @@ async fn messages_of_unary_calls_are_counted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn items_are_counted_while_their_stream_is_open() {
     let (server, mut observer, client) = serve(development()).await;
     let before = bytes(&server);
@@ -55,7 +55,7 @@ async fn items_are_counted_while_their_stream_is_open() {
     until("the items are counted", || bytes(&server) == (before.0 + 1 + 3, before.1 + 3)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_of_cancelled_calls_are_not_counted() {
     let (server, _observer, _) = serve(development()).await;
     // The delay leaves enough time to cancel the call before the response is complete.

@@ -102,7 +102,7 @@ fn blue() -> Metadata {
     metadata
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_is_not_propagated_by_default() {
     let (_server, client) = relay().await;
     let mut metadata = Metadata::new();
@@ -113,7 +113,7 @@ async fn metadata_is_not_propagated_by_default() {
     assert_eq!(client.tenant_apart(false).await.expect("answered"), None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn propagated_metadata_reaches_all_hops() {
     let (_server, client) = relay().await;
     let client = client.with_metadata(blue());
@@ -123,7 +123,7 @@ async fn propagated_metadata_reaches_all_hops() {
     assert_eq!(client.with_metadata(Metadata::new()).tenant(1).await.expect("answered"), None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptor_can_add_propagated_metadata() {
     let (_server, client) = relay().await;
     let relay = RelayServer::new(MyRelay { next: client.into() });
@@ -132,7 +132,7 @@ async fn interceptor_can_add_propagated_metadata() {
     assert_eq!(client.tenant(2).await.expect("answered").as_deref(), Some("green"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_calls_propagate_metadata_only_in_the_handlers_context() {
     let (_server, client) = relay().await;
     let client = client.with_metadata(blue());
@@ -140,7 +140,7 @@ async fn nested_calls_propagate_metadata_only_in_the_handlers_context() {
     assert_eq!(client.tenant_apart(true).await.expect("answered"), None);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_kinds_of_responses_carry_metadata() {
     let (_server, client) = relay().await;
     let answered = CapturedMetadata::new();
@@ -160,7 +160,7 @@ async fn all_kinds_of_responses_carry_metadata() {
     assert_eq!(took(), None, "response metadata is not passed on");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_call_clears_the_response_metadata_of_the_previous_call() {
     let (_server, client) = relay().await;
     let answered = CapturedMetadata::new();
@@ -177,7 +177,7 @@ async fn failed_call_clears_the_response_metadata_of_the_previous_call() {
     assert!(answered.get().is_empty(), "a stream of requests");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metadata_size_is_limited() {
     let (_server, client) = relay().await;
     let mut large = Metadata::new();
@@ -187,7 +187,7 @@ async fn metadata_size_is_limited() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Configuration, Executed::No));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_call_uses_the_shorter_timeout_unless_detached() {
     let (_server, client) = relay().await;
     let client = client.with_timeout(Duration::from_secs(20));

@@ -38,7 +38,7 @@ fn urls_are_refused_as_paths_when_a_file_is_read() {
 }
 
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_url_as_the_path_of_a_socket_is_only_an_error_if_it_cannot_be_bound() {
     for key in ["unix_socket", "handover_socket"] {
         let folder = tempfile::tempdir().expect("a folder");

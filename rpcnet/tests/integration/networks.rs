@@ -100,7 +100,7 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(Command::new(program).args(arguments).status().expect(program).success(), "{program} {arguments:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs root and nftables"]
 async fn calls_continue_while_udp_is_dropped() {
     if env::var_os("IN_OWN_NAMESPACE").is_none() {
@@ -169,7 +169,7 @@ fn write(directory: &Path, name: &str, text: &str) -> String {
     directory.join(name).display().to_string()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs nginx"]
 async fn websocket_calls_outlast_reloads_of_nginx() {
     let server = serve(ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0")).await;
@@ -192,7 +192,7 @@ async fn websocket_calls_outlast_reloads_of_nginx() {
     reload_under_load(Master(nginx.expect("nginx")), "HUP", format!("wss://{addr}/rpc"), &server).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs HAProxy"]
 async fn tcp_calls_outlast_reloads_of_haproxy() {
     let server = serve(development().with_tcp_fallback(true)).await;

@@ -116,7 +116,7 @@ fn calls_complete_and_expire_on_every_carrier_in_both_directions() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_calls_complete() {
     let server = builder(development())
         .register("echo", |message| async { Ok(message) })
@@ -137,7 +137,7 @@ async fn raw_calls_complete() {
 }
 
 #[cfg(feature = "json")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn json_stream_delivers_items() {
     let (_server, client) = start(builder(development())).await;
     let client = rpcnet::JsonClient::new(client);
@@ -154,14 +154,14 @@ impl Interceptor for Sleeper {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_can_use_tokio() {
     let (_server, client) = start(builder(development())).await;
     without_tokio(make_all_kinds_of_call(client.clone().with_interceptor(Sleeper))).await;
     without_tokio(make_all_kinds_of_call(client.with_attempt_interceptor(Sleeper))).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_wait_for_permits_and_slots() {
     let one_permit = builder(development().with_max_unary_calls_per_connection(1));
     for server in [one_permit, builder(development()).slots(1, ["Notes"])] {
@@ -172,7 +172,7 @@ async fn calls_wait_for_permits_and_slots() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_and_resumable_streams_continue_after_a_restart() {
     let server = builder(development().with_bind_addr(own_addr())).start().await.expect("a free port");
     let config = relaxed_client().with_wait_for_ready(true).build().expect("valid");
@@ -189,7 +189,7 @@ async fn calls_and_resumable_streams_continue_after_a_restart() {
     assert_eq!(without_tokio(waiting).await.expect("responses"), ("a".into(), Some(1)));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropping_a_call_or_a_stream_cancels_it() {
     let (_server, mut observer, client) = serve(development()).await;
     let items = without_tokio(client.count(1)).await.expect("a stream");

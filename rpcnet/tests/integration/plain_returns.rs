@@ -100,7 +100,7 @@ fn lamp() -> LampClient<InProcess> {
     LampClient::new(InProcess::new(LampServer::new(Bulb)))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plain_value_has_only_the_error_of_the_transport() -> Result<(), RpcError> {
     let lamp = lamp();
     lamp.toggle().await?;
@@ -111,7 +111,7 @@ async fn a_plain_value_has_only_the_error_of_the_transport() -> Result<(), RpcEr
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stream_of_plain_items_has_only_the_error_of_the_transport() -> Result<(), RpcError> {
     let lamp = lamp();
     let counted: PlainResponseStream<u32> = lamp.count(1).await?;
@@ -121,7 +121,7 @@ async fn a_stream_of_plain_items_has_only_the_error_of_the_transport() -> Result
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_result_and_alias_carries_the_error_of_the_handler() -> Result<(), CallError<String>> {
     let lamp = lamp();
     let is_dark = |error: Option<CallError<String>>| error.and_then(CallError::into_application) == Some("dark".into());
@@ -137,7 +137,7 @@ async fn each_result_and_alias_carries_the_error_of_the_handler() -> Result<(), 
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn default_bodies_serve_the_methods_that_a_handler_omits() -> Result<(), CallError<HandlerError>> {
     let lamp = lamp();
     assert_eq!(*lamp.doubled(2, String::new()).await?, [4, 7]);
@@ -188,7 +188,7 @@ async fn call_with_old_version(channel: impl Channel) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_method_can_gain_an_error() -> Result<(), Box<dyn std::error::Error>> {
     let worker = Server::builder(development().build()?).service(NewServer::new(())).start().await?;
     call_with_old_version(raw_client(&worker).await).await;

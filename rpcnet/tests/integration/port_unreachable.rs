@@ -21,7 +21,7 @@ fn patient() -> ClientConfigBuilder {
         .with_idle_timeout(Duration::from_secs(3600))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connecting_to_a_closed_port_fails_at_once() {
     // No process listens on the first address, and usually none listens on the second one.
     let nobody = [common::own_addr(), SocketAddr::from((Ipv6Addr::LOCALHOST, 7_902))];
@@ -34,7 +34,7 @@ async fn connecting_to_a_closed_port_fails_at_once() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -47,7 +47,7 @@ async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
     assert!(error.to_string().contains("port unreachable"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_client_detects_closed_port_and_new_calls_wait_for_the_restart() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());

@@ -16,14 +16,14 @@ async fn echo_server() -> (Server, Client) {
     (server, client)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echoes_bytes() {
     let (_server, client) = echo_server().await;
     assert_eq!(client.call("echo", "hello").await.expect("a response"), "hello");
     assert_eq!(client.call("echo", "").await.expect("an empty message is a message"), "");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echoes_large_messages() {
     let (_server, client) = echo_server().await;
     for length in [65_535, 65_536, 65_537, 1 << 20, 4 << 20] {
@@ -33,7 +33,7 @@ async fn echoes_large_messages() {
     assert_eq!(client.call("big", "").await.expect("a response").len(), 1 << 20);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_handler_error_reaches_the_caller() {
     let (_server, client) = echo_server().await;
     let error = client.call("fail", "x").await.expect_err("it always fails");
@@ -41,7 +41,7 @@ async fn raw_handler_error_reaches_the_caller() {
     assert_eq!(error.body(), "no");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_of_an_unknown_method_is_reported_as_not_executed() {
     let (_server, client) = echo_server().await;
     let error = client.call("wave", "x").await.expect_err("unknown method");

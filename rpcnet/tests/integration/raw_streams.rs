@@ -41,7 +41,7 @@ async fn collect(answer: rpcnet::RawResponseStream) -> Vec<Bytes> {
     answer.map(|item| item.expect("an item")).collect().await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn echoes_messages_of_any_size_in_order() {
     let (_server, client) = server().await;
     for (count, length) in [(0, 0), (1, 0), (3, 0), (10_000, 10), (100, 5_000), (20, 200_000), (2, 3_000_000)] {
@@ -51,7 +51,7 @@ async fn echoes_messages_of_any_size_in_order() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streaming_handlers_support_calls_with_a_single_request_or_response() {
     let (_server, client) = server().await;
     let counted = client.call_client_streaming("count", stream::iter(messages(100, 1000))).await.expect("counted");
@@ -60,7 +60,7 @@ async fn streaming_handlers_support_calls_with_a_single_request_or_response() {
     assert_eq!((numbers.len(), &numbers[99_999]), (100_000, &Bytes::from("99999")));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handler_can_fail_before_and_within_the_stream() {
     let (_server, client) = server().await;
     let error = client.call_server_streaming("refuse", "").await.expect_err("refused");
@@ -72,7 +72,7 @@ async fn handler_can_fail_before_and_within_the_stream() {
     assert!(answer.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unary_call_of_a_streaming_method_fails() {
     let (_server, client) = server().await;
     let error = client.call("echo", "").await.expect_err("it streams");
@@ -81,7 +81,7 @@ async fn unary_call_of_a_streaming_method_fails() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::UnknownMethod, Executed::No));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failing_request_stream_cancels_the_call_with_its_error() {
     let (_server, client) = server().await;
     let requests = || {

@@ -24,7 +24,7 @@ async fn disconnected(client: &Client) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_reconnects_to_a_restarted_server() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();
@@ -43,7 +43,7 @@ async fn client_reconnects_to_a_restarted_server() {
     assert!(client.is_connected() && client.connection_state().is_connected());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_wait_for_the_first_reconnection_attempt() {
     let (old, _, _) = serve(development()).await;
     let (new, _observer, _) = serve(development()).await;
@@ -57,7 +57,7 @@ async fn calls_wait_for_the_first_reconnection_attempt() {
     ProbeClient::new(client).echo("patient".into()).await.expect("from the new server");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_fail_at_once_while_the_server_is_down() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let config = hasty().with_reconnect_backoff(Duration::from_secs(60), Duration::from_secs(60));
@@ -76,7 +76,7 @@ async fn calls_fail_at_once_while_the_server_is_down() {
     assert!(!client.is_connected() && client.permanent_close_reason().is_none(), "it keeps trying");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wait_for_ready_waits_for_the_server_or_the_deadline() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();
@@ -96,7 +96,7 @@ async fn wait_for_ready_waits_for_the_server_or_the_deadline() {
     assert_eq!(waiting.await.expect("a response"), "patient");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connect_waits_for_the_server_with_wait_for_ready() {
     let addr = common::own_addr();
     let config = hasty().with_wait_for_ready(true).build().expect("valid");
@@ -110,7 +110,7 @@ async fn connect_waits_for_the_server_with_wait_for_ready() {
     ProbeClient::new(client).echo("hello".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connect_with_wait_for_ready_succeeds_over_a_slow_network() {
     let (server, _observer, _) = serve(development()).await;
     // Connecting takes two round trips of 1 s. Only the first attempt has enough time: later ones end after 1.5 s.
@@ -118,7 +118,7 @@ async fn connect_with_wait_for_ready_succeeds_over_a_slow_network() {
     raw_client_over(&proxy, hasty().with_wait_for_ready(true).with_connect_timeout(common::TEST_TIMEOUT)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connect_with_wait_for_ready_fails_after_the_connect_timeout() {
     let config = hasty().with_wait_for_ready(true).with_connect_timeout(Duration::from_millis(500));
     let start = std::time::Instant::now();
@@ -129,7 +129,7 @@ async fn connect_with_wait_for_ready_fails_after_the_connect_timeout() {
     assert!(error.to_string().contains(&addr.to_string()), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_idempotent_calls_are_resent_after_a_lost_connection() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, mut new_observer, _) = serve(development()).await;
@@ -150,7 +150,7 @@ async fn only_idempotent_calls_are_resent_after_a_lost_connection() {
     assert_eq!(items.next().await.expect("an item").expect("no failure"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_call_without_another_server_fails_as_maybe_executed() {
     let (server, mut observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let config = hasty().build().expect("valid");
@@ -162,7 +162,7 @@ async fn idempotent_call_without_another_server_fails_as_maybe_executed() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_calls_that_never_ran_are_resent() {
     let (old, mut observer, _) = serve(development()).await;
     let (new, _new_observer, _) = serve(development()).await;
@@ -179,7 +179,7 @@ async fn large_calls_that_never_ran_are_resent() {
     held.await.expect("no panic").expect("from the old server");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropping_the_last_clone_closes_the_connection() {
     let (server, _observer, _) = serve(development()).await;
     let client = Client::connect(server.local_addr(), hasty().build().expect("valid")).await.expect("it is there");
@@ -193,7 +193,7 @@ async fn dropping_the_last_clone_closes_the_connection() {
     server.wait_for_in_flight().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closed_is_the_final_connection_state() {
     let (server, ..) = serve(development()).await;
     let client = Client::connect(server.local_addr(), hasty().build().expect("valid")).await.expect("it is there");
@@ -205,7 +205,7 @@ async fn closed_is_the_final_connection_state() {
     assert!(reason.to_string().contains("the client was closed"), "{reason}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connection_without_keep_alive_is_replaced_on_demand() {
     let (server, _observer, _) = serve(development()).await;
     let config = hasty().with_keep_alive_interval(None).with_idle_timeout(Duration::from_secs(4));
@@ -225,7 +225,7 @@ async fn idle_connection_without_keep_alive_is_replaced_on_demand() {
     assert_eq!(connected, Ok(true), "waiting for a connection requests one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_wait_while_the_old_server_refuses_connections() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, _new_observer, _) = serve(development()).await;
@@ -247,7 +247,7 @@ async fn calls_wait_while_the_old_server_refuses_connections() {
     held.await.expect("no panic").expect("from the old server");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_shutdown_completes_while_new_calls_wait_for_the_next_server() {
     let (server, _observer, _) = serve(development()).await;
     let config = hasty().with_wait_for_ready(true).build().expect("valid");
@@ -261,7 +261,7 @@ async fn server_shutdown_completes_while_new_calls_wait_for_the_next_server() {
     assert_eq!(server.shutdown(common::TEST_TIMEOUT).await, ShutdownOutcome::Complete);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_call_after_an_outage_succeeds() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();
@@ -275,7 +275,7 @@ async fn first_call_after_an_outage_succeeds() {
     ProbeClient::new(client).echo("at once".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_waits_for_calls_at_a_draining_server() {
     let (server, mut observer, _) = serve(development()).await;
     let client = Client::connect(server.local_addr(), hasty().build().expect("valid")).await.expect("it is there");
@@ -291,7 +291,7 @@ async fn close_waits_for_calls_at_a_draining_server() {
     closing.await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_waits_for_calls_in_flight_and_fails_later_ones() {
     let (server, mut observer, other) = serve(development()).await;
     let client = Client::connect(server.local_addr(), hasty().build().expect("valid")).await.expect("it is there");

@@ -183,7 +183,7 @@ async fn check_disconnected(client: Client) {
     assert!(error.to_string().contains("does not trust the issuer"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changed_files_are_loaded_in_the_background() {
     let (old, new) = (Authority::new("Old CA"), Authority::new("New CA"));
     let (server_files, client_files) = (Files::new("watched-server"), Files::new("watched-client"));
@@ -204,7 +204,7 @@ async fn changed_files_are_loaded_in_the_background() {
     connect().await.expect("trusted").echo("hello".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_load_changed_files_while_they_stay_connected() {
     let authority = Authority::new("CA");
     let (server_files, client_files) = (Files::new("connected-server"), Files::new("connected-client"));
@@ -221,7 +221,7 @@ async fn clients_load_changed_files_while_they_stay_connected() {
     common::until("the files are loaded", || certificate() != before).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_disconnects_from_a_server_whose_authority_it_no_longer_trusts() {
     let authority = Authority::new("CA");
     let CertifiedKey { certificate, key } = authority.issue(&localhost());
@@ -238,7 +238,7 @@ async fn a_client_disconnects_from_a_server_whose_authority_it_no_longer_trusts(
     assert!(error.to_string().contains("issued by `CA`) is not trusted"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn authentication_cannot_be_disabled_by_a_rotation() {
     let authority = Authority::new("CA");
     let files = Files::new("disable");

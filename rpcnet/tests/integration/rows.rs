@@ -53,7 +53,7 @@ async fn serve() -> Server {
     server.register("version", |_| async { Ok("1") }).start().await.expect("a free port")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_and_responses_contain_each_field_name_once() {
     let server = serve().await;
     let config = ClientConfig::development().with_max_message_size(MESSAGE_BYTES_MAX).build().expect("valid");
@@ -61,7 +61,7 @@ async fn requests_and_responses_contain_each_field_name_once() {
     assert_eq!(client.repeat(readings(100), 2).await.expect("rows fit"), vec![readings(100); 2].concat());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_contain_each_field_name_once() {
     let server = serve().await;
     let client = SensorsClient::new(raw_client(&server).await);
@@ -78,7 +78,7 @@ struct Arguments {
     times: u8,
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_callers_get_plain_messagepack() {
     let server = serve().await;
     let request = rmp_serde::to_vec_named(&Arguments { readings: readings(5), times: 1 }).expect("encodable");
@@ -86,7 +86,7 @@ async fn raw_callers_get_plain_messagepack() {
     assert_eq!(response, rmp_serde::to_vec_named(&readings(5)).expect("encodable"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raw_handlers_of_typed_calls_get_plain_messagepack() {
     let repeat = |request: Bytes| async move {
         let arguments: Arguments = rmp_serde::from_slice(&request).expect("plain MessagePack");
@@ -106,7 +106,7 @@ async fn raw_handlers_of_typed_calls_get_plain_messagepack() {
     assert_eq!(echoed.try_collect::<Vec<_>>().await.expect("all items"), readings(5));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_see_errors_as_plain_messagepack() {
     let (sender, bodies) = std::sync::mpsc::channel();
     let observe = rpcnet::interceptors::ObserveCalls::new(move |end: &rpcnet::interceptors::CallEnd<'_>| {

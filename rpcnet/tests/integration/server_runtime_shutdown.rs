@@ -16,7 +16,7 @@ const CALL: u8 = 0x03;
 
 const DRAINING: u8 = 0x12;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_calls_are_reported_as_not_executed() {
     let handlers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a thread");
     let identity = Identity::self_signed(["localhost"]).expect("a name");

@@ -83,7 +83,7 @@ fn call_many(client: &Client, method: &'static str, count: usize, calls: &mut Jo
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn server_answers_while_handlers_compute_on_all_workers() {
     const WORKERS: usize = 2;
@@ -109,7 +109,7 @@ async fn server_answers_while_handlers_compute_on_all_workers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn started_handler_continues_while_its_method_computes_on_all_workers() {
     let application = Application::with_workers(1);
     let barrier = Barrier::new();
@@ -142,7 +142,7 @@ async fn started_handler_continues_while_its_method_computes_on_all_workers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
     const COMPUTING: Duration = Duration::from_millis(200);
@@ -162,7 +162,7 @@ async fn scheduling_delay_includes_the_wait_for_computing_handlers() {
     call.await.expect("no panic").expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn call_that_expires_while_others_compute_never_runs() {
     let application = Application::with_workers(1);
@@ -183,7 +183,7 @@ async fn call_that_expires_while_others_compute_never_runs() {
     assert_eq!(barrier.arrived.available_permits(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
     let application = Application::with_workers(1);
     let spin = async |_| -> Result<&str, RpcError> {
@@ -198,7 +198,7 @@ async fn computing_handler_that_cooperates_is_stopped_at_its_deadline() {
     common::until("the handler is dropped", || server.calls_in_flight() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[cfg_attr(not(target_os = "linux"), ignore = "only Linux tells which threads compute")]
 async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() {
     const LARGE: usize = 80_000;

@@ -19,7 +19,7 @@ const PATIENT: Duration = Duration::from_secs(20);
 /// A timeout that no test waits for.
 const ENDLESS: Duration = Duration::from_secs(3600);
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_calls_and_streams_in_flight_complete() {
     let (server, mut observer, client) = serve(development()).await;
     let clients = [client, connect(&server).await, connect(&server).await, connect(&server).await];
@@ -46,7 +46,7 @@ async fn all_calls_and_streams_in_flight_complete() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn endless_calls_are_cut_off_at_the_timeout() {
     const DEADLINE: Duration = Duration::from_secs(2);
     let (server, mut observer, client) = serve(development()).await;
@@ -87,7 +87,7 @@ async fn stream_numbers(stream: usize, client: ProbeClient) -> Result<Vec<u32>, 
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_sent_before_reading_the_go_away_are_served() {
     let (server, observer, client) = serve(development()).await;
     observer.release(3);
@@ -106,7 +106,7 @@ async fn calls_sent_before_reading_the_go_away_are_served() {
     server.wait_for_in_flight().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_streaming_call_moves_to_the_next_server() {
     let (old, _observer, _) = serve(development()).await;
     let (new, new_observer, _) = serve(development()).await;
@@ -119,7 +119,7 @@ async fn refused_streaming_call_moves_to_the_next_server() {
     assert_eq!(numbers.expect("from the new server"), [1, 2, 3]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_responses_are_complete_or_their_calls_never_ran() {
     const LENGTH: u32 = 3 << 20;
     let (server, _observer, _) = serve(development()).await;
@@ -139,7 +139,7 @@ async fn large_responses_are_complete_or_their_calls_never_ran() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_clients_do_not_delay_shutdown() {
     let (server, _observer, client) = serve(development()).await;
     let another = connect(&server).await;
@@ -147,7 +147,7 @@ async fn idle_clients_do_not_delay_shutdown() {
     drop((client, another));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn draining_server_refuses_new_connections() {
     let (server, mut observer, client) = serve(development()).await;
     let call = tokio::spawn(client.wait_without_cancel());
@@ -162,7 +162,7 @@ async fn draining_server_refuses_new_connections() {
     server.wait_for_in_flight().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_calls_use_the_next_server_while_the_old_one_drains() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, mut new_observer, _) = serve(development()).await;
@@ -188,7 +188,7 @@ async fn new_calls_use_the_next_server_while_the_old_one_drains() {
     assert_eq!(ended, ShutdownOutcome::Complete);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_waiting_for_a_permit_move_to_the_next_server() {
     let (old, mut observer, _) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let (new, _new_observer, _) = serve(development()).await;
@@ -207,7 +207,7 @@ async fn calls_waiting_for_a_permit_move_to_the_next_server() {
     old.wait_for_in_flight().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn earliest_timeout_applies_to_concurrent_shutdowns() {
     let (server, mut observer, client) = serve(development()).await;
     let _call = tokio::spawn(client.wait());
@@ -220,7 +220,7 @@ async fn earliest_timeout_applies_to_concurrent_shutdowns() {
     assert_eq!(server.shutdown(Duration::ZERO).await, ShutdownOutcome::Complete);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_drains_after_the_shutdown_future_is_dropped() {
     let (server, mut observer, client) = serve(development()).await;
     let call = tokio::spawn(client.wait_without_cancel());
@@ -232,7 +232,7 @@ async fn server_drains_after_the_shutdown_future_is_dropped() {
     server.shutdown_now().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_without_clients_shuts_down_at_once() {
     let (server, _observer, client) = serve(development()).await;
     drop(client);
@@ -241,7 +241,7 @@ async fn server_without_clients_shuts_down_at_once() {
     server.stopped().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_clients_do_not_delay_shutdown() {
     let (server, mut observer, client) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -255,7 +255,7 @@ async fn unreachable_clients_do_not_delay_shutdown() {
     drop((client, idle));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_ignores_the_go_away_is_disconnected_after_its_responses() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -273,7 +273,7 @@ async fn client_that_ignores_the_go_away_is_disconnected_after_its_responses() {
     assert_eq!(lane.read_to_end().await, (Vec::new(), End::Finished));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_can_detect_a_shutdown_and_end_early() {
     let server = Server::builder(development().build().expect("a valid configuration"))
         .register_streaming("subscribe", |_| async {

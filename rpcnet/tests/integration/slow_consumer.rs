@@ -98,7 +98,7 @@ fn runs_the_server_for_other_tests() {
     std::io::stdin().read_to_end(&mut nothing).expect("an end");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes 70 seconds"]
 async fn slow_consumer_does_not_increase_server_memory() {
     let server = Server::start();

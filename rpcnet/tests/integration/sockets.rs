@@ -26,7 +26,7 @@ fn free_addr() -> SocketAddr {
     socket.local_addr().expect("bound")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_client_closes_its_socket() {
     let server = Server::builder(development().build().expect("valid")).service(probe().0);
     let server = server.start().await.expect("a free port");
@@ -38,7 +38,7 @@ async fn dropped_client_closes_its_socket() {
     assert!(is_freed(addr).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_connection_attempt_closes_its_socket() {
     let silent = UdpSocket::bind("127.0.0.1:0").expect("a free port");
     for target in [silent.local_addr().expect("bound"), free_addr()] {
@@ -49,7 +49,7 @@ async fn failed_connection_attempt_closes_its_socket() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_replies_from_the_address_that_the_client_used() {
     for (all, asked) in [("0.0.0.0:0", "127.0.0.2"), ("[::]:0", "127.0.0.2"), ("[::]:0", "::1")] {
         let (all, asked): (SocketAddr, IpAddr) = (all.parse().expect("an address"), asked.parse().expect("an address"));
@@ -69,7 +69,7 @@ async fn server_replies_from_the_address_that_the_client_used() {
 }
 
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_connection_attempt_closes_its_socket_at_once() {
     let (addr, nobody) = (free_addr(), own_addr());
     let config = ClientConfig::development().with_bind_addr(addr).with_connect_timeout(Duration::from_secs(3600));
@@ -77,7 +77,7 @@ async fn refused_connection_attempt_closes_its_socket_at_once() {
     assert!(is_freed(addr).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn abandoned_connection_attempt_closes_its_socket() {
     let (addr, silent) = (free_addr(), tokio::net::UdpSocket::bind("127.0.0.1:0").await.expect("a free port"));
     let config = ClientConfig::development().with_bind_addr(addr).with_connect_timeout(Duration::from_secs(3600));

@@ -7,7 +7,7 @@ use rpcnet::{ErrorKind, Server};
 
 use crate::common::{development, until};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_start_future_stops_the_server() {
     let held = Arc::new(());
     for threads in [1, 2] {
@@ -25,7 +25,7 @@ async fn dropped_start_future_stops_the_server() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_server_on_a_port_fails_for_any_number_of_io_threads() {
     for (first, second) in [(1, 1), (1, 2), (2, 1), (2, 2)] {
         let start = |addr: SocketAddr, threads| {

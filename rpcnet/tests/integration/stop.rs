@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use crate::common::{self, Event, connect, development, own_addr, serve};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stop_cancels_calls_and_frees_the_port() {
     let (server, mut observer, client) = serve(development().with_bind_addr(own_addr())).await;
     let call = tokio::spawn(client.wait());
@@ -30,7 +30,7 @@ async fn stop_cancels_calls_and_frees_the_port() {
     connect(&again).await.echo("again".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_on_a_closed_connection_fails_without_being_sent() {
     let (server, _observer, _client) = serve(development().with_bind_addr(own_addr())).await;
     // This is long enough for the first connection to open, and for the second one to fail.
@@ -46,7 +46,7 @@ async fn call_on_a_closed_connection_fails_without_being_sent() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_fail_after_the_clients_runtime_has_ended() {
     let (server, _observer, _client) = serve(development()).await;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("threads");
@@ -61,20 +61,20 @@ async fn calls_fail_after_the_clients_runtime_has_ended() {
     assert_eq!(error.rpc_error().map(|error| error.kind()), Some(ErrorKind::Connection));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn longest_timeout_does_not_panic() {
     let (_server, _observer, client) = serve(development()).await;
     client.with_timeout(Duration::MAX).echo("patient".into()).await.expect("a response");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stop_can_be_called_repeatedly() {
     let (server, _observer, _client) = serve(development()).await;
     tokio::join!(server.shutdown_now(), server.shutdown_now(), server.stopped());
     server.shutdown_now().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropping_the_server_stops_it() {
     let (server, mut observer, client) = serve(development()).await;
     let call = tokio::spawn(client.wait());
@@ -84,7 +84,7 @@ async fn dropping_the_server_stops_it() {
     call.await.expect("no panic").expect_err("the server is gone");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn several_io_threads_share_one_port() {
     let (server, _observer, _client) = serve(development().with_io_threads(3)).await;
     for _ in 0..12 {
@@ -93,7 +93,7 @@ async fn several_io_threads_share_one_port() {
     server.shutdown_now().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_run_exactly_once_across_server_restarts() {
     const CALLERS: usize = 64;
     const RESTARTS: usize = 5;

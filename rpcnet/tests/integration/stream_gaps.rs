@@ -72,7 +72,7 @@ async fn closed(mut connection: Connection) -> ConnectionError {
     connection.accept().await.expect_err("it is closed")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_fragments_its_streams() {
     let (server, connection) = attacked(development(), u32::MAX, 2, 100_000).await;
     let closed = closed(connection).await;
@@ -81,7 +81,7 @@ async fn disconnects_client_that_fragments_its_streams() {
     assert_eq!(honest.call("echo", "here").await.expect("a response"), "here");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn data_after_a_gap_counts_towards_the_memory_for_messages_until_the_client_disconnects() {
     let (server, connection) = attacked(development(), 1, 250_000, 1_000_000).await;
     until("they are held", || server.monitor().load().memory_for_messages > 700_000).await;
@@ -89,14 +89,14 @@ async fn data_after_a_gap_counts_towards_the_memory_for_messages_until_the_clien
     until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_with_gaps_when_memory_is_short() {
     let config = development().with_max_message_size(100_000).with_max_memory_for_messages(400_000);
     let (_server, connection) = attacked(config, 1, 250_000, 1_000_000).await;
     assert_unread(&closed(connection).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnects_client_that_never_closes_a_gap() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = development().with_identity(identity.clone()).with_stall_timeout(Duration::from_secs(1));
@@ -111,7 +111,7 @@ async fn disconnects_client_that_never_closes_a_gap() {
     assert_unread(&closed(client.connection).await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_disconnects_from_a_server_that_fragments_its_streams() {
     let packets_left = Arc::new(AtomicU32::new(0));
     let fragments = FragmentStreams { packets_left: Arc::clone(&packets_left), next: 0, step: 2, end: 100_000 };

@@ -249,7 +249,7 @@ fn channel<T: Send + 'static>() -> (mpsc::UnboundedSender<T>, impl Stream<Item =
     (sender, stream::poll_fn(move |cx| receiver.poll_recv(cx)))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn empty_items_are_delivered() {
     let (_server, _observer, client) = serve_by_default().await;
     let empty = vec![Bytes::new(); 1000];
@@ -258,14 +258,14 @@ async fn empty_items_are_delivered() {
     assert_eq!(items, empty);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn response_stream_can_borrow_from_the_handler() {
     let (_server, _observer, client) = serve_by_default().await;
     let items: Vec<String> = client.list().await.expect("a stream").map(|item| item.expect("an item")).collect().await;
     assert_eq!(items, ["one", "two", "three"]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backpressure_from_a_caller_that_does_not_read() {
     let window = |config: ClientConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, observer, client) = serve(|config| config, window).await;
@@ -278,7 +278,7 @@ async fn backpressure_from_a_caller_that_does_not_read() {
     assert!(observer.produced() >= 5000);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backpressure_from_a_handler_that_does_not_read() {
     let window = |config: ServerConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, _observer, client) = serve(window, |config| config).await;
@@ -289,7 +289,7 @@ async fn backpressure_from_a_handler_that_does_not_read() {
     call.abort();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backpressure_applies_to_in_process_calls() {
     let (service, observer) = flow();
     let client = FlowClient::new(InProcess::new(service));
@@ -306,7 +306,7 @@ async fn backpressure_applies_to_in_process_calls() {
     call.abort();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handler_can_respond_before_reading_all_requests() {
     let (_server, _observer, client) = serve_by_default().await;
     let (requests, _asked) = counted(1000);
@@ -315,7 +315,7 @@ async fn handler_can_respond_before_reading_all_requests() {
     assert_eq!(client.first(one_and_silence).await.expect("a response"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_flow_while_requests_are_blocked() {
     let window = |config: ServerConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, _observer, client) = serve(window, |config| config).await;
@@ -328,7 +328,7 @@ async fn responses_flow_while_requests_are_blocked() {
     assert_eq!(asked.load(Ordering::SeqCst), held_up);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_flow_while_responses_are_blocked() {
     let window = |config: ClientConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, observer, client) = serve(|config| config, window).await;
@@ -360,7 +360,7 @@ async fn cpu_bound_stream_sees_cancellation() {
 
 /// This test depends on how s2n-quic handles reads into an empty buffer: see `poll_failure` in
 /// `carrier/quic/workarounds/stream.rs`.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancellation_reaches_a_handler_that_does_not_read() {
     let window = |config: ServerConfigBuilder| config.with_stream_window_size(256 * 1024);
     let (server, mut observer, client) = serve(window, |config| config).await;
@@ -374,7 +374,7 @@ async fn cancellation_reaches_a_handler_that_does_not_read() {
     until("the call is over", || server.calls_in_flight() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_unread_stream_does_not_affect_others() {
     let (_server, mut observer, client) = serve_by_default().await;
     let mut other = client.one_by_one().await.expect("a stream");
@@ -391,7 +391,7 @@ async fn dropped_unread_stream_does_not_affect_others() {
     assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_upload_does_not_affect_other_streams() {
     let (_server, mut observer, client) = serve_by_default().await;
     let mut other = client.one_by_one().await.expect("a stream");
@@ -408,7 +408,7 @@ async fn cancelled_upload_does_not_affect_other_streams() {
     assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_upload_to_a_slow_handler_does_not_affect_other_streams() {
     let (_server, mut observer, client) = serve_by_default().await;
     let mut other = client.one_by_one().await.expect("a stream");
@@ -426,7 +426,7 @@ async fn cancelled_upload_to_a_slow_handler_does_not_affect_other_streams() {
     assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_requests_do_not_affect_other_streams_while_responses_are_unread() {
     // The size of the window determines how much of the last packet fits into it.
     for window in (64_000..80_000).step_by(3000) {
@@ -451,7 +451,7 @@ async fn failed_requests_do_not_affect_other_streams_while_responses_are_unread(
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unread_requests_do_not_affect_other_streams() {
     let (_server, observer, client) = serve_by_default().await;
     let mut other = client.one_by_one().await.expect("a stream");
@@ -465,7 +465,7 @@ async fn unread_requests_do_not_affect_other_streams() {
     assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_connection_cancels_a_handler_that_does_not_read() {
     let idle = Duration::from_secs(2);
     let (server, mut observer, _) = serve(|config| config.with_idle_timeout(idle), |config| config).await;
@@ -484,7 +484,7 @@ async fn left<C: Channel>(client: &FlowClient<C>) -> Option<Duration> {
     client.time_left().await.expect("a stream").next().await.expect("an item").expect("a valid item")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_have_no_default_deadline() {
     let (_server, _observer, client) =
         serve(|config| config, |config| config.with_timeout(Duration::from_secs(5))).await;
@@ -528,7 +528,7 @@ impl Relay for MyRelay {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nested_stream_inherits_the_remaining_time() {
     let (_server, _observer, behind) = serve_by_default().await;
     let config = common::development().build().expect("valid");
@@ -538,7 +538,7 @@ async fn nested_stream_inherits_the_remaining_time() {
     assert!(left.is_some_and(|left| left <= Duration::from_secs(20)), "{left:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_streams_share_a_connection() {
     const STREAMS: usize = 200;
     let (server, observer, client) = serve_by_default().await;
@@ -559,7 +559,7 @@ async fn many_streams_share_a_connection() {
     until("all are over", || server.calls_in_flight() == 0 && observer.calls_alive() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_streams_release_all_resources() {
     const AT_ONCE: usize = 100;
     let (server, observer, client) = serve_by_default().await;
@@ -589,7 +589,7 @@ async fn dropped_streams_release_all_resources() {
     assert_eq!(client.ping(1).await.expect("unharmed"), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_arguments_and_items_arrive_complete() {
     let (_server, _observer, client) = serve_by_default().await;
     for length in [70_000, 1_000_000] {
@@ -604,7 +604,7 @@ async fn large_arguments_and_items_arrive_complete() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unary_calls_complete_while_streams_are_unread() {
     let (_server, observer, client) = serve_by_default().await;
     let mut unread = Vec::new();
@@ -621,7 +621,7 @@ async fn unary_calls_complete_while_streams_are_unread() {
     ignored.abort();
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_are_dropped_when_the_response_arrives() {
     let (_server, _observer, client) = serve_by_default().await;
     let (guard, finish_when_released) = oneshot::channel::<()>();

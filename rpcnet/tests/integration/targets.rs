@@ -28,7 +28,7 @@ async fn start(config: rpcnet::ServerConfigBuilder) -> (Server, common::Observer
     (server.expect("a free port"), observer)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connects_to_the_unspecified_address_of_a_server() {
     let identity = Identity::self_signed(["localhost"]).expect("an identity");
     for bind in ["0.0.0.0:0", "[::]:0"].into_iter().filter(|bind| UdpSocket::bind(bind).is_ok()) {
@@ -42,7 +42,7 @@ async fn connects_to_the_unspecified_address_of_a_server() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn address_family_mismatch_fails_at_once() {
     let target = SocketAddr::from((Ipv6Addr::LOCALHOST, 7_903));
     let error = fail_soon(target, patient().with_bind_addr("0.0.0.0:0")).await;
@@ -51,7 +51,7 @@ async fn address_family_mismatch_fails_at_once() {
     assert!(message.contains("with_bind_addr") && message.contains("[::1]:7903"), "{message}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dual_stack_client_connects_to_ipv4_servers() {
     if !common::has_addr(Ipv6Addr::UNSPECIFIED.into()) {
         return;
@@ -64,7 +64,7 @@ async fn dual_stack_client_connects_to_ipv4_servers() {
 
 /// Linux refuses to send packets to port 0.
 #[cfg(linux)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_send_error_fails_the_connection_at_once() {
     let error = fail_soon(SocketAddr::from(([127, 0, 0, 1], 0)), patient().with_bind_addr("127.0.0.1:0")).await;
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
@@ -72,7 +72,7 @@ async fn local_send_error_fails_the_connection_at_once() {
     assert!(message.contains("cannot send to the server") && message.contains("os error"), "{message}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_share_a_fixed_local_port() {
     let port = common::own_addr();
     let config = ClientConfig::development().with_bind_addr(port).build().expect("valid");
@@ -90,7 +90,7 @@ async fn connections_share_a_fixed_local_port() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_with_a_fixed_port_reconnects_during_a_call() {
     if !common::has_addr(Ipv6Addr::LOCALHOST.into()) {
         return;

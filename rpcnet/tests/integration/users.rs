@@ -138,7 +138,7 @@ async fn status(url: &str, headers: &str) -> String {
     line.replace("HTTP/1.1 ", "")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_and_interceptors_see_the_user_whatever_the_metadata_says() {
     let site = start(ServerConfig::without_tls()).await;
     for url in &site.urls {
@@ -152,13 +152,13 @@ async fn handlers_and_interceptors_see_the_user_whatever_the_metadata_says() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn in_process_calls_have_the_given_user() {
     let channel = InProcess::new(AccountServer::new(MyAccount)).with_user(Name("ada".into()));
     assert_eq!(AccountClient::new(channel).name().await.expect("a name").as_deref(), Some("ada"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hook_sees_the_extensions_and_the_query() {
     let site = start(ServerConfig::without_tls()).await;
     let service = site.server.websocket_service().on_upgrade(|request| async move {
@@ -169,7 +169,7 @@ async fn hook_sees_the_extensions_and_the_query() {
     assert_eq!(client.name().await.expect("a name").as_deref(), Some("middleware /rpc?a=1"));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_and_failures_of_the_hook_have_their_statuses() {
     let site = start(ServerConfig::without_tls()).await;
     for url in &site.urls {
@@ -182,7 +182,7 @@ async fn refusals_and_failures_of_the_hook_have_their_statuses() {
     until("no user is left", || site.server.users::<Name>().is_empty()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_origins_never_reach_the_hook() {
     let site = start(ServerConfig::without_tls()).await;
     for url in &site.urls {
@@ -191,13 +191,13 @@ async fn other_origins_never_reach_the_hook() {
     assert_eq!(site.sessions.lookups.load(SeqCst), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn service_without_a_hook_does_not_bypass_that_of_the_server() {
     let site = start(ServerConfig::without_tls()).await;
     assert_eq!(status(&mount(site.server.websocket_service()).await, "Cookie: session=ada").await, "500");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handshake_timeout_drops_the_hook() {
     let site = start(ServerConfig::without_tls().with_handshake_timeout(Duration::from_millis(100))).await;
     let references = Arc::strong_count(&site.sessions);
@@ -207,7 +207,7 @@ async fn handshake_timeout_drops_the_hook() {
     until("the hooks are dropped", || Arc::strong_count(&site.sessions) == references).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logout_ends_the_calls_of_one_user() {
     let site = start(ServerConfig::without_tls()).await;
     let bob = log_in(&site.urls[0], "bob").await;
@@ -229,7 +229,7 @@ async fn logout_ends_the_calls_of_one_user() {
     until("the handlers have ended", || site.server.calls_in_flight() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logout_applies_to_a_hook_that_has_read_the_session() {
     let site = start(ServerConfig::without_tls()).await;
     for url in &site.urls {
@@ -245,7 +245,7 @@ async fn logout_applies_to_a_hook_that_has_read_the_session() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiry_closes_the_connection() {
     let site = start(ServerConfig::without_tls()).await;
     // On a busy machine, a login may expire before the stream has started.
@@ -262,7 +262,7 @@ async fn expiry_closes_the_connection() {
     client.name().await.expect_err("expired");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_finds_the_peers_of_a_user() {
     let site = start(ServerConfig::without_tls()).await;
     let page = Server::builder(ServerConfig::without_tls().build().expect("valid"));

@@ -94,7 +94,7 @@ const HANDSHAKE: &str = "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpg
                          Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\
                          Sec-WebSocket-Protocol: qmux-02.rpcnet-1\r\n\r\n";
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn health_checks_get_the_readiness_and_are_no_refusals() {
     let (server, addr) = start_plaintext().await;
     let is_ready = Arc::new(AtomicBool::new(true));
@@ -116,7 +116,7 @@ async fn health_checks_get_the_readiness_and_are_no_refusals() {
     assert_eq!(server.monitor().refusals().map(|(_, count)| count).sum::<u64>(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_of_one_balancer_connect_at_once_and_keep_their_addresses() {
     const CLIENTS: u8 = 60;
     let config = ServerConfig::without_tls().with_plaintext_websocket("127.0.0.1:0");
@@ -135,7 +135,7 @@ async fn clients_of_one_balancer_connect_at_once_and_keep_their_addresses() {
     assert_eq!(seen, Vec::from_iter((0..CLIENTS).map(|host| SocketAddr::from(([192, 0, 2, host], 0)))));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_handshakes_get_the_statuses_of_rfc_6455() {
     let (_server, addr) = start_plaintext().await;
     assert_eq!(status(addr, HANDSHAKE).await, "101");
@@ -157,7 +157,7 @@ async fn invalid_handshakes_get_the_statuses_of_rfc_6455() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_code_names_the_fault_of_the_peer() {
     let (_server, addr) = start_plaintext().await;
     let too_long = || Message::binary(vec![0; 20_000]);
@@ -180,7 +180,7 @@ async fn close_code_names_the_fault_of_the_peer() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn upgrade_has_a_user_agent_and_own_headers() {
     let (_server, addr) = start_plaintext().await;
     let (front, mut requests) = proxy(addr, &[]).await;
@@ -197,7 +197,7 @@ async fn upgrade_has_a_user_agent_and_own_headers() {
     assert!(!request.contains("rpcnet/"), "{request}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_waits_while_a_proxy_has_no_server() {
     let (_server, addr) = start_plaintext().await;
     let (front, _) = proxy(addr, &[404, 404, 502, 503]).await;
@@ -207,7 +207,7 @@ async fn client_waits_while_a_proxy_has_no_server() {
     connect(&url, ClientConfig::without_tls().with_wait_for_ready(true)).await.expect("a route");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxy_resolves_the_name_and_sees_only_its_own_credentials() {
     let identity = Identity::self_signed(["rpc.invalid"]).expect("a name");
     let config = ServerConfig::builder().with_identity(identity.clone()).with_tcp_fallback(true);
@@ -234,7 +234,7 @@ async fn proxy_resolves_the_name_and_sees_only_its_own_credentials() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_wss_can_opt_into_tls_12() {
     let (_server, addr) = start_plaintext().await;
     let CertifiedKey { certificate, key } = self_signed(&localhost());

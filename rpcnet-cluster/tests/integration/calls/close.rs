@@ -10,7 +10,7 @@ use super::limited_workers::{Limit, client_of, client_of_infos, describe, worker
 use super::workers::{WorkServer, Worker, connected, rpc};
 use crate::common::{until, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_waits_for_calls_in_flight_and_rejects_new_ones() {
     let workers = workers(&[("a", Limit::Default), ("b", Limit::Default)]).await;
     let cluster = client_of(&workers).0.start();
@@ -36,7 +36,7 @@ async fn close_waits_for_calls_in_flight_and_rejects_new_ones() {
     within("the second close", cluster.close()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_aborts_calls_that_exceed_its_timeout() {
     let workers = workers(&[("a", Limit::Default)]).await;
     let config = ClientConfig::development().with_timeout(Duration::from_millis(50)).build().expect("valid");
@@ -50,7 +50,7 @@ async fn close_aborts_calls_that_exceed_its_timeout() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn close_waits_for_calls_at_workers_that_are_shutting_down() {
     let workers = workers(&[("a", Limit::Default)]).await;
     let (builder, seen) = client_of(&workers);
@@ -121,7 +121,7 @@ async fn end_runtime_of_client(held: Held) {
     assert_eq!(server.shutdown(Duration::from_secs(15)).await, ShutdownOutcome::Complete);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_close_when_the_runtime_of_the_client_ends() {
     for held in [Held::Outside, Held::Inside, Held::DroppedBefore] {
         end_runtime_of_client(held).await;

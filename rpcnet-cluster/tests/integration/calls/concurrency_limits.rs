@@ -16,7 +16,7 @@ async fn twelve_workers() -> Vec<(Worker, Server)> {
     workers(&limits).await
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_refused_by_one_worker_waits_for_a_permit_of_another() {
     let workers = workers(&[("a", Limit::OnePerConnection), ("b", Limit::One)]).await;
     let _occupied = occupy(&workers[1]).await;
@@ -30,7 +30,7 @@ async fn call_refused_by_one_worker_waits_for_a_permit_of_another() {
     assert_eq!(within("a response", call).await.expect("no panic").expect("there is room again"), "a");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_waits_for_a_permit_rather_than_using_a_draining_worker() {
     let workers = workers(&[("a", Limit::OnePerConnection), ("b", Limit::Default)]).await;
     let mut infos: Vec<_> = workers.iter().map(|(worker, server)| describe(worker, server.local_addr())).collect();
@@ -46,7 +46,7 @@ async fn call_waits_for_a_permit_rather_than_using_a_draining_worker() {
     assert_eq!(workers[1].0.begun(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_waits_if_all_workers_are_at_their_limit() {
     let workers = twelve_workers().await;
     let (builder, _) = client_of(&workers);
@@ -59,7 +59,7 @@ async fn call_waits_if_all_workers_are_at_their_limit() {
     within("a response", call).await.expect("there is room again");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_finds_the_only_free_worker_among_many() {
     let workers = twelve_workers().await;
     let (builder, _) = client_of(&workers);
@@ -70,7 +70,7 @@ async fn call_finds_the_only_free_worker_among_many() {
     assert_eq!(within("a response", client.name_once()).await.expect("one worker is free"), "w11");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_call_uses_the_first_worker_that_has_room_again() {
     let workers = workers(&[("a", Limit::OnePerConnection), ("b", Limit::OnePerConnection)]).await;
     let (builder, _) = client_of(&workers);
@@ -84,7 +84,7 @@ async fn waiting_call_uses_the_first_worker_that_has_room_again() {
     assert_eq!(within("a response", call).await.expect("there is room again"), "a");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_uses_another_worker_instead_of_waiting_for_a_permit() {
     let workers = workers(&[("a", Limit::OnePerConnection), ("b", Limit::Default)]).await;
     let (builder, _) = client_of(&workers);
@@ -98,7 +98,7 @@ async fn stream_uses_another_worker_instead_of_waiting_for_a_permit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_call_fails_without_waiting_for_a_reconnect() {
     let workers = workers(&[("a", Limit::Default)]).await;
     // With `wait_for_ready`, a call without an available worker waits for one.

@@ -12,7 +12,7 @@ fn of_role(role: &str) -> Tags {
     Tags::default().with("role", role).expect("a valid tag")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connects_only_to_workers_that_match_a_filter_in_use() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -34,7 +34,7 @@ async fn connects_only_to_workers_that_match_a_filter_in_use() {
     within("the client to disconnect", server.wait_for_in_flight()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_connects_only_to_its_subset() {
     let worker = Worker::new("all");
     let server = serve_plain(&worker).await;
@@ -53,7 +53,7 @@ async fn client_connects_only_to_its_subset() {
     assert_eq!(cluster.all_workers().len(), WORKERS);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_worker_is_unhealthy_even_without_calls() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;

@@ -70,7 +70,7 @@ async fn start(
     Ok((ShopClient::new(channel), cluster, servers))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_calls_move_away_from_an_unavailable_worker() -> TestResult {
     let (client, _cluster, _servers) = start(&[Err(ShopError::NoDatabase), Ok(7)]).await?;
     for _ in 0..2 {
@@ -82,7 +82,7 @@ async fn idempotent_calls_move_away_from_an_unavailable_worker() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_caller_gets_the_typed_error_if_all_workers_are_unavailable() -> TestResult {
     let (client, _cluster, _servers) = start(&[Err(ShopError::NoDatabase); 2]).await?;
     assert!(matches!(client.price().await, Err(CallError::Application(ShopError::NoDatabase))));
@@ -90,7 +90,7 @@ async fn the_caller_gets_the_typed_error_if_all_workers_are_unavailable() -> Tes
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_errors_that_blame_the_worker_eject_it() -> TestResult {
     for (error, failures, healthy) in [(ShopError::NoDatabase, 5, 1), (ShopError::Unknown, 10, 2)] {
         let (client, cluster, _servers) = start(&[Err(error), Ok(7)]).await?;
@@ -104,7 +104,7 @@ async fn only_errors_that_blame_the_worker_eject_it() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deadline_that_no_worker_could_meet_ejects_none() -> TestResult {
     let (client, cluster, _servers) = start(&[Ok(7)]).await?;
     client.report().await?;

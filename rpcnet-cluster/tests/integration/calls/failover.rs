@@ -44,7 +44,7 @@ async fn in_flight<T: Send + 'static>(
     made
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_calls_survive_the_death_of_their_worker() {
     const CALLS: usize = 40;
     let workers = start_workers(4).await;
@@ -64,7 +64,7 @@ async fn idempotent_calls_survive_the_death_of_their_worker() {
     assert_eq!(seen.now().retries as usize, lost);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_may_have_run_are_not_retried_and_their_error_names_the_worker() {
     let workers = start_workers(2).await;
     let (_cluster, client, _) = client_of(&workers).await;
@@ -78,7 +78,7 @@ async fn calls_that_may_have_run_are_not_retried_and_their_error_names_the_worke
     within("the other", calls.join_next()).await.expect("one more").expect("no panic").expect("it is well");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disconnected_worker_gets_no_calls() {
     let workers = start_workers(2).await;
     let (_cluster, client, seen) = client_of(&workers).await;
@@ -90,7 +90,7 @@ async fn disconnected_worker_gets_no_calls() {
     assert_eq!(seen.now().attempts, 20, "no attempt failed");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_while_a_worker_drains() {
     const CALLS: usize = 30;
     let workers = start_workers(3).await;
@@ -108,7 +108,7 @@ async fn no_call_fails_while_a_worker_drains() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_during_a_rolling_restart() {
     let mut workers = start_workers(3).await;
     let (_cluster, client, seen) = client_of(&workers).await;
@@ -141,7 +141,7 @@ async fn no_call_fails_during_a_rolling_restart() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_fail_immediately_while_all_workers_are_down() {
     let mut workers = start_workers(2).await;
     let (cluster, client, seen) = client_of(&workers).await;
@@ -162,7 +162,7 @@ async fn calls_fail_immediately_while_all_workers_are_down() {
     assert_eq!(client.name().await.expect("the worker to reconnect"), "w0");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_wait_for_the_first_connection_attempt() {
     let workers = start_workers(1).await;
     let cluster = ClusterClient::new(listed([(&workers[0].0, &workers[0].1)]), client_config());
@@ -170,7 +170,7 @@ async fn calls_wait_for_the_first_connection_attempt() {
     assert_eq!(within("a response", client.name()).await.expect("it waited"), "w0");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_distinguish_invalid_filters_from_missing_workers() {
     let workers = start_workers(1).await;
     let (cluster, _, _) = client_of(&workers).await;
@@ -182,7 +182,7 @@ async fn errors_distinguish_invalid_filters_from_missing_workers() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Configuration, Executed::No));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_close_when_the_client_and_its_channels_are_dropped() {
     let workers = start_workers(1).await;
     let (cluster, client, _) = client_of(&workers).await;
@@ -193,7 +193,7 @@ async fn connections_close_when_the_client_and_its_channels_are_dropped() {
     within("the client to disconnect", workers[0].1.wait_for_in_flight()).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn affinity_keeps_a_key_at_its_worker() {
     let workers = start_workers(4).await;
     let (cluster, _, _) = client_of(&workers).await;

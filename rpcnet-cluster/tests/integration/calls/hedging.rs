@@ -22,7 +22,7 @@ fn has_call_in_flight(cluster: &ClusterClient, name: &str) -> bool {
     cluster.all_workers().iter().any(|worker| worker.id().as_str() == name && worker.in_flight() > 0)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hedged_attempts_skip_workers_at_their_limit() {
     let workers = workers(&[("a", Limit::Default), ("b", Limit::OnePerConnection), ("c", Limit::Default)]).await;
     let (builder, seen) = client_of(&workers);
@@ -44,7 +44,7 @@ impl Interceptor for RefuseLater {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_hedge_after_a_lost_first_attempt_reports_maybe_executed() {
     let mut workers = workers(&[("a", Limit::Default)]).await;
     let (second, refuse) = (Worker::new("b"), Arc::new(Notify::new()));
@@ -66,7 +66,7 @@ async fn refused_hedge_after_a_lost_first_attempt_reports_maybe_executed() {
     assert_eq!(workers[1].0.begun(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hedged_call_is_not_retried_at_reconnected_workers() {
     let workers = workers(&[("a", Limit::Default), ("b", Limit::Default)]).await;
     let (builder, seen) = client_of(&workers);
@@ -91,7 +91,7 @@ async fn hedged_call_is_not_retried_at_reconnected_workers() {
     assert_eq!(workers[1].0.begun(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_calls_with_interceptors_are_hedged() {
     let workers = workers(&[("a", Limit::Default), ("b", Limit::Default)]).await;
     let (builder, seen) = client_of(&workers);
@@ -103,7 +103,7 @@ async fn large_calls_with_interceptors_are_hedged() {
     assert_eq!(seen.now().hedges, 1);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_do_not_wait_for_interceptors_of_the_hedged_attempt() {
     let workers = workers(&[("a", Limit::Default), ("b", Limit::Default)]).await;
     let cluster = client_of(&workers).0.with_hedging(true).with_max_hedge_ratio(0.0).start();

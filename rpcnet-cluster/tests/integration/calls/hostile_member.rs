@@ -38,7 +38,7 @@ fn claim_a_former_process(name: &str, to: SocketAddr, generation: u64) {
     socket.send_to(&datagram, to).expect("there is room");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_survive_a_forged_restart_of_their_worker() {
     let director = start(keyless("director")).await;
     let worker = Worker::new("one");

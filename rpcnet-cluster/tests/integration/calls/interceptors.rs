@@ -32,7 +32,7 @@ fn observe() -> (impl Interceptor, Ends) {
     (observe, ends)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_run_for_each_call_or_for_each_attempt() {
     let overloaded = |_: &mut Call| Err(RpcError::overloaded("too much to do"));
     let workers = [serve("a", overloaded).await, serve("b", ()).await];
@@ -58,7 +58,7 @@ async fn interceptors_run_for_each_call_or_for_each_attempt() {
     assert_eq!(take(&attempt_ends), [(b, Some(ErrorKind::Cancelled))]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn observer_learns_that_a_failing_worker_gets_no_more_calls() {
     let faults = InjectFaults::new().with_error(1.0, ErrorKind::Internal, Executed::Yes);
     let workers = [serve("a", faults).await, serve("b", ()).await];
@@ -71,7 +71,7 @@ async fn observer_learns_that_a_failing_worker_gets_no_more_calls() {
     seen.until("the worker to be ejected", |seen| seen.ejected == ["a"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthenticated_calls_are_not_retried_at_other_workers() {
     let workers = [
         serve("a", RequireBearerToken::one_of(["secret"])).await,
@@ -92,7 +92,7 @@ async fn unauthenticated_calls_are_not_retried_at_other_workers() {
     assert_eq!(client.name().await.expect("a response"), "a");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_of_attempt_interceptors_are_final() {
     let workers = [serve("a", ()).await, serve("b", ()).await];
     let (builder, seen) = client_of(&workers);

@@ -13,7 +13,7 @@ const WORKERS: usize = 3;
 /// More failures in a row than it takes to eject a worker.
 const CALLS: usize = 10;
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_of_raw_handlers_eject_no_worker() -> Result<(), Box<dyn Error>> {
     let mut servers = Vec::new();
     for _ in 0..WORKERS {

@@ -5,7 +5,7 @@ use rpcnet_cluster::ClusterClient;
 use super::workers::{Worker, client_config, connected, listed, serve_plain};
 use crate::common::{until, within};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_report_the_calls_of_other_clients() {
     const CALLS: usize = 5;
     let (busy, idle) = (Worker::new("busy"), Worker::new("idle"));

@@ -11,7 +11,7 @@ use super::workers::{WorkClient, connected};
 /// The hedged attempt is sent after half of this time.
 const DEADLINE: Duration = Duration::from_secs(12);
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_waits_for_workers_streams_broadcasts_and_closes() {
     let workers = workers(&[("a", Limit::Default)]).await;
     let cluster = client_of(&workers).0.start();
@@ -29,7 +29,7 @@ async fn client_waits_for_workers_streams_broadcasts_and_closes() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_and_large_calls_are_hedged() {
     let hedge = async |bytes| {
         let workers = workers(&[("a", Limit::Default), ("b", Limit::Default)]).await;

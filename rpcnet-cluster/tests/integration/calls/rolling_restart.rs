@@ -72,7 +72,7 @@ impl Load {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_during_a_rolling_restart_of_a_cluster() {
     let director = start(config("director")).await;
     let workers = ["one", "two", "three"].map(Worker::new);
@@ -96,7 +96,7 @@ async fn no_call_fails_during_a_rolling_restart_of_a_cluster() {
     load.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_while_certificates_and_old_connections_are_replaced() {
     let [old, new] = [(); 2].map(|()| Identity::self_signed(["127.0.0.1"]).expect("a valid name"));
     let with_identity = |identity: &Identity| ServerConfig::builder().with_identity(identity.clone());
@@ -125,7 +125,7 @@ async fn no_call_fails_while_certificates_and_old_connections_are_replaced() {
 const AGE_MAX: Duration = Duration::from_secs(1);
 
 #[cfg(target_os = "linux")]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_that_takes_over_a_port_joins_while_its_predecessor_drains() {
     use crate::common::within;
     use rpcnet_cluster::ServerBuilderExt;

@@ -18,7 +18,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn filters_select_workers_by_tags() {
     let director = start(config("director")).await;
     let workers = ["one", "two"].map(Worker::new);
@@ -42,7 +42,7 @@ fn rmp() -> Vec<u8> {
     vec![0x80]
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_fails_while_a_worker_shuts_down() {
     let director = start(config("director")).await;
     let workers = ["one", "two"].map(Worker::new);
@@ -62,7 +62,7 @@ async fn no_call_fails_while_a_worker_shuts_down() {
     assert_eq!(client.name().await.expect("a response"), "two");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn worker_that_restarts_at_another_address_gets_calls_there() {
     let director = start(config("director")).await;
     let worker = Worker::new("one");
@@ -78,7 +78,7 @@ async fn worker_that_restarts_at_another_address_gets_calls_there() {
     assert_eq!(client.name().await.expect("a response"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn draining_worker_gets_no_new_calls() {
     let director = start(config("director")).await;
     let workers = ["one", "two"].map(Worker::new);
@@ -96,7 +96,7 @@ async fn draining_worker_gets_no_new_calls() {
     assert!(workers[0].begun() - before < 500, "a draining worker gets new calls");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_are_found_by_registry() {
     let director = start(config("director")).await;
     let worker = Worker::new("one");
@@ -107,7 +107,7 @@ async fn workers_are_found_by_registry() {
     assert_eq!(cluster.all_workers().len(), 1, "the director is no worker");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_are_found_in_static_list() {
     let workers = ["one", "two"].map(Worker::new);
     let servers = [serve_plain(&workers[0]).await, serve_plain(&workers[1]).await];
@@ -120,7 +120,7 @@ async fn workers_are_found_in_static_list() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_are_found_by_dns_name() {
     let worker = Worker::new("one");
     let server = serve_at(&worker, ([127, 0, 0, 1], 0).into()).await;
@@ -148,7 +148,7 @@ async fn serve_behind_tcp_proxy(worker: &Worker) -> (Server, SocketAddr) {
     (server, addr)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_without_udp_get_calls_over_tcp_and_fail_over() {
     let workers = ["one", "two"].map(Worker::new);
     let ((first, first_addr), (_second, second_addr)) =
@@ -184,7 +184,7 @@ pub(crate) fn info(server: &Server) -> WorkerInfo {
 }
 
 /// A killed process is only detected after a timeout. Gossip may report its restart earlier.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_reconnects_when_the_source_reports_a_restart() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -197,7 +197,7 @@ async fn client_reconnects_when_the_source_reports_a_restart() {
     assert_eq!(client.name().await.expect("a response"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_backs_off_if_the_generation_of_a_cluster_node_keeps_changing() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -214,7 +214,7 @@ async fn client_backs_off_if_the_generation_of_a_cluster_node_keeps_changing() {
     assert!(began.elapsed() >= Duration::from_millis(600), "{:?}", began.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_to_a_restarted_worker_are_retried_or_fail_immediately() {
     let workers = ["one", "two"].map(Worker::new);
     let servers = [serve_plain(&workers[0]).await, serve_plain(&workers[1]).await];
@@ -255,7 +255,7 @@ async fn calls_to_a_restarted_worker_are_retried_or_fail_immediately() {
 }
 
 /// The client is already connected to the restarted worker when the source reports the restart.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_to_a_restarted_worker_survive_a_late_report_of_the_restart() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -274,7 +274,7 @@ async fn calls_to_a_restarted_worker_survive_a_late_report_of_the_restart() {
     assert_eq!(within("a response", call).await.expect("no panic").expect("the call completes"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_is_closed_when_the_source_removes_the_worker() {
     let workers = ["one", "two"].map(Worker::new);
     let servers = [serve_plain(&workers[0]).await, serve_plain(&workers[1]).await];
@@ -290,7 +290,7 @@ async fn connection_is_closed_when_the_source_removes_the_worker() {
     assert_eq!(client.name().await.expect("a response"), "two");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn worker_that_the_source_reports_again_is_probed_immediately() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -311,7 +311,7 @@ async fn worker_that_the_source_reports_again_is_probed_immediately() {
     assert!(cluster.all_workers()[0].is_healthy());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_fail_if_the_source_reports_no_workers() {
     let (updates, known) = watch::channel(Vec::new());
     let cluster = ClusterClient::new(Fleet(known), client_config());
@@ -325,7 +325,7 @@ async fn calls_fail_if_the_source_reports_no_workers() {
     assert_eq!(client.name().await.expect("a response"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_wait_for_a_starting_worker() {
     let addr = reserved_addr();
     let builder = ClusterClient::builder(StaticWorkers::from_iter([addr]), client_config());
@@ -338,7 +338,7 @@ async fn calls_wait_for_a_starting_worker() {
     assert_eq!(within("a response", early).await.expect("no panic").expect("a name"), "one");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_in_the_clients_zone_are_preferred() {
     let workers = ["far", "near"].map(Worker::new);
     let servers = [serve_plain(&workers[0]).await, serve_plain(&workers[1]).await];
@@ -366,7 +366,7 @@ impl WorkerSource for Polled {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_that_has_lost_its_worker_asks_the_source_again() {
     let [old, new] = ["old", "new"].map(Worker::new);
     let (old_server, new_server) = (serve_plain(&old).await, serve_plain(&new).await);
@@ -378,7 +378,7 @@ async fn a_client_that_has_lost_its_worker_asks_the_source_again() {
     assert_eq!(client.name().await.expect("a response"), "new");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_error_says_why_a_source_has_no_workers() {
     let clients = [
         (ClusterClient::new(StaticWorkers::new([]), client_config()), "the list of `StaticWorkers` is empty"),

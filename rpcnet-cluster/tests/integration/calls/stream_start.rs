@@ -78,7 +78,7 @@ fn failure<T>(result: Result<T, CallError<String>>) -> RpcError {
     result.err().expect("an error").rpc_error().expect("no application error").clone()
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotent_stream_is_restarted_if_its_worker_dies_before_responding() {
     let feeders = feeders(&["a", "b"]).await;
     let (_cluster, client) = client_of(&feeders).await;
@@ -90,7 +90,7 @@ async fn idempotent_stream_is_restarted_if_its_worker_dies_before_responding() {
     assert_eq!(items.next().await.expect("an item").expect("a name"), "b");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_that_is_not_idempotent_is_not_restarted_after_it_was_sent() {
     let feeders = feeders(&["a", "b"]).await;
     let (_cluster, client) = client_of(&feeders).await;
@@ -102,7 +102,7 @@ async fn stream_that_is_not_idempotent_is_not_restarted_after_it_was_sent() {
     assert_eq!(feeders[1].0.begun(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn error_of_a_stream_that_failed_at_all_workers_reports_maybe_executed() {
     let feeders = feeders(&["a", "b"]).await;
     let (_cluster, client) = client_of(&feeders).await;
@@ -115,7 +115,7 @@ async fn error_of_a_stream_that_failed_at_all_workers_reports_maybe_executed() {
     assert_eq!((error.executed(), error.worker()), (Executed::Maybe, Some("b")), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_use_another_worker_if_a_connection_is_at_its_limit() {
     // More than the default limit of 1,024 concurrent streams per connection.
     const STREAMS: usize = 1_024 + 16;
@@ -131,7 +131,7 @@ async fn streams_use_another_worker_if_a_connection_is_at_its_limit() {
     streams.into_iter().for_each(|stream| stream.abort());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_waiting_for_a_permit_fail_when_the_worker_drains() {
     // More than the default limit of 1,024 concurrent streams per connection.
     const STREAMS: usize = 1_024 + 64;
@@ -147,7 +147,7 @@ async fn streams_waiting_for_a_permit_fail_when_the_worker_drains() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Draining, Executed::No), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn worker_that_starts_no_stream_in_time_becomes_unhealthy() {
     let feeders = feeders(&["a"]).await;
     let (cluster, client) = client_of(&feeders).await;

@@ -14,7 +14,7 @@ async fn pair() -> ([(Worker, Server); 2], ClusterClient, WorkClient<ClusterChan
     (pair, cluster, client)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_kinds_of_streams_work() {
     let (_pair, _cluster, client) = pair().await;
     let counted: Vec<_> = client.count(5).await.expect("the stream starts").take(3).collect().await;
@@ -25,7 +25,7 @@ async fn all_kinds_of_streams_work() {
     assert_eq!(doubled.into_iter().map(|item| item.expect("a number")).collect::<Vec<_>>(), [0, 2, 4]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_can_be_resumed_at_another_worker_without_losing_items() {
     let (pair, _cluster, client) = pair().await;
     let (mut read, mut served) = (Vec::new(), Vec::<String>::new());
@@ -66,7 +66,7 @@ async fn stream_can_be_resumed_at_another_worker_without_losing_items() {
     assert_eq!(read, (0..read.len() as u64).collect::<Vec<_>>());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_stream_is_started_at_another_worker() {
     let (pair, _cluster, client) = pair().await;
     // The first worker refuses streams while it drains, even if the client has not received its go-away message yet.
@@ -78,7 +78,7 @@ async fn refused_stream_is_started_at_another_worker() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn draining_workers_serve_streams_of_clients_that_have_not_read_the_go_away() {
     let (pair, _cluster, client) = pair().await;
     pair.iter().for_each(|(_, server)| server.start_draining());
@@ -90,7 +90,7 @@ async fn draining_workers_serve_streams_of_clients_that_have_not_read_the_go_awa
     assert_eq!(doubled.expect("a complete stream"), [0, 2, 4]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_count_as_calls_in_flight() {
     let (_pair, cluster, client) = pair().await;
     let streams =

@@ -26,7 +26,7 @@ fn with_tcp() -> ServerConfigBuilder {
 }
 
 #[cfg(unix)]
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn static_workers_are_called_on_the_carriers_of_their_targets() -> TestResult {
     use crate::common::within;
     use rpcnet_cluster::LoadBalancingStrategy;
@@ -48,7 +48,7 @@ async fn static_workers_are_called_on_the_carriers_of_their_targets() -> TestRes
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_of_a_dns_name_are_called_on_the_carrier_of_its_scheme() -> TestResult {
     let server = serve(with_tcp()).await?;
     let workers = DnsWorkers::new(&format!("wss://localhost:{}/rpc", server.local_addr().port()))?;
@@ -58,7 +58,7 @@ async fn workers_of_a_dns_name_are_called_on_the_carrier_of_its_scheme() -> Test
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_report_an_invalid_target() -> TestResult {
     let cluster = ClusterClient::new(StaticWorkers::from_targets(["tcp://localhost"]), client_config());
     let error = cluster.channel("").call("ping", "").await.expect_err("no worker is reachable");
@@ -66,7 +66,7 @@ async fn calls_report_an_invalid_target() -> TestResult {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn worker_dials_in_at_the_targets_of_a_source() -> TestResult {
     let workers = DialInWorkers::new(|worker| Ok(worker.tags.clone()));
     let director = Server::builder(with_tcp().with_calls_to_clients(true).build()?).service(workers.service());

@@ -49,7 +49,7 @@ async fn all_end_elsewhere(workers: &[(Worker, Server)], mut calls: JoinSet<Stri
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_are_retried_if_packets_to_their_worker_are_dropped() {
     const CALLS: usize = 24;
     let (workers, proxy, client, seen) = start_workers(false).await;
@@ -64,7 +64,7 @@ async fn calls_are_retried_if_packets_to_their_worker_are_dropped() {
     assert_eq!(seen.now().attempts, attempts + 20);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_are_retried_if_the_port_of_their_worker_is_closed() {
     const CALLS: usize = 24;
     let (workers, proxy, client, _) = start_workers(false).await;
@@ -73,7 +73,7 @@ async fn calls_are_retried_if_the_port_of_their_worker_is_closed() {
     all_end_elsewhere(&workers, calls, CALLS).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_worker_gets_calls_again_after_reconnecting() {
     let (workers, proxy, client, seen) = start_workers(false).await;
     let calls = waiting(&workers, &client, 8).await;
@@ -86,7 +86,7 @@ async fn unreachable_worker_gets_calls_again_after_reconnecting() {
     within("the worker to get calls again", is_called).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hedged_calls_do_not_wait_for_an_unreachable_worker() {
     let (_workers, proxy, client, seen) = start_workers(true).await;
     // Collects enough latency samples for hedging.
@@ -105,7 +105,7 @@ async fn hedged_calls_do_not_wait_for_an_unreachable_worker() {
     assert!(seen.now().hedges > 0, "{:?}", seen.now());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missed_deadline_names_the_worker_and_its_address() {
     let worker = Worker::new("one");
     let server = serve_plain(&worker).await;
@@ -117,7 +117,7 @@ async fn missed_deadline_names_the_worker_and_its_address() {
     assert!(error.to_string().starts_with(&expected), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_cannot_move_wait_for_a_silent_worker() {
     let [silent, other] = ["silent", "other"].map(Worker::new);
     let (server, other_server) = (serve_plain(&silent).await, serve_plain(&other).await);

@@ -47,7 +47,7 @@ async fn update(
     Update { _old: servers, _new: new, cluster, client, seen }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_find_and_remember_the_worker_that_has_the_method() {
     // There are more old workers than a single call can remember.
     let update = update(12, |builder| builder).await;
@@ -62,7 +62,7 @@ async fn calls_find_and_remember_the_worker_that_has_the_method() {
     assert_eq!(update.seen.now().answered.get("a0"), Some(&1));
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_find_the_worker_that_has_the_method() {
     let update = update(3, |builder| builder).await;
     for _ in 0..5 {
@@ -80,7 +80,7 @@ async fn streams_find_the_worker_that_has_the_method() {
     assert_eq!(update.client.sum(rpcnet::stream::iter(0..4)).await.expect("a response"), 6);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_and_hedged_calls_find_the_worker_that_has_the_method() {
     let update = update(2, |builder| builder.with_hedging(true).with_max_hedge_ratio(0.5)).await;
     let new = update.cluster.channel("");
@@ -108,7 +108,7 @@ impl former::Work for Former {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_with_undecodable_arguments_are_retried() {
     let config = ServerConfig::development().build().expect("a valid configuration");
     let old = Server::builder(config).service(former::WorkServer::new(Former)).start().await.expect("a free port");
@@ -172,7 +172,7 @@ mod labels {
     version!(NewLabels, NewLabel, "new");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_would_lose_data_go_to_a_worker_with_a_compatible_version() {
     use labels::*;
     let server = || Server::builder(ServerConfig::development().build().expect("a valid configuration"));
@@ -226,7 +226,7 @@ fn calls_end_if_many_workers_are_known_to_lack_the_method() {
     has_ended.recv_timeout(Duration::from_secs(60)).expect("all calls end with the right error");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn method_is_unknown_until_its_worker_restarts_with_a_new_version() {
     let addr = reserved_addr();
     let worker = Worker::new("one");
@@ -249,7 +249,7 @@ async fn method_is_unknown_until_its_worker_restarts_with_a_new_version() {
     within("an answer of the new version", asks_again).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_took_over_an_address_gets_no_calls_for_the_previous_node() {
     let director = start(config("director")).await;
     let two = join(&Worker::new("two"), &director, &[("shard", "two")]).await;
@@ -268,7 +268,7 @@ async fn node_that_took_over_an_address_gets_no_calls_for_the_previous_node() {
     assert_eq!(client.name().await.expect("a response"), "two");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_started_before_its_cluster_node_gets_no_calls_for_other_nodes() {
     let (_node, server, _bulk) = serve(config("two")).await;
     let previous = WorkerInfo::new(id("one"), server.local_addr()).as_node();

@@ -39,7 +39,7 @@ macro_rules! everywhere {
         }
 
         mod in_process {
-            $(#[tokio::test]
+            $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $cell() {
                 super::$cell(crate::failures::table::in_process().await).await;
             })+

@@ -28,7 +28,7 @@ fn add_token(call: &mut Call) -> Result<(), RpcError> {
     call.metadata_mut().insert("token", "1")
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_the_metadata_of_calls_of_all_kinds() {
     let (_server, client) = serve(&MyKinds::default(), |server| server.interceptor(check_token)).await;
     let plain = KindsClient::new(client.clone());
@@ -38,7 +38,7 @@ async fn changes_the_metadata_of_calls_of_all_kinds() {
     assert_eq!(client.with_metadata(metadata("user", "ada")).user().await.expect("a name"), "ada");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refused_calls_are_not_sent() {
     let handler = MyKinds::default();
     let channel = InProcess::new(KindsServer::new(handler.clone()));
@@ -62,7 +62,7 @@ fn observe() -> (impl Interceptor, Ends) {
     (observe, ends)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn observes_the_end_of_each_call() {
     let (observe, ends) = observe();
     let take = || std::mem::take(&mut *ends.lock().expect("no panic"));
@@ -82,7 +82,7 @@ async fn observes_the_end_of_each_call() {
     assert_eq!(take(), [("Kinds.wait", Some(ErrorKind::DeadlineExceeded))]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_keep_their_errors_and_metadata() {
     let (_server, client) = serve(&MyKinds::default(), |server| server).await;
     let received = CapturedMetadata::new();
@@ -140,7 +140,7 @@ async fn interceptor_can_end_a_call_early() {
     assert!(subscription.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn attempt_interceptors_run_for_calls_of_all_kinds() {
     let (server, client) = serve(&MyKinds::default(), |server| server.interceptor(check_token)).await;
     let addresses = Arc::new(Mutex::new(Vec::new()));
@@ -204,7 +204,7 @@ impl Interceptor for CallsFirst {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn attempt_interceptors_can_make_calls_at_the_limit_of_concurrent_calls() {
     let config = common::development().with_max_unary_calls_per_connection(1);
     let (server, _observer, _) = common::serve(config).await;
@@ -243,7 +243,7 @@ async fn calls_end_at_their_deadline_while_an_interceptor_waits_after_the_respon
     check(channel.with_attempt_interceptor(HangsAfterwards)).await;
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_of_attempt_interceptors_do_not_affect_the_connection() {
     let (_server, client) = serve(&MyKinds::default(), |server| server).await;
     // An interceptor can return a connection error if it calls another server, for example to get a token.

@@ -16,7 +16,7 @@ fn client_of(interceptor: impl Interceptor) -> KindsClient<InProcess> {
     KindsClient::new(InProcess::new(KindsServer::new(MyKinds::default()).with_interceptor(interceptor)))
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn server_accepts_only_calls_with_a_valid_token() {
     let require = |call: &mut Call, token: &str| match token {
         "ada's" => call.metadata_mut().insert("user", "ada"),
@@ -60,7 +60,7 @@ async fn each_user_has_a_rate_limit() {
     failure(client.user().await);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_count_towards_the_concurrency_limit_until_they_end() {
     let client = client_of(ConcurrencyLimit::refuse_above(1));
     let mut subscription = client.subscribe().await.expect("a stream");

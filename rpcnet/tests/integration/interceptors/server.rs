@@ -18,7 +18,7 @@ fn authenticate(call: &mut Call) -> Result<(), RpcError> {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_interceptor_authenticates_calls_of_all_kinds() {
     let handler = MyKinds::default();
     let (_server, client) = serve(&handler, |server| server.interceptor(authenticate)).await;
@@ -53,7 +53,7 @@ fn observe() -> (impl Interceptor, mpsc::UnboundedReceiver<(&'static str, Option
     (observe, receiver)
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn observes_the_end_of_each_call() {
     let (observe, mut ends) = observe();
     let (_server, client) = serve(&MyKinds::default(), |server| server.interceptor(observe)).await;
@@ -77,7 +77,7 @@ async fn observes_the_end_of_each_call() {
     assert!(matches!(error, Some(ErrorKind::DeadlineExceeded | ErrorKind::Cancelled)), "{method}: {error:?}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_of_streams_are_counted_on_both_sides() {
     type Counts = (&'static str, u64, u64);
     fn count() -> (impl Interceptor, mpsc::UnboundedReceiver<Counts>) {
@@ -109,7 +109,7 @@ async fn messages_of_streams_are_counted_on_both_sides() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_that_exceed_the_size_limit_are_failures() {
     let (observe, mut ends) = observe();
     let (server, _client) = serve(&MyKinds::default(), |server| server.interceptor(observe)).await;
@@ -133,7 +133,7 @@ impl Interceptor for Named {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptors_run_in_the_order_in_which_they_were_added() {
     let add = |server: rpcnet::ServerBuilder| server.interceptor(Named("a")).interceptor((Named("b"), Named("c")));
     let (_server, client) = serve(&MyKinds::default(), add).await;
@@ -146,7 +146,7 @@ async fn interceptors_run_in_the_order_in_which_they_were_added() {
     assert_eq!(names(received.get()), ["a", "b", "c", "handled"], "errors have metadata, too");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adding_an_interceptor_after_a_service_is_an_error() {
     let builder = Server::builder(ServerConfig::development().build().expect("valid"));
     let builder = builder.service(KindsServer::new(MyKinds::default())).interceptor(authenticate);
@@ -164,7 +164,7 @@ impl Interceptor for RefusesAfterwards {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_refused_after_its_handler_has_run_is_reported_as_executed() {
     let (_server, client) = serve(&MyKinds::default(), |server| server.interceptor(RefusesAfterwards)).await;
     let error = failure(KindsClient::new(client).user().await);
@@ -184,7 +184,7 @@ impl Interceptor for Asks {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_of_calls_that_an_interceptor_makes_are_not_sent_to_the_caller() {
     let (other, asked) = serve(&MyKinds::default(), |server| server).await;
     let inner = failure(KindsClient::new(asked.clone()).with_timeout(Duration::ZERO).user().await).to_string();
@@ -209,7 +209,7 @@ impl Interceptor for Answers {
     }
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interceptor_can_answer_instead_of_the_handler() {
     let handler = MyKinds::default();
     let (_server, client) = serve(&handler, |server| server.interceptor(Answers)).await;

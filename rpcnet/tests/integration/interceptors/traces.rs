@@ -86,7 +86,7 @@ async fn contexts(sent: Metadata) -> [Option<TraceContext>; 2] {
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn client_and_server_have_spans_in_the_same_trace() {
     let (_fields, _guard) = Fields::collect();
     let [client, server] = contexts(Metadata::new()).await.map(|context| context.expect("a context"));
@@ -100,7 +100,7 @@ async fn client_and_server_have_spans_in_the_same_trace() {
     assert_ne!(client.span_id(), parent.span_id());
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "current_thread")]
 async fn contexts_pass_unchanged_without_a_subscriber() {
     // `tracing` caches which spans the existing subscribers need. Without this one, only the subscribers of other tests
     // would decide.
@@ -109,7 +109,7 @@ async fn contexts_pass_unchanged_without_a_subscriber() {
     assert_eq!(contexts(metadata(TraceContext::METADATA_NAME, PARENT)).await, [PARENT.parse().ok(); 2]);
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spans_have_the_result_of_the_call() {
     let (fields, _guard) = Fields::collect();
     let channel = InProcess::new(KindsServer::new(MyKinds::default())).with_interceptor(TraceCalls::default());
