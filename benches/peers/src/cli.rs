@@ -38,7 +38,7 @@ pub(crate) struct Options {
     /// Measures only the shares of rpcnet's busiest task and of shared locks in its CPU time. Needs perf and root.
     #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS)]
     pub(crate) serial: bool,
-    /// Measures only rpcnet at three times its capacity, on these routes [default: all]. Needs root.
+    /// Measures only rpcnet and tonic at three times their capacity, on these routes [default: all]. Needs root.
     #[arg(long, group = "study", conflicts_with_all = COMPARISON_OPTIONS, value_name = "ROUTES")]
     #[arg(value_delimiter = ',', num_args = 0.., default_missing_values = ["direct", "dial-in"])]
     pub(crate) overload: Option<Vec<Route>>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{check, connect_many, setup};
 use crate::cli::{OverloadArgs, Work};
@@ -118,7 +118,8 @@ impl Tally {
     async fn record(&self, call: impl Future<Output = Result<()>>) {
         let start = Instant::now();
         self.started.fetch_add(1, Ordering::Relaxed);
-        let is_successful = call.await.is_ok();
+        // tonic's own timeout does not include the wait in its client's buffer.
+        let is_successful = matches!(timeout(TIMEOUT, call).await, Ok(Ok(()))) && start.elapsed() <= TIMEOUT;
         self.successful.fetch_add(u64::from(is_successful), Ordering::Relaxed);
         if !is_successful || start.elapsed() > TIMEOUT / 2 {
             self.last_bad_start_ms.fetch_max((start - self.start).as_millis() as u64, Ordering::Relaxed);

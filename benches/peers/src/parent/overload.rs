@@ -36,7 +36,8 @@ pub(super) fn run(options: &Options, routes: &[Route], arrangement: Arrangement,
     let duration = options.seconds.unwrap_or(DURATION);
     for handler in &HANDLERS {
         for &route in routes {
-            for system in options.network_carriers() {
+            let has_tonic = route == Route::Direct && options.systems.contains(&SystemName::Tonic);
+            for system in options.network_carriers().chain(has_tonic.then_some(SystemName::Tonic)) {
                 bench.now(format!("{}, {route}: {system}", handler.name));
                 let report = measure((handler, route, system), duration, arrangement, bench)?;
                 let mut row = vec![handler.name.to_owned(), route.to_string(), system.to_string()];

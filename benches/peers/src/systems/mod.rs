@@ -148,7 +148,7 @@ pub(crate) struct Setup {
     pub(crate) max_payload_bytes: Option<u64>,
     /// The layers around the server's handlers, for rpcnet and tonic.
     pub(crate) layers: Option<Layers>,
-    /// The timeout of rpcnet's calls. `None` for the default.
+    /// The timeout of rpcnet's and tonic's calls. `None` for the default.
     pub(crate) timeout: Option<Duration>,
 }
 

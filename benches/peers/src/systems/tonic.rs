@@ -83,7 +83,11 @@ impl System for Tonic {
         tls::prefer_aes_128();
         let authority = Certificate::from_pem(std::fs::read(&setup.certificates.authority)?);
         let tls = ClientTlsConfig::new().ca_certificate(authority).domain_name(SERVER_NAME);
-        let channel = Endpoint::from_shared(format!("https://{server}"))?
+        let mut endpoint = Endpoint::from_shared(format!("https://{server}"))?;
+        if let Some(timeout) = setup.timeout {
+            endpoint = endpoint.timeout(timeout);
+        }
+        let channel = endpoint
             .tls_config(tls)?
             .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
