@@ -119,13 +119,18 @@ impl ReplyFuture {
         if let Poll::Ready(status) = self.poll_refusal(cx) {
             return Poll::Ready(self.refuse(status));
         }
-        if has_login && let Poll::Ready(reply) = self.poll_in_place(cx) {
-            return Poll::Ready(reply);
+        if has_login && self.poll_ready(cx).is_ready() {
+            return self.poll_in_place(cx);
         }
-        if self.can_stop() && self.poll_deadline(cx).is_ready() {
+        self.or_deadline(Poll::Pending, cx)
+    }
+
+    /// Returns `polled`, or stops a pending call whose deadline has passed.
+    fn or_deadline(&mut self, polled: Poll<Reply>, cx: &mut task::Context<'_>) -> Poll<Reply> {
+        if polled.is_pending() && self.can_stop() && self.poll_deadline(cx).is_ready() {
             return Poll::Ready(self.stop_at_deadline());
         }
-        Poll::Pending
+        polled
     }
 
     /// Makes the handler wait for a slot.
@@ -225,26 +230,30 @@ impl ReplyFuture {
         Pin::new(place).poll(cx)
     }
 
-    /// Polls the handler in the place that its method needs.
+    /// Polls the handler of a [ready](Self::poll_ready) call in the place that its method needs, and then its deadline.
     fn poll_in_place(&mut self, cx: &mut task::Context<'_>) -> Poll<Reply> {
-        ready!(self.poll_ready(cx));
         if matches!(self.pool_slot, Some(SlotUse::Refused)) {
             return Poll::Ready(Reply::status(Status::Overloaded, "the stream no longer has a slot"));
         }
         let place = self.place.take();
         if let Some(MaybeDone::Done(Place::Core(core))) = place {
-            return core.run(|| self.poll_handler(OffloadPolicy::record_other, cx));
+            // A runtime that is ending keeps its timers only until `run` returns.
+            return core.run(|| {
+                let polled = self.poll_handler(OffloadPolicy::record_other, cx);
+                self.or_deadline(polled, cx)
+            });
         }
         let could_start_inline = !self.has_started() && self.share.is_some() && self.route.kind == MethodKind::Unary;
         if !could_start_inline {
-            return self.poll_handler(OffloadPolicy::record_other, cx);
+            let polled = self.poll_handler(OffloadPolicy::record_other, cx);
+            return self.or_deadline(polled, cx);
         }
         let record = |policy: &OffloadPolicy, poll| policy.record(without_pauses(poll));
         let (polled, has_blocked) = detect_block_in_place(|| self.poll_handler(record, cx));
         if has_blocked {
             self.route.offload.record_blocking();
         }
-        polled
+        self.or_deadline(polled, cx)
     }
 
     /// Polls the handler, and passes the duration to `record`.
