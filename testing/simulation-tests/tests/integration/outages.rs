@@ -40,7 +40,11 @@ fn check_return(limit: Duration, client: impl Fn(&TestNode) -> Result<AnyChannel
             sleep(Duration::from_millis(3_000 + 257 * round)).await;
             cluster.restart("a").await;
             let restarted = Instant::now();
-            call.await??;
+            // The new process can reset the old connection first, and a `ClusterClient` has no other worker.
+            if let Err(error) = call.await? {
+                assert!(error.to_string().contains("stateless reset"), "{error}");
+                client.name().await?;
+            }
             assert!(restarted.elapsed() < limit, "{:?} in round {round}", restarted.elapsed());
         }
         Ok(())
