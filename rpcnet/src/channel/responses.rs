@@ -70,7 +70,6 @@ pub(super) struct Active {
 
 /// The sending end of a call. It stays open until the call ends, because the server treats closing it as a
 /// cancellation.
-#[expect(clippy::large_enum_variant, reason = "there is one for each call, and most are the large variant")]
 pub(super) enum RequestState {
     /// All requests were sent.
     Sent(RequestSink),
