@@ -118,5 +118,5 @@ fn chosen_seeds() -> Option<Range<u64>> {
 /// The default number of seeds. Simulating them takes a few seconds.
 const SEEDS: u64 = 8;
 
-/// A slow network with long polls, a burst, and a caller with bad data among sessions. Each takes several seconds.
-const ORDINARY_SEEDS: [u64; 3] = [247, 10, 32];
+/// A slow network with long polls, a burst, and a session whose timeout is too short. Each takes several seconds.
+const ORDINARY_SEEDS: [u64; 3] = [247, 10, 264];
