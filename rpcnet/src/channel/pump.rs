@@ -21,7 +21,7 @@ use crate::{
 /// The error of a caller's stream of requests. Shared with the receiver, which returns it to the caller.
 pub(super) type RequestError = Arc<OnceLock<RpcError>>;
 
-/// Sends all requests. None waits for a later one: see [`pace`](crate::call::pace).
+/// Sends all requests. No request waits for a later one: see [`pace`](crate::call::pace).
 ///
 /// `messages` counts the requests. Returns early if the server accepts no more requests. Its response contains the
 /// reason.

@@ -64,7 +64,7 @@ impl Account for Accounts {
     }
 }
 
-/// Returns the user whom the token or the cookie names.
+/// Returns the user that the token or the cookie names.
 fn user_of(caller: &Credentials) -> Result<User, RpcError> {
     match caller.bearer_token().or(caller.cookie("session")) {
         None => Err(RpcError::unauthenticated("no session")),

@@ -40,7 +40,7 @@ impl Comparison {
     /// Runs a plan with both setups.
     ///
     /// The seed does not determine rpcnet's jitter, and a queue that is close to the timeout amplifies it: two runs with
-    /// the same setup can differ by as much as the limits. So if the first pair exceeds a limit, the medians of
+    /// one setup can differ by as much as the limits. So if the first pair exceeds a limit, the medians of
     /// five pairs decide, including the first one.
     ///
     /// # Errors
