@@ -51,7 +51,8 @@ impl RequestSink {
     }
 
     pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
-        let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: false, is_finished: false });
+        // The handler's new task waits for this thread, like a reader that was just woken.
+        let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: true, is_finished: false });
         Self { target, encoding, message_bytes_max: usize::MAX }
     }
 
@@ -150,7 +151,7 @@ impl RequestSink {
 /// The handler of an in-process call. Dropping it before the final response cancels the call.
 struct LocalHandler {
     stream: Arc<LocalStream>,
-    /// Whether the last request has woken the handler.
+    /// Whether the start or the last request has woken the handler.
     was_waiting: bool,
     is_finished: bool,
 }
