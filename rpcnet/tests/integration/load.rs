@@ -77,7 +77,7 @@ async fn ask(lane: &mut RawStream, request: &[u8], length: usize) -> Vec<u8> {
     answer
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn responses_include_load_reports_on_request() {
     let mut stage = stage().await;
     let (_client, mut lane) = stage.lane(&1_u32.to_le_bytes()).await;
@@ -89,7 +89,7 @@ async fn responses_include_load_reports_on_request() {
     assert_eq!(ask(&mut lane, &request("echo", 0, b"hi"), expected.len()).await, expected);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn load_reports_exclude_the_clients_own_calls() {
     let mut stage = stage().await;
     let (_client, mut lane) = stage.lane(&1_u32.to_le_bytes()).await;
@@ -139,7 +139,7 @@ async fn large_responses_also_cause_load_reports() {
     assert_eq!(ask(&mut lane, &request("double", 0, &[7; 60_000]), expected.len()).await, expected);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn no_load_reports_without_request() {
     let mut stage = stage().await;
     let _other = stage.occupy(3).await;
