@@ -247,6 +247,8 @@ async fn hedge(cluster: &Cluster, client: &ClusterClient) -> Result<(), Box<dyn 
 /// the task that keeps the first server busy.
 async fn retry(cluster: &Cluster) -> Result<(ClusterClient, JoinHandle<()>), Box<dyn Error>> {
     let waiting = ShopClient::connect(cluster.busy.local_addr(), cluster.client_config.clone()).await?;
+    // After a refusal, the client returns to the busy worker only rarely, so the retries can take a while.
+    let waiting = waiting.with_timeout(Duration::from_secs(300));
     let before = cluster.handled.get("Shop.wait");
     let occupied = tokio::spawn(async move {
         // The call ends when this task is aborted.
