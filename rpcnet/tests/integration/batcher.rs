@@ -75,6 +75,8 @@ async fn failure_affects_only_its_batch() {
         Batcher::new(2, move |inputs| async move { double(inputs) }),
         Batcher::new(2, move |inputs| std::future::ready(double(inputs))),
     ] {
+        // Each batch waits for its second input.
+        let batcher = batcher.with_delay(Duration::MAX);
         assert_eq!(join_all((0..10).map(|input| batcher.call(input))).await, expected);
     }
 }

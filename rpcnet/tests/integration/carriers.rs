@@ -123,7 +123,8 @@ async fn both_ends_verify_certificates_and_use_replaced_ones() {
             let error = connect(&target, client).await.expect_err(reason);
             assert!(error.kind() == ErrorKind::Tls && error.to_string().contains(reason), "{scheme}: {error}");
         }
-        assert!(server.monitor().refusals().any(|refusal| refusal == ("certificate", 2)));
+        // The server counts a refusal after it has sent the alert.
+        until("both refusals count", || server.monitor().refusals().any(|refusal| refusal == ("certificate", 2))).await;
 
         let renewed = identity("127.0.0.1");
         config.replace_certificates(&trusting(&renewed, &other).build().expect("valid")).expect("replaced");

@@ -27,8 +27,6 @@ async fn expired_call_is_not_sent() {
     assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
     client.echo("ping".into()).await.expect("a response");
     // If the call had been sent, it would have arrived before the echo.
-    drop(client);
-    drop(_server);
     assert!(!matches!(futures_now(observer.next()), Some(Event::Started)));
 }
 

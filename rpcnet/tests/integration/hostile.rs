@@ -582,7 +582,8 @@ async fn client_opens_more_lanes_for_concurrent_calls() {
         one_has_come.send(()).expect("the test waits");
         let others = [accepted(&mut connection).await, accepted(&mut connection).await];
         assert!(others.iter().all(|(_, read)| read[0] == LANE));
-        drop(control);
+        // The streams stay open, because their end would fail the calls.
+        (connection, control, lane, others)
     });
     let config = ClientConfig::development().with_unary_stream_count(3).build().expect("a valid configuration");
     let client = rpcnet::Client::connect(addr, config).await.expect("a connection");
@@ -591,7 +592,7 @@ async fn client_opens_more_lanes_for_concurrent_calls() {
         second_call.await.expect("the test server still runs");
         tokio::select! {
             _ = client.call("method", "second") => panic!("the server answers nothing"),
-            served = serving => served.expect("the test server succeeds"),
+            served = serving => drop(served.expect("the test server succeeds")),
         }
     };
     tokio::select! {
@@ -607,6 +608,15 @@ async fn accepted(connection: &mut s2n_quic::Connection) -> (BidirectionalStream
     (stream, read.into())
 }
 
+/// Accepts a client's lane, and reads its first request. A client opens the lane before it makes a call.
+async fn lane_with_request(connection: &mut s2n_quic::Connection) -> BidirectionalStream {
+    let (mut lane, mut read) = accepted(connection).await;
+    while read == [LANE] || !ends_with_frame(&read[1..]) {
+        read.extend(receive(&mut lane).await);
+    }
+    lane
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_stops_unrequested_response_streams() {
     let mut server = wire::quic_server();
@@ -615,7 +625,7 @@ async fn client_stops_unrequested_response_streams() {
         let mut connection = server.accept().await.expect("a connection");
         let (mut control, _) = accepted(&mut connection).await;
         control.send(HELLO.to_vec().into()).await.expect("sent");
-        let (mut lane, _) = accepted(&mut connection).await;
+        let mut lane = lane_with_request(&mut connection).await;
         let mut uninvited = connection.open_send_stream().await.expect("a stream");
         let opening = [vec![0x04], frame(0x92, &lane.id().to_le_bytes()), frame(0x91, &[9, 0, 0, 0, 0, 0])].concat();
         uninvited.send(opening.into()).await.expect("sent");
@@ -649,7 +659,7 @@ async fn client_discards_responses_to_cancelled_calls() {
         let mut connection = server.accept().await.expect("a connection");
         let (mut control, _) = accepted(&mut connection).await;
         control.send(HELLO.to_vec().into()).await.expect("sent");
-        let (mut lane, _) = accepted(&mut connection).await;
+        let mut lane = lane_with_request(&mut connection).await;
         let mut response = connection.open_send_stream().await.expect("a stream");
         let head = [vec![0x04], frame(0x92, &lane.id().to_le_bytes()), frame(0x91, &[0; 6])].concat();
         response.send(head.into()).await.expect("sent");
@@ -745,7 +755,8 @@ async fn valid_response_before_a_protocol_violation_is_delivered() {
     client.wait().await.expect("a valid response");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// The server answers both calls at once, and only a single thread always sends their requests together.
+#[tokio::test(flavor = "current_thread")]
 async fn undecodable_response_affects_only_its_own_call() {
     // Responses with the status "ok" to the client's first two calls. Only the first one has an invalid MessagePack
     // message.
