@@ -1,6 +1,6 @@
 //! The metrics of the gateway. The recorder is global, so these tests have their own process.
 
-use std::{error::Error, fs, path::Path};
+use std::{error::Error, fs, path::Path, time::Duration};
 
 use metrics_exporter_prometheus::PrometheusBuilder;
 use rpcnet::{Client, ClientConfig, Server, ServerConfig, prelude::*, stream};
@@ -8,6 +8,8 @@ use rpcnet_http::{Gateway, metrics::METRICS};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
+    task::yield_now,
+    time::Instant,
 };
 
 #[rpcnet::service]
@@ -30,6 +32,7 @@ impl Numbers for MyNumbers {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_requests_streams_and_connections() -> Result<(), Box<dyn Error>> {
+    const ONE_CONNECTION: &str = "rpcnet_gateway_connections 1";
     let recorder = PrometheusBuilder::new().build_recorder();
     let exporter = recorder.handle();
     metrics::set_global_recorder(recorder)?;
@@ -46,13 +49,18 @@ async fn records_requests_streams_and_connections() -> Result<(), Box<dyn Error>
     }
     let mut open = post("Numbers.wait").await?;
     open.read_exact(&mut [0; 12]).await?;
+    // A client sees the end of its connection before the gateway stops counting it.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !exporter.render().lines().any(|line| line == ONE_CONNECTION) && Instant::now() < deadline {
+        yield_now().await;
+    }
     let text = exporter.render();
     for line in [
         r#"rpcnet_gateway_request_duration_count{rpc_method="Numbers.fail",http_response_status_code="200"} 1"#,
         r#"rpcnet_gateway_request_duration_count{http_response_status_code="404"} 1"#,
         r#"rpcnet_gateway_stream_ends{rpc_status_code="APPLICATION"} 1"#,
         "rpcnet_gateway_streams 1",
-        "rpcnet_gateway_connections 1",
+        ONE_CONNECTION,
     ] {
         assert!(text.lines().any(|exported| exported == line), "{line}: {text}");
     }

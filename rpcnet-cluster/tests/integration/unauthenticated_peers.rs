@@ -63,7 +63,8 @@ async fn nodes_with_and_without_keys_cannot_join_each_other() {
     assert_eq!((sealed.node_count(), plain.node_count(), other.node_count()), (1, 1, 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// The node can only stop this task if they share a thread.
+#[tokio::test(flavor = "current_thread")]
 async fn flood_of_packets_does_not_stop_other_tasks_of_the_thread() {
     static IS_OVER: AtomicBool = AtomicBool::new(false);
     let (node, attacker) = (start(keyless("node")).await, attacker_socket().await);
@@ -104,7 +105,8 @@ async fn requeue() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// The number of turns is only bounded if the node and the flood take turns on one thread.
+#[tokio::test(flavor = "current_thread")]
 async fn node_receives_packets_on_a_thread_that_is_always_busy() {
     const PACKETS: u64 = 20_000;
     let node = start(config("node")).await;
@@ -185,7 +187,10 @@ async fn replayed_packets_have_no_effect() {
     };
     let captured = tap.run(tapped.gossip_addr(), traffic).await;
     assert!(captured.len() >= 3, "hello, join and news: {}", captured.len());
+    let other_addr = other.gossip_addr();
     drop(other);
+    // The driver of the dropped node can send packets until it releases its port.
+    until("the other node to stop", || std::net::UdpSocket::bind(other_addr).is_ok()).await;
 
     // Replay the packets to the node that has already received them.
     let attacker = attacker_socket().await;

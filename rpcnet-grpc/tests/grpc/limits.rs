@@ -123,6 +123,7 @@ async fn calls_count_towards_the_slots_and_the_limit_of_their_connection() -> Te
     let client = Http2::connect(gateway.local_addr()).await?;
     let waiting = [client.call("Echo", "wait"), client.call("Echo", "wait")];
     until(|| server.calls_in_flight() == 2).await?;
+    shop.until_logged("wait").await?;
     let mut refused = client.call("Find", "").await?;
     assert_eq!(refused.code().await?, Code::Unavailable);
     assert_eq!(refused.headers["rpcnet-executed"], "no");

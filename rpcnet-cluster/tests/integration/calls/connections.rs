@@ -46,6 +46,7 @@ async fn client_connects_only_to_its_subset() {
     let builder = builder.with_strategy(LoadBalancingStrategy::RoundRobin);
     let cluster = builder.with_subset(Subset::new("client", 5)).start();
     let client = connected(&cluster, "", 5).await;
+    seen.until("the connections to be reported", |seen| seen.connected.len() >= 5).await;
     for _ in 0..200 {
         client.name().await.expect("a response");
     }

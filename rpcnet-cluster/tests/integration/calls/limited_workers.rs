@@ -95,7 +95,8 @@ pub(crate) async fn occupy((worker, server): &(Worker, Server)) -> JoinHandle<()
         // The result is ignored, because the call may still be waiting when the test ends.
         let _ = client.wait().await;
     });
-    until("the call to arrive", || worker.begun() > before).await;
+    // The server may count a call only after the first poll of its handler.
+    until("the call to arrive", || worker.begun() > before && server.calls_in_flight() > 0).await;
     call
 }
 

@@ -19,7 +19,8 @@ async fn responses_report_the_calls_of_other_clients() {
             tokio::spawn(async move { other.wait().await })
         })
         .collect();
-    until("the calls to arrive", || busy.begun() == CALLS).await;
+    // The server may count a call only after the first poll of its handler.
+    until("the calls to arrive", || busy.begun() == CALLS && busy_server.calls_in_flight() == CALLS).await;
 
     let cluster = ClusterClient::new(listed([(&busy, &busy_server), (&idle, &idle_server)]), client_config());
     let client = connected(&cluster, "", 2).await;

@@ -78,7 +78,7 @@ async fn refused_stream_is_started_at_another_worker() {
     });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn draining_workers_serve_streams_of_clients_that_have_not_read_the_go_away() {
     let (pair, _cluster, client) = pair().await;
     pair.iter().for_each(|(_, server)| server.start_draining());

@@ -47,7 +47,8 @@ async fn update(
     Update { _old: servers, _new: new, cluster, client, seen }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// The attempts are only bounded if the task that excludes workers runs between the calls, as it does on one thread.
+#[tokio::test(flavor = "current_thread")]
 async fn calls_find_and_remember_the_worker_that_has_the_method() {
     // There are more old workers than a single call can remember.
     let update = update(12, |builder| builder).await;
