@@ -114,7 +114,8 @@ async fn many_callers_share_few_call_ids() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// On one thread, all callers start together, and the system cannot pause only some of them.
+#[tokio::test(flavor = "current_thread")]
 async fn waiting_calls_are_not_starved() {
     const CALLS: usize = 300;
     let (_server, _observer, client) = serve(development().with_max_unary_calls_per_connection(3)).await;

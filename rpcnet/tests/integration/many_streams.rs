@@ -98,7 +98,12 @@ impl Peer {
         tokio::select! {
             biased;
             ran = self.ran.acquire() => ran.expect("open").forget(),
-            ended = &mut call => panic!("the call ended before its handler ran: {ended:?}"),
+            ended = &mut call => {
+                // Other threads can run the handler and deliver its response between the polls of the two branches.
+                let ran = self.ran.try_acquire();
+                ran.unwrap_or_else(|_| panic!("the call ended before its handler ran: {ended:?}")).forget();
+                return;
+            }
         }
         for _ in 0..turns {
             tokio::task::yield_now().await;
@@ -145,7 +150,8 @@ async fn large_requests_for_unknown_methods_release_their_streams() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_large_requests_release_their_streams() {
     check_streams_after(async |peer| {
-        let mut sent = pin!(peer.client.call("count", large()));
+        // This method never responds. Other threads could deliver a response during the first poll.
+        let mut sent = pin!(peer.client.call("wait", large()));
         assert!(poll!(&mut sent).is_pending());
     })
     .await;

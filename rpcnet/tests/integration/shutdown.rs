@@ -87,7 +87,7 @@ async fn stream_numbers(stream: usize, client: ProbeClient) -> Result<Vec<u32>, 
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn calls_sent_before_reading_the_go_away_are_served() {
     let (server, observer, client) = serve(development()).await;
     observer.release(3);
@@ -106,7 +106,7 @@ async fn calls_sent_before_reading_the_go_away_are_served() {
     server.wait_for_in_flight().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "current_thread")]
 async fn refused_streaming_call_moves_to_the_next_server() {
     let (old, _observer, _) = serve(development()).await;
     let (new, new_observer, _) = serve(development()).await;
@@ -114,7 +114,7 @@ async fn refused_streaming_call_moves_to_the_next_server() {
     let client = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
     proxy.reroute(new.local_addr());
     new_observer.release(1);
-    // The call is sent before the client reads the go-away frame, and the server refuses it.
+    // On one thread, the call is sent before the client reads the go-away frame, and the server refuses it.
     let (_, numbers) = tokio::join!(old.shutdown_now(), async { client.count(3).await?.try_collect::<Vec<_>>().await });
     assert_eq!(numbers.expect("from the new server"), [1, 2, 3]);
 }

@@ -289,7 +289,8 @@ async fn backpressure_from_a_handler_that_does_not_read() {
     call.abort();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// Only on one thread does each `yield_now` give the producers a turn.
+#[tokio::test(flavor = "current_thread")]
 async fn backpressure_applies_to_in_process_calls() {
     let (service, observer) = flow();
     let client = FlowClient::new(InProcess::new(service));
@@ -315,7 +316,8 @@ async fn handler_can_respond_before_reading_all_requests() {
     assert_eq!(client.first(one_and_silence).await.expect("a response"), "one");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// Only on one thread does `stalled` prove that the sender is blocked, and not just waiting for a core.
+#[tokio::test(flavor = "current_thread")]
 async fn responses_flow_while_requests_are_blocked() {
     let window = |config: ServerConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, _observer, client) = serve(window, |config| config).await;
@@ -328,7 +330,8 @@ async fn responses_flow_while_requests_are_blocked() {
     assert_eq!(asked.load(Ordering::SeqCst), held_up);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// Only on one thread does `stalled` prove that the handler is blocked, and not just waiting for a core.
+#[tokio::test(flavor = "current_thread")]
 async fn requests_flow_while_responses_are_blocked() {
     let window = |config: ClientConfigBuilder| config.with_stream_window_size(64 * 1024);
     let (_server, observer, client) = serve(|config| config, window).await;
@@ -366,8 +369,9 @@ async fn cancellation_reaches_a_handler_that_does_not_read() {
     let (server, mut observer, client) = serve(window, |config| config).await;
     let (requests, asked) = counted(1000);
     let call = tokio::spawn(client.ignore(requests));
-    let asked = stalled(&client, || asked.load(Ordering::SeqCst)).await;
-    assert!(asked > 100, "the handler's queue is full: {asked}");
+    until("the handler has started", || observer.calls_alive() == 1).await;
+    until("the handler's queue is full", || asked.load(Ordering::SeqCst) > 100).await;
+    stalled(&client, || asked.load(Ordering::SeqCst)).await;
     assert!(!call.is_finished() && observer.calls_alive() == 1);
     call.abort();
     observer.expect_dropped().await;
@@ -399,6 +403,7 @@ async fn cancelled_upload_does_not_affect_other_streams() {
     for _ in 0..5 {
         let (requests, asked) = counted(1000);
         let call = tokio::spawn(client.ignore(requests));
+        until("both handlers run", || observer.calls_alive() == 2).await;
         stalled(&client, || asked.load(Ordering::SeqCst)).await;
         call.abort();
         observer.expect_dropped().await;
@@ -559,7 +564,8 @@ async fn many_streams_share_a_connection() {
     until("all are over", || server.calls_in_flight() == 0 && observer.calls_alive() == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// Only on one thread is the first poll of a call certain to end before its response arrives.
+#[tokio::test(flavor = "current_thread")]
 async fn dropped_streams_release_all_resources() {
     const AT_ONCE: usize = 100;
     let (server, observer, client) = serve_by_default().await;
