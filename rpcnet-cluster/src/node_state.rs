@@ -18,8 +18,8 @@ pub(crate) struct NodeState {
     pub(crate) gossip_addr: SocketAddr,
     view: ArcSwap<View>,
     /// The sender of cluster events. The driver owns it, and this reference is weak, so that subscriptions end with the
-    /// driver.
-    events: broadcast::WeakSender<ClusterEvent>,
+    /// driver. It is locked while a view is published with its events.
+    events: Mutex<broadcast::WeakSender<ClusterEvent>>,
     /// The version of the view. Tasks watch it to wait for changes.
     changed: watch::Sender<u64>,
     pub(crate) joined: watch::Sender<bool>,
@@ -60,7 +60,7 @@ impl NodeState {
             gossip_addr,
             changed: watch::Sender::new(view.version()),
             view: ArcSwap::from_pointee(view),
-            events: events.downgrade(),
+            events: Mutex::new(events.downgrade()),
             joined: watch::Sender::new(false),
             ended: watch::Sender::new(false),
             desired: Mutex::new(desired),
@@ -79,16 +79,23 @@ impl NodeState {
         self.view.load().version()
     }
 
-    /// Replaces the view.
-    pub(crate) fn publish(&self, view: View) {
+    /// Replaces the view, and sends the events that have led to it. A program that subscribes after it has seen the
+    /// view gets none of them.
+    pub(crate) fn publish(&self, view: View, events: impl IntoIterator<Item = ClusterEvent>) {
+        let subscriptions = self.events.lock();
         let version = view.version();
         self.view.store(Arc::new(view));
         self.changed.send_replace(version);
+        let Some(sender) = subscriptions.upgrade() else { return };
+        for event in events {
+            // There may be no subscribers.
+            let _ = sender.send(event);
+        }
     }
 
     /// Subscribes to events from now on. If the driver has ended, the subscription has ended too.
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<ClusterEvent> {
-        match self.events.upgrade() {
+        match self.events.lock().upgrade() {
             Some(events) => events.subscribe(),
             None => broadcast::channel(1).1,
         }

@@ -105,6 +105,8 @@ impl Driver {
             }
         }
         seeds.abort();
+        // A program that has seen the end must not be able to send another command.
+        commands.close();
         self.publisher.publish(&self.shared, None);
         self.shared.joined.send_replace(false);
         self.shared.ended.send_replace(true);

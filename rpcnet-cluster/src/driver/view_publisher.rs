@@ -19,7 +19,8 @@ use crate::{
 /// often in larger clusters.
 pub(super) struct ViewPublisher {
     view: View,
-    events: broadcast::Sender<ClusterEvent>,
+    /// Keeps the subscriptions open until the driver ends.
+    _events: broadcast::Sender<ClusterEvent>,
     /// Events to send after the view is published.
     pending_events: Vec<ClusterEvent>,
     /// The [version](Membership::version) of the membership state that the view reflects.
@@ -38,7 +39,7 @@ impl ViewPublisher {
         let published_at = Instant::now();
         Self {
             view,
-            events,
+            _events: events,
             pending_events: Vec::new(),
             version,
             published_at,
@@ -89,11 +90,7 @@ impl ViewPublisher {
         }
         self.is_dirty = false;
         self.published_at = Instant::now();
-        shared.publish(self.view.clone());
-        for event in self.pending_events.drain(..) {
-            // There may be no subscribers.
-            let _ = self.events.send(event);
-        }
+        shared.publish(self.view.clone(), self.pending_events.drain(..));
     }
 
     fn on_event(&mut self, core: &Membership, event: Event) {

@@ -130,6 +130,12 @@ async fn killed_node_joins_at_another_address_without_a_conflict() {
     let mut end = pin!(nodes[1].wait_for_departure(&name));
     assert!(poll!(&mut end).is_pending(), "the node runs");
     drop(killed);
+    within("the old driver to release the port", async {
+        while std::net::UdpSocket::bind(former).is_err() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
     let again = start(config("node-2")).await;
     assert_ne!(again.gossip_addr(), former);
     let mut own_events = again.subscribe();
