@@ -117,8 +117,7 @@ impl ConnectionManager {
 
     /// Rejects new calls, and closes the connections after the calls in flight have finished.
     async fn close(mut self) {
-        // Closes the groups again, because this task may have updated them in the meantime. From here on, only calls
-        // hold connections.
+        // From here on, only calls hold connections.
         self.shared.close_groups();
         self.events.1.close();
         while let Ok(event) = self.events.1.try_recv() {
@@ -262,11 +261,13 @@ impl ConnectionManager {
             let connection = self.connections.get(worker.id());
             worker.stats().set_unreachable(connection.is_some_and(ManagedConnection::is_lost));
         }
-        for (group, workers) in &members {
-            let connections =
-                workers.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
-            group.update(connections, self.has_list, &self.shared.settings.candidates);
-        }
+        self.shared.update_open_groups(|| {
+            for (group, workers) in &members {
+                let connections =
+                    workers.iter().filter_map(|worker| Some((worker, &self.connections.get(worker.id())?.state)));
+                group.update(connections, self.has_list, &self.shared.settings.candidates);
+            }
+        });
     }
 
     /// Returns the workers of a group, including unconnected ones.

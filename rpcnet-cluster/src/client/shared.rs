@@ -179,6 +179,14 @@ impl Shared {
         self.update_lines();
     }
 
+    /// Runs `update` unless the client is closing, because an update would open the groups again.
+    pub(super) fn update_open_groups(&self, update: impl FnOnce()) {
+        let _groups_lock = self.groups_lock.lock();
+        if !self.closing.is_set() {
+            update();
+        }
+    }
+
     /// Applies the current workers and their health to the waiting calls.
     pub(super) fn update_lines(&self) {
         self.groups.load().values().for_each(|group| group.update_lines(self.clock));

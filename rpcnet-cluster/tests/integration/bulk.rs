@@ -17,7 +17,7 @@ async fn node_joins_through_an_rpc_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
-    // All nodes share one thread. With short timeouts, they would declare each other failed on a busy machine.
+    // All nodes share two threads. With short timeouts, they would declare each other failed on a busy machine.
     let config = |id: &str| config(id).with_profile(Profile::Wan);
     let (seed, server, _bulk) = serve(config("seed")).await;
     let mut nodes = Vec::new();

@@ -87,7 +87,7 @@ async fn no_call_fails_during_a_rolling_restart_of_a_cluster() {
     for (worker, server) in workers.iter().zip(&mut servers) {
         let name = worker.id().to_string();
         let before = seen.now().connected.get(&name).copied().unwrap_or_default();
-        // The streams keep the only thread busy, so they take many seconds on a busy machine.
+        // The streams keep the threads busy, so they take many seconds on a busy machine.
         assert_eq!(server.shutdown(Duration::from_secs(120)).await, ShutdownOutcome::Complete);
         *server = join(worker, &director, &[]).await;
         seen.until("the worker to reconnect", |seen| seen.connected.get(&name).is_some_and(|times| *times > before))
