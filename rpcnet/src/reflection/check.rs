@@ -171,7 +171,9 @@ impl Comparison {
     /// fourth, eighth call and so on start another.
     fn is_due(&self) -> bool {
         let number = self.unchecked.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-        number.is_power_of_two() && !self.is_running.swap(true, Ordering::SeqCst)
+        // The first call may not have set `is_running` yet.
+        let is_first_round = !self.has_failed.load(Ordering::Relaxed);
+        (is_first_round || number.is_power_of_two()) && !self.is_running.swap(true, Ordering::SeqCst)
     }
 
     /// Returns the reason why the client must not call a method. `None` if it may call the method, or if the schemas
