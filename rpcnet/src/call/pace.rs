@@ -23,18 +23,18 @@ pub(crate) enum Pace {
 
 /// One poll of the task.
 pub(crate) struct Turn {
-    began_at: Instant,
+    ends_at: Instant,
 }
 
 impl Turn {
     pub(crate) fn begin() -> Self {
-        Self { began_at: Instant::now() }
+        Self { ends_at: Instant::now() + TURN_TIME }
     }
 
     /// Records an item in `pace`. Returns whether the task must send it and yield.
     #[inline]
     pub(crate) fn ends_with_item(&self, pace: &mut Pace) -> bool {
-        std::mem::replace(pace, Pace::Busy) == Pace::Waiting || self.began_at.elapsed() >= TURN_TIME
+        std::mem::replace(pace, Pace::Busy) == Pace::Waiting || Instant::now() >= self.ends_at
     }
 }
 

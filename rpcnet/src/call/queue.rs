@@ -44,7 +44,9 @@ struct State {
     message_bytes: usize,
     /// The number of bytes that were read from the queue but have not reached the peer, as reported by the reader.
     in_transit: usize,
-    /// The shared limit that `bytes` and `in_transit` count towards, if there is one.
+    /// The memory that [`MessageQueue::fits`] has reserved for the next push.
+    reserved: usize,
+    /// The shared limit that `bytes`, `in_transit` and `reserved` count towards, if there is one.
     budget: Option<Box<dyn ByteBudget>>,
     /// The number of bytes counted by `budget`.
     held: usize,
@@ -122,10 +124,15 @@ impl MessageQueue {
         poll_fn(|cx| self.poll_room(cx)).await
     }
 
-    /// Returns whether a message of `bytes` may be pushed. If not, the shared limit has no room for it, and nothing
-    /// wakes the writer when this changes.
+    /// Returns whether the batch and a message may be pushed, which have `bytes` together, and reserves their memory.
+    /// If not, the shared limit has no room for them, and nothing wakes the writer when this changes.
     pub(crate) fn fits(&self, bytes: usize) -> bool {
-        self.state.lock().budget.as_mut().is_none_or(|budget| budget.fits(bytes))
+        let mut state = self.state.lock();
+        if !state.budget_allows(bytes) {
+            return false;
+        }
+        // If a stream on another thread has just taken the room, the budget decides again whether this one waits.
+        state.reserve(bytes + 2 * MESSAGE_OVERHEAD_BYTES) || state.budget_allows(bytes)
     }
 
     /// Appends a message. Discards it if the queue has ended, if the reader was dropped, or if the shared limit was
@@ -155,13 +162,20 @@ impl MessageQueue {
         batch
     }
 
+    /// Allocates the next batch at once, which saves copying it as it grows.
+    pub(crate) fn reserve_batch(&self, bytes: usize) {
+        self.state.lock().batch.reserve(bytes);
+    }
+
     pub(crate) fn batch_bytes(&self) -> usize {
         self.state.lock().batch.len()
     }
 
     /// Turns the batch into a message, so that it counts towards the limits.
     pub(crate) fn close_batch(&self) {
-        self.state.lock().close_batch();
+        let mut state = self.state.lock();
+        state.close_batch();
+        state.reserve(0);
     }
 
     /// Returns whether the next message wakes the reader.
@@ -204,6 +218,7 @@ impl MessageQueue {
     fn append(&self, message: Bytes, overhead: usize, message_bytes: usize) {
         let mut state = self.state.lock();
         state.close_batch();
+        state.reserved = 0;
         if state.append(message, overhead) {
             state.message_bytes += message_bytes;
             wake(state.reader.take(), state);
@@ -315,6 +330,7 @@ impl State {
         }
         let cost = cost(&message) + overhead;
         self.bytes += cost;
+        self.reserved = self.reserved.saturating_sub(cost);
         if !self.update_budget() {
             self.bytes -= cost;
             self.overflowed = true;
@@ -325,6 +341,20 @@ impl State {
         }
         self.messages.push_back((message, cost));
         true
+    }
+
+    fn budget_allows(&mut self, bytes: usize) -> bool {
+        self.budget.as_mut().is_none_or(|budget| budget.fits(bytes))
+    }
+
+    /// Replaces the reservation. Returns `false`, and reserves nothing, if the shared limit has no room.
+    fn reserve(&mut self, bytes: usize) -> bool {
+        self.reserved = bytes;
+        let has_room = self.update_budget();
+        if !has_room {
+            self.reserved = 0;
+        }
+        has_room
     }
 
     fn take_batch(&mut self) -> Option<Bytes> {
@@ -347,7 +377,7 @@ impl State {
     /// Reports the number of bytes to the budget if it has changed enough. Returns `false` if the shared limit was
     /// reached.
     fn update_budget(&mut self) -> bool {
-        let bytes = self.bytes + self.in_transit;
+        let bytes = self.bytes + self.in_transit + self.reserved;
         // A small number of bytes is not counted, because its delivery is not tracked.
         let bytes = if bytes < BUDGET_STEP_BYTES { 0 } else { bytes };
         let is_worth_it = bytes.abs_diff(self.held) >= BUDGET_STEP_BYTES;
@@ -476,6 +506,32 @@ mod tests {
         queue.push_frames(vec![0; 2 * BUDGET_STEP_BYTES].into(), 2 * BUDGET_STEP_BYTES);
         assert!(queue.has_overflowed());
         assert_eq!(queue.take_message_bytes(), 0);
+    }
+
+    /// A shared limit whose last room another queue takes between the first question and the reservation.
+    #[derive(Debug, Default)]
+    struct Contended {
+        is_taken: bool,
+    }
+
+    impl ByteBudget for Contended {
+        fn resize(&mut self, _: usize) -> bool {
+            false
+        }
+
+        fn has_room(&self) -> bool {
+            true
+        }
+
+        fn fits(&mut self, _: usize) -> bool {
+            !std::mem::replace(&mut self.is_taken, true)
+        }
+    }
+
+    #[test]
+    fn a_writer_waits_if_another_queue_takes_its_room() {
+        let queue = MessageQueue::with_budget(1000, Some(Box::new(Contended::default())));
+        assert!(!queue.fits(2 * BUDGET_STEP_BYTES));
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl<St: Stream<Item = R>, R> Future for SendItems<St, R> {
                     this.messages.count_sent();
                     polled_bytes += writer.frame.len();
                     let ends_turn = turn.ends_with_item(this.pace) || polled_bytes >= BYTES_PER_POLL_MAX;
-                    *this.step = if ends_turn { Step::Push { ends_turn } } else { writer.add_to_batch() };
+                    *this.step = if ends_turn { Step::Push { ends_turn } } else { writer.add_to_batch(polled_bytes) };
                 }
                 &mut Step::Push { ends_turn } => {
                     ready!(writer.poll_fits(cx));
@@ -154,9 +154,10 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the item to the queue's batch, unless it is large enough to be pushed without a copy.
+    /// Adds the item to the queue's batch, unless it is large enough to be pushed without a copy. The stream has
+    /// produced `polled_bytes` since it last waited or yielded.
     #[inline]
-    fn add_to_batch(&mut self) -> Step {
+    fn add_to_batch(&mut self, polled_bytes: usize) -> Step {
         let frame_bytes = self.frame.len();
         if frame_bytes >= BATCH_BYTES {
             return Step::Push { ends_turn: false };
@@ -169,7 +170,12 @@ impl Writer {
         match batch.bytes {
             BATCH_BYTES.. => Step::Push { ends_turn: false },
             // The item has begun a new batch.
-            bytes if bytes == frame_bytes => Step::WaitForRoom,
+            bytes if bytes == frame_bytes => {
+                if polled_bytes > BATCH_BYTES && !batch.has_woken_reader {
+                    self.responses.reserve_batch(BATCH_BYTES);
+                }
+                Step::WaitForRoom
+            }
             _ => Step::Produce,
         }
     }
