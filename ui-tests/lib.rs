@@ -6,6 +6,7 @@
 //! | `fail/` | an invalid program for each rule, with the expected errors; named after the rule's function in `rpcnet-codegen/src/check` |
 //! | `fixed/` | the corrected version of each program in `fail/` |
 //! | `name_conflicts/` | programs that define an item with the name of a generated one |
+//! | `definitions/` | services whose files from `rpcnet-gen` compile without warnings |
 //! | `editor/` | incomplete programs, compiled with the macro's output for rust-analyzer |
 //!
 //! `TRYBUILD=overwrite cargo test -p ui-tests ui::` updates the expected errors. `docs/COMPILE-ERRORS.md` is generated

@@ -1,4 +1,4 @@
-//! Selects the attributes of a method that are copied to the generated items.
+//! Selects the attributes of a trait or a method that are copied to the generated items.
 
 use proc_macro2::{TokenStream, TokenTree};
 use quote::{ToTokens, quote};
@@ -10,7 +10,7 @@ use crate::model::Attributes;
 use crate::options::is_rpc;
 
 impl Attributes {
-    /// Groups the attributes of a method, excluding `#[rpc(..)]`.
+    /// Groups attributes, excluding `#[rpc(..)]`.
     pub(crate) fn sort(attributes: &[Attribute]) -> Self {
         let mut sorted = Self::default();
         for attribute in attributes.iter().filter(|attribute| !is_rpc(attribute.path())) {
@@ -37,10 +37,13 @@ impl Attributes {
             self.cfgs.push(rewritten(meta));
         } else if path.is_ident("doc") {
             self.docs.push(rewritten(meta));
+            if matches!(meta, Meta::List(list) if list.tokens.to_string() == "hidden") {
+                self.hidden.push(rewritten(meta));
+            }
         } else if path.is_ident("deprecated") {
             self.deprecated.push(rewritten(meta));
         } else if let (true, Meta::List(list)) = (is_lenient_lint(meta), meta) {
-            // `expect` becomes `allow`, because the generated code does not always trigger the lint.
+            // The generated code does not always fulfil an `expect`, and must not repeat the warning of a `warn`.
             let lints = &list.tokens;
             self.allows.push(rewritten(&quote!(allow(#lints))));
         }
@@ -89,7 +92,7 @@ fn split_condition(input: ParseStream<'_>) -> syn::Result<(TokenStream, Punctuat
 }
 
 fn is_lenient_lint(meta: &Meta) -> bool {
-    meta.path().is_ident("allow") || meta.path().is_ident("expect")
+    ["allow", "expect", "warn"].iter().any(|level| meta.path().is_ident(level))
 }
 
 #[cfg(test)]

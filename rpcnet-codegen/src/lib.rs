@@ -33,11 +33,11 @@ mod stream;
 
 use std::io;
 
-use proc_macro2::TokenStream;
-use quote::{ToTokens, TokenStreamExt};
+use proc_macro2::{Ident, TokenStream};
+use quote::{ToTokens, TokenStreamExt, quote};
 
 use crate::errors::Errors;
-use crate::expand::fallback;
+use crate::expand::{Reader, fallback};
 use crate::model::Service;
 use crate::names::Names;
 
@@ -71,7 +71,11 @@ fn expand_with(
     extra: fn(&Service) -> TokenStream,
 ) -> TokenStream {
     match run(attribute, item.clone(), read, true) {
-        Ok(service) => TokenStream::from_iter([expand::service(&service).into_token_stream(), extra(&service)]),
+        Ok(service) => {
+            let expansion = expand::service(&service, Reader::Compiler);
+            let syntax_error = service.syntax_error.iter().map(fallback::unless_reported).collect();
+            TokenStream::from_iter([expansion.into_token_stream(), extra(&service), syntax_error])
+        }
         Err(Refusal { error, service: Some(service) }) => fallback::skeleton(&service, &error),
         Err(Refusal { service: None, .. }) if mock::is_other_part(&item) => item,
         Err(Refusal { error, service: None }) => refused(&error, item),
@@ -88,8 +92,8 @@ fn refused(error: &syn::Error, item: TokenStream) -> TokenStream {
 /// Expands `#[rpcnet::service(attribute)] item` for an editor, which also needs the items while the trait is
 /// incomplete.
 ///
-/// Returns the errors, and the items for all valid methods. For rustc, use [`expand`]: the items for only some of the
-/// methods would lead to further errors.
+/// Returns the errors, and the declarations for all valid methods. For rustc, use [`expand`]: the items for only some
+/// of the methods would lead to further errors.
 #[must_use]
 pub fn expand_in_editor(attribute: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
@@ -97,6 +101,9 @@ pub fn expand_in_editor(attribute: TokenStream, item: TokenStream) -> TokenStrea
         Ok(service) => service,
         Err(error) => return refused(&error, item),
     };
+    if let Some(error) = &service.syntax_error {
+        errors.push(error.clone());
+    }
     check::service(&service, &mut errors);
     let names = Names::of(&service);
     service.methods.retain(|method| {
@@ -104,7 +111,7 @@ pub fn expand_in_editor(attribute: TokenStream, item: TokenStream) -> TokenStrea
         check::method(&names, method, &mut of_method);
         errors.take(of_method)
     });
-    let mut tokens = expand::service(&service).into_token_stream();
+    let mut tokens = expand::service(&service, Reader::Editor).into_token_stream();
     if let Err(error) = errors.propagate() {
         tokens.extend(error.into_compile_error());
     }
@@ -122,9 +129,24 @@ pub fn expand_service(
     item: TokenStream,
     read: impl Fn(&str) -> Option<String>,
 ) -> syn::Result<Expansion> {
-    run(attribute, item, |path| Ok(read(path)), false)
-        .map(|service| expand::service(&service))
-        .map_err(|refusal| refusal.error)
+    Ok(expand::service(&valid(attribute, item, read)?, Reader::Compiler))
+}
+
+/// Expands like [`expand_service`], with paths that start with `name`. Also returns the import of that name, which each
+/// of the items needs.
+///
+/// # Errors
+///
+/// Fails like [`expand_service`].
+pub fn expand_with_import(
+    attribute: TokenStream,
+    item: TokenStream,
+    read: impl Fn(&str) -> Option<String>,
+    name: &Ident,
+) -> syn::Result<(TokenStream, Expansion)> {
+    let service = valid(attribute, item, read)?;
+    let private = expand::private_path(&service);
+    Ok((quote!(use #private as #name;), expand::service(&service, Reader::Reviewer(name.clone()))))
 }
 
 /// The generated items of a service. They refer to each other, so they must be in the same module or import each other.
@@ -152,8 +174,17 @@ struct Refusal {
     service: Option<Box<Service>>,
 }
 
-/// Parses and checks `#[rpcnet::service(attribute)] item`. If `tracks_lock` is set, the generated code depends on the
-/// lock file, so that cargo rebuilds the crate when the file changes.
+/// Returns a service that has no errors at all.
+fn valid(attribute: TokenStream, item: TokenStream, read: impl Fn(&str) -> Option<String>) -> syn::Result<Service> {
+    let service = run(attribute, item, |path| Ok(read(path)), false).map_err(|refusal| refusal.error)?;
+    match service.syntax_error {
+        Some(error) => Err(error),
+        None => Ok(service),
+    }
+}
+
+/// Parses and checks `#[rpcnet::service(attribute)] item`, except for its syntax. If `tracks_lock` is set, the
+/// generated code depends on the lock file, so that cargo rebuilds the crate when the file changes.
 fn run(
     attribute: TokenStream,
     item: TokenStream,
@@ -163,7 +194,9 @@ fn run(
     let mut errors = Errors::default();
     let mut service = parse::service(attribute, item, &mut errors).map_err(|error| Refusal { error, service: None })?;
     check::run(&service, &mut errors);
-    match service.options.lock.as_ref().map_or(Ok(None), |path| read(&path.value())) {
+    // The method with a syntax error would look as if it was removed.
+    let lock = service.options.lock.as_ref().filter(|_| service.syntax_error.is_none());
+    match lock.map_or(Ok(None), |path| read(&path.value())) {
         Ok(Some(lock)) => {
             lock::check(&service, &lock, &mut errors);
             service.is_locked = tracks_lock;

@@ -16,8 +16,8 @@ pub(crate) struct Service {
     pub(crate) original: ItemTrait,
     pub(crate) options: ServiceOptions,
     pub(crate) methods: Vec<Method>,
-    /// Whether items with syntax errors were removed.
-    pub(crate) is_incomplete: bool,
+    /// The syntax error for which items were removed from `original`.
+    pub(crate) syntax_error: Option<syn::Error>,
     /// Whether the service was compared with its lock file.
     pub(crate) is_locked: bool,
 }
@@ -138,7 +138,7 @@ pub(crate) enum Shape {
     Bidirectional,
 }
 
-/// The attributes of a method, grouped by the generated items to which they are copied.
+/// The attributes of a trait or a method, grouped by the generated items to which they are copied.
 #[derive(Default)]
 pub(crate) struct Attributes {
     /// The attributes that stay on the method of the trait: all except `#[rpc(..)]`.
@@ -149,6 +149,8 @@ pub(crate) struct Attributes {
     pub(crate) docs: Vec<Attribute>,
     /// The `#[deprecated]` attribute, which is copied to the client's method and to the entry in the table of methods.
     pub(crate) deprecated: Vec<Attribute>,
-    /// `#[allow(..)]` attributes, which are copied to the client's method, because its signature causes the same lints.
+    /// `#[doc(hidden)]`, which is one of `docs`.
+    pub(crate) hidden: Vec<Attribute>,
+    /// `#[allow(..)]` attributes, which are copied to the generated items, because they repeat the user's types.
     pub(crate) allows: Vec<Attribute>,
 }

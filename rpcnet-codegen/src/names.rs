@@ -1,7 +1,7 @@
 //! The identifiers of the generated items.
 
 use proc_macro2::{Ident, Span, TokenStream, TokenTree};
-use quote::{ToTokens, format_ident};
+use quote::{ToTokens, format_ident, quote};
 use syn::ext::IdentExt;
 
 use crate::model::Service;
@@ -11,8 +11,10 @@ use crate::model::Service;
 pub(crate) const SHADOWED: [&str; 2] = ["into", "try_into"];
 
 /// The methods that each generated client has. Methods of a service cannot have these names.
-pub(crate) const RESERVED_BY_CLIENT: [&str; 5] =
-    ["new", "connect", "with_timeout", "with_metadata", "with_response_metadata"];
+pub(crate) const RESERVED_BY_CLIENT: [&str; 4] = ["new", "with_timeout", "with_metadata", "with_response_metadata"];
+
+/// The constructor of clients that gives way to a method with its name, because `new` can replace it.
+pub(crate) const CONNECT: &str = "connect";
 
 /// The constant with the descriptor of the service. Methods of a service cannot have this name.
 pub(crate) const TABLE: &str = "SERVICE";
@@ -22,7 +24,8 @@ pub(crate) struct Names {
     pub(crate) service: Ident,
     pub(crate) handler: Ident,
     pub(crate) methods: Ident,
-    /// The private table of the methods' types. It is private because the types may be less visible than the trait.
+    /// The module with a type for each method. It is private because the user's types may be less visible than the
+    /// trait.
     pub(crate) types: Ident,
     pub(crate) client: Ident,
     /// The blocking client, if the service has the option `blocking`.
@@ -40,13 +43,13 @@ impl Names {
     pub(crate) fn of(service: &Service) -> Self {
         let name = &service.original.ident;
         let items = &service.options.items;
-        let signatures: TokenStream =
-            service.methods.iter().map(|method| method.original.sig.to_token_stream()).collect();
+        let mut signatures = name.to_token_stream();
+        signatures.extend(service.methods.iter().map(|method| method.original.sig.to_token_stream()));
         Self {
             service: name.clone(),
             handler: at_attribute(&items.handler.clone().unwrap_or_else(|| beside(name, "Handler"))),
             methods: items.methods.as_ref().map_or_else(|| beside(name, "Methods"), generated),
-            types: format_ident!("__{}Types", name.unraw(), span = Span::call_site()),
+            types: format_ident!("__{}", name.unraw(), span = Span::call_site()),
             client: items.client.as_ref().map_or_else(|| beside(name, "Client"), generated),
             blocking: service.options.blocking.then(|| match &items.client {
                 Some(client) => beside(client, "Blocking"),
@@ -57,6 +60,34 @@ impl Names {
             requests: unused("S", &signatures),
             implementor: unused("H", &signatures),
         }
+    }
+
+    /// Returns the same names, with the span of the attribute for all generated ones.
+    pub(crate) fn at_attribute(self) -> Self {
+        Self {
+            methods: at_attribute(&self.methods),
+            client: at_attribute(&self.client),
+            blocking: self.blocking.as_ref().map(at_attribute),
+            server: at_attribute(&self.server),
+            ..self
+        }
+    }
+
+    /// Returns the module in which a client or the server is defined.
+    pub(crate) fn module_of(name: &Ident) -> Ident {
+        format_ident!("__{}", name.unraw(), span = Span::call_site())
+    }
+
+    /// Returns the path of a client or the server.
+    pub(crate) fn path_of(name: &Ident) -> TokenStream {
+        let module = Self::module_of(name);
+        quote!(#module::#name)
+    }
+
+    /// Returns a documentation link from such a module to the trait.
+    pub(crate) fn link_from_module(&self) -> String {
+        let service = self.service.unraw();
+        format!("[`{service}`](super::{service})")
     }
 }
 
@@ -96,9 +127,9 @@ pub(crate) fn at_attribute(ident: &Ident) -> Ident {
     ident
 }
 
-/// Returns `wanted` as the name of a type parameter. Appends underscores until the name does not occur in any
-/// signature, because the parameter would otherwise hide the user's type of that name.
-fn unused(wanted: &str, signatures: &TokenStream) -> Ident {
+/// Returns `wanted` as the name of a parameter. Appends underscores until the name does not occur in `signatures`,
+/// because one of the two would otherwise hide the other.
+pub(crate) fn unused(wanted: &str, signatures: &TokenStream) -> Ident {
     let mut ident = format_ident!("{wanted}", span = Span::call_site());
     while mentions(signatures, &ident) {
         ident = format_ident!("{ident}_");
@@ -108,7 +139,7 @@ fn unused(wanted: &str, signatures: &TokenStream) -> Ident {
 
 fn mentions(tokens: &TokenStream, ident: &Ident) -> bool {
     tokens.clone().into_iter().any(|token| match token {
-        TokenTree::Ident(other) => other == *ident,
+        TokenTree::Ident(other) => other.unraw() == *ident,
         TokenTree::Group(group) => mentions(&group.stream(), ident),
         TokenTree::Punct(_) | TokenTree::Literal(_) => false,
     })

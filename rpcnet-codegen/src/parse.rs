@@ -6,7 +6,8 @@
 use proc_macro2::{Ident, TokenStream};
 use quote::{ToTokens, format_ident};
 use syn::{
-    Attribute, FnArg, Item, ItemTrait, Pat, PatType, ReturnType, Signature, TraitItem, TraitItemFn, Type, parse_quote,
+    AttrStyle, Attribute, FnArg, Item, ItemTrait, Pat, PatType, ReturnType, Signature, TraitItem, TraitItemFn, Type,
+    parse_quote,
 };
 
 use crate::errors::Errors;
@@ -14,23 +15,31 @@ use crate::model::{Argument, Attributes, Method, Output, Requests, Responses, Se
 use crate::options::{MethodOptions, ServiceOptions, is_rpc};
 use crate::{input, mock, recover, stream};
 
-/// Parses `#[rpcnet::service(attribute)] item`. Only fails if the item is not a trait.
+/// Parses `#[rpcnet::service(attribute)] item`. Only fails if the item is not a trait. A syntax error in its body is
+/// a part of the result.
 pub(crate) fn service(attribute: TokenStream, item: TokenStream, errors: &mut Errors) -> syn::Result<Service> {
     input::check_depth(item.clone())?;
-    let mut is_incomplete = false;
-    let original = match syn::parse2(item.clone()) {
+    let mut syntax_error = None;
+    let mut original = match syn::parse2(item.clone()) {
         Ok(Item::Trait(original)) => original,
         Ok(other) => return Err(not_a_trait(&other)),
         Err(error) => {
             let complete = recover::complete(item).ok_or_else(|| error.clone())?;
-            errors.push(error);
-            is_incomplete = true;
+            syntax_error = Some(error);
             complete
         }
     };
+    make_outer(&mut original.attrs);
     let options = ServiceOptions::read(attribute, errors);
     let methods = methods(&original, errors);
-    Ok(Service { original, options, methods, is_incomplete, is_locked: false })
+    Ok(Service { original, options, methods, syntax_error, is_locked: false })
+}
+
+/// Moves the inner attributes of an item in front of it, where the generated code repeats them.
+fn make_outer(attributes: &mut [Attribute]) {
+    for attribute in attributes {
+        attribute.style = AttrStyle::Outer;
+    }
 }
 
 fn not_a_trait(item: &Item) -> syn::Error {
@@ -59,7 +68,8 @@ fn methods(original: &ItemTrait, errors: &mut Errors) -> Vec<Method> {
     functions.map(|function| method(function.clone(), errors)).collect()
 }
 
-fn method(original: TraitItemFn, errors: &mut Errors) -> Method {
+fn method(mut original: TraitItemFn, errors: &mut Errors) -> Method {
+    make_outer(&mut original.attrs);
     let (rpc, _): (Vec<Attribute>, Vec<Attribute>) =
         original.attrs.iter().cloned().partition(|attribute| is_rpc(attribute.path()));
     let mut arguments = arguments(&original.sig);

@@ -1,21 +1,23 @@
 //! Reads service definitions, and separates the services from the other items.
 
 use std::cell::RefCell;
-use std::mem;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::{mem, slice};
 
 use proc_macro2::{Ident, LexError, TokenStream};
-use quote::ToTokens;
+use quote::{ToTokens, format_ident};
 use rpcnet_codegen::{Expansion, input};
 use syn::spanned::Spanned;
-use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, UseTree, Visibility};
+use syn::{AttrStyle, Attribute, File, Item, ItemTrait, ItemUse, Meta, TraitItem, Visibility};
 
 use crate::diagnostic::Diagnostic;
 use crate::error::{Error, Kind};
 use crate::folder;
 use crate::lock;
+use crate::privacy::{self, Edit};
 use crate::rules;
+use crate::scope::{self, Named, Scope, is_own};
 
 /// A parsed definition file, with the generated code of its services.
 pub(crate) struct Input {
@@ -24,6 +26,12 @@ pub(crate) struct Input {
     pub(crate) attributes: Vec<Attribute>,
     /// The imports from other crates and modules.
     pub(crate) imports: Vec<ItemUse>,
+    /// Whether one of `imports` has a glob.
+    pub(crate) has_glob: bool,
+    /// Whether `text` makes private items visible to the services.
+    pub(crate) is_widened: bool,
+    /// The items that the services can see.
+    pub(crate) shared_items: Vec<Named>,
     /// Whether the file has items other than services and imports.
     pub(crate) has_items: bool,
     /// Whether the file defines macros.
@@ -37,6 +45,9 @@ pub(crate) struct Input {
 pub(crate) struct Service {
     pub(crate) name: Ident,
     pub(crate) folder: String,
+    pub(crate) handler: Named,
+    /// The import that each part of the expansion needs.
+    pub(crate) import: TokenStream,
     pub(crate) expansion: Expansion,
     /// The path of the lock file, which may not exist yet.
     pub(crate) lock: Option<PathBuf>,
@@ -61,12 +72,13 @@ impl Input {
     }
 
     fn of(path: &Path, source: &str, file: File) -> syn::Result<Self> {
+        let import_name = import_name(&file);
         let mut errors = Vec::new();
         let mut cut: Vec<Range<usize>> = file.attrs.iter().map(|attribute| attribute.span().byte_range()).collect();
         let mut services = Vec::new();
         let mut rest = Vec::new();
         for item in file.items {
-            rules::item(&item, &mut errors);
+            rules::item(&item, path, &mut errors);
             let range = item.span().byte_range();
             match definition(item) {
                 Ok(definition) => {
@@ -76,11 +88,20 @@ impl Input {
                 Err(item) => rest.push(*item),
             }
         }
-        let names = Names::of(&rest);
+        let scope = Scope::of(&rest);
+        let traits: Vec<_> = services.iter().map(|definition| &definition.service).collect();
+        rules::file(&traits, &rest, &scope, &mut errors);
+        let mut edits = Vec::new();
+        if traits.iter().any(|service| may_use_private_items(service, &scope)) {
+            // Each service has a module, and all of them use the `types.rs` of the first one.
+            let levels = if traits.len() == 1 { 1 } else { 2 };
+            let is_copied = |item: &Item| matches!(item, Item::Use(import) if !is_own(import, &scope.own));
+            edits = privacy::widen(rest.iter().filter(|item| !is_copied(item)), levels);
+        }
         let mut expanded = Vec::new();
         for definition in services {
-            rules::service(&definition.service, &names.private, &mut errors);
-            match definition.expand(path) {
+            rules::service(&definition.service, &scope.private, &mut errors);
+            match definition.expand(path, &import_name) {
                 Ok(service) => expanded.push(service),
                 Err(error) => errors.push(error),
             }
@@ -90,14 +111,19 @@ impl Input {
             first.extend(errors);
             return Err(first);
         }
-        let is_macro = |item: &Item| matches!(item, Item::Macro(item) if item.ident.is_some());
+        let is_widened = !edits.is_empty();
+        let has_items = rest.iter().any(|item| !matches!(item, Item::Use(_)));
+        let imports: Vec<_> = rest.into_iter().filter_map(|item| import(item, &scope.own)).collect();
         Ok(Self {
             path: path.to_owned(),
             attributes: file.attrs,
-            has_items: rest.iter().any(|item| !matches!(item, Item::Use(_))),
-            has_macros: rest.iter().any(is_macro),
-            imports: rest.into_iter().filter_map(|item| import(item, &names.own)).collect(),
-            text: without(source, &cut),
+            has_items,
+            has_macros: !scope.macros.is_empty(),
+            has_glob: imports.iter().any(|import| scope::has_glob(&import.tree)),
+            imports,
+            is_widened,
+            shared_items: scope.items.into_iter().filter(|item| is_widened || !item.is_private()).collect(),
+            text: without(source, &cut, &edits),
             services: expanded,
         })
     }
@@ -111,9 +137,10 @@ struct Definition {
 
 impl Definition {
     /// Expands the service. `path` is the path of the definition file.
-    fn expand(self, path: &Path) -> syn::Result<Service> {
+    fn expand(self, path: &Path, import_name: &Ident) -> syn::Result<Service> {
         let Self { options, service } = self;
         let name = service.ident.clone();
+        let handler = Named::new(&name, &service.vis, &service.attrs);
         let found = RefCell::new(None);
         let read = |name: &str| {
             let path = lock::path(path, name)?;
@@ -121,12 +148,20 @@ impl Definition {
             found.replace(Some((path, error)));
             text
         };
-        let expansion = rpcnet_codegen::expand_service(options, service.into_token_stream(), read)?;
+        let (import, expansion) =
+            rpcnet_codegen::expand_with_import(options, service.into_token_stream(), read, import_name)?;
         match found.into_inner() {
             Some((path, Some(error))) => {
                 Err(syn::Error::new(name.span(), format!("cannot read the lock file `{}`: {error}", path.display())))
             }
-            found => Ok(Service { folder: folder::of(&name), name, expansion, lock: found.map(|(path, _)| path) }),
+            found => Ok(Service {
+                folder: folder::of(&name),
+                name,
+                handler,
+                import,
+                expansion,
+                lock: found.map(|(path, _)| path),
+            }),
         }
     }
 }
@@ -149,48 +184,6 @@ fn definition(item: Item) -> Result<Definition, Box<Item>> {
     }
 }
 
-/// The names of the items in the definition.
-#[derive(Default)]
-struct Names {
-    own: Vec<Ident>,
-    /// The names of private items.
-    private: Vec<Ident>,
-}
-
-impl Names {
-    fn of(items: &[Item]) -> Self {
-        let mut names = Self::default();
-        for item in items {
-            if let Some((name, visibility)) = named(item) {
-                names.own.push(name.clone());
-                names.private.extend(matches!(visibility, Visibility::Inherited).then(|| name.clone()));
-            }
-        }
-        // Private imports from modules of the definition count as private items, because only `types.rs` can use them.
-        for item in items {
-            if let Item::Use(import) = item
-                && matches!(import.vis, Visibility::Inherited)
-                && is_own(import, &names.own)
-            {
-                bound(&import.tree, &mut names.private);
-            }
-        }
-        names
-    }
-}
-
-fn named(item: &Item) -> Option<(&Ident, &Visibility)> {
-    match item {
-        Item::Enum(item) => Some((&item.ident, &item.vis)),
-        Item::Mod(item) => Some((&item.ident, &item.vis)),
-        Item::Struct(item) => Some((&item.ident, &item.vis)),
-        Item::Trait(item) => Some((&item.ident, &item.vis)),
-        Item::Type(item) => Some((&item.ident, &item.vis)),
-        Item::Union(item) => Some((&item.ident, &item.vis)),
-        _ => None,
-    }
-}
-
 fn import(item: Item, own: &[Ident]) -> Option<ItemUse> {
     match item {
         Item::Use(mut import) if !is_own(&import, own) => {
@@ -203,39 +196,44 @@ fn import(item: Item, own: &[Ident]) -> Option<ItemUse> {
     }
 }
 
-/// Returns whether the import refers to an item of the definition.
-fn is_own(import: &ItemUse, own: &[Ident]) -> bool {
-    let mut tree = &import.tree;
-    while let UseTree::Path(path) = tree {
-        if path.ident != "self" {
-            return import.leading_colon.is_none() && own.contains(&path.ident);
-        }
-        tree = &path.tree;
-    }
-    false
+/// Returns whether a service may use private items of the definition.
+fn may_use_private_items(service: &ItemTrait, scope: &Scope) -> bool {
+    let has_body = |item: &TraitItem| matches!(item, TraitItem::Fn(method) if method.default.is_some());
+    let private = [&*scope.private, &*scope.private_values].concat();
+    service.items.iter().any(has_body) || scope::mentioned(service.to_token_stream(), &private).is_some()
 }
 
-/// Collects the names that an import defines. Ignores globs.
-fn bound(tree: &UseTree, names: &mut Vec<Ident>) {
-    match tree {
-        UseTree::Path(path) => bound(&path.tree, names),
-        UseTree::Name(name) => names.push(name.ident.clone()),
-        UseTree::Rename(rename) => names.push(rename.rename.clone()),
-        UseTree::Group(group) => group.items.iter().for_each(|tree| bound(tree, names)),
-        UseTree::Glob(_) => {}
+/// Returns the name under which the files import rpcnet's module for generated code. The definition does not use it.
+fn import_name(file: &File) -> Ident {
+    let mut name = format_ident!("rpc");
+    while scope::mentioned(file.to_token_stream(), slice::from_ref(&name)).is_some() {
+        name = format_ident!("{name}_");
     }
+    name
 }
 
-/// Returns `source` without the ranges in `cut`. Leaves at most one empty line in their place.
-fn without(source: &str, cut: &[Range<usize>]) -> String {
+/// Returns `source` with the `edits`, and without the ranges in `cut`. Leaves at most one empty line in their place.
+fn without(source: &str, cut: &[Range<usize>], edits: &[Edit]) -> String {
     let mut text = String::new();
     let mut position = 0;
     for range in cut {
-        join(&mut text, source.get(position..range.start).unwrap_or_default());
+        join(&mut text, &edited(source, position..range.start, edits));
         position = range.end;
     }
-    join(&mut text, source.get(position..).unwrap_or_default());
+    join(&mut text, &edited(source, position..source.len(), edits));
     text.trim_matches('\n').trim_end().to_owned()
+}
+
+/// Returns a part of `source` with the edits that lie in it.
+fn edited(source: &str, part: Range<usize>, edits: &[Edit]) -> String {
+    let mut text = String::new();
+    let mut position = part.start;
+    for edit in edits.iter().filter(|edit| part.contains(&edit.range.start)) {
+        text.push_str(source.get(position..edit.range.start).unwrap_or_default());
+        text.push_str(&edit.text);
+        position = edit.range.end;
+    }
+    text + source.get(position..part.end).unwrap_or_default()
 }
 
 fn join(text: &mut String, part: &str) {

@@ -35,8 +35,11 @@ mod input;
 mod lock;
 mod output;
 mod parts;
+mod pretty;
+mod privacy;
 mod report;
 mod rules;
+mod scope;
 
 pub use builder::Builder;
 #[doc(hidden)]

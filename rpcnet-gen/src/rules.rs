@@ -2,15 +2,42 @@
 //!
 //! Each rule reports its error at the token that must be changed, with a suggestion.
 
-use proc_macro2::{Delimiter, Ident, Span, TokenStream, TokenTree};
-use quote::ToTokens;
-use syn::{Error, FnArg, Item, ItemTrait, TraitItem, Visibility};
+use std::path::Path;
 
-/// Checks an item against the rules that apply to every kind of item.
-pub(crate) fn item(item: &Item, errors: &mut Vec<Error>) {
+use proc_macro2::{Delimiter, Ident, Span, TokenStream, TokenTree};
+use quote::{ToTokens, format_ident};
+use syn::ext::IdentExt;
+use syn::parse::Parser;
+use syn::punctuated::Punctuated;
+use syn::visit::{self, Visit};
+use syn::{Error, ExprPath, FnArg, Item, ItemTrait, LitStr, Meta, Token, TraitItem, Visibility};
+
+use crate::scope::{self, Scope};
+
+/// Checks an item against the rules that apply to every kind of item. `path` is that of the definition.
+pub(crate) fn item(item: &Item, path: &Path, errors: &mut Vec<Error>) {
+    relative_include(item.to_token_stream(), path, errors);
     leaving_path(item.to_token_stream(), 0, errors);
     module_file(item, errors);
     part_name(item, errors);
+}
+
+/// Checks how the `services` and the other `items` of a definition use each other.
+pub(crate) fn file(services: &[&ItemTrait], items: &[Item], scope: &Scope, errors: &mut Vec<Error>) {
+    // With a glob, the definition may import the generated items itself.
+    let imports_from_crate = |item: &Item| {
+        matches!(item, Item::Use(import) if scope::has_glob(&import.tree)
+            && import.tree.to_token_stream().into_iter().next().is_some_and(|first| first.to_string() == "crate"))
+    };
+    for service in services.iter().filter(|_| !items.iter().any(imports_from_crate)) {
+        let mut finder = GeneratedNames::of(service, scope, errors);
+        items.iter().filter(|item| !matches!(item, Item::Mod(_))).for_each(|item| finder.visit_item(item));
+        services.iter().filter(|other| other.ident != service.ident).for_each(|other| finder.visit_item_trait(other));
+    }
+    let unexported: Vec<_> = scope.macros.iter().filter(|name| !scope.imported.contains(name)).collect();
+    for service in services.iter().skip(1) {
+        own_macro(service.to_token_stream(), &unexported, errors);
+    }
 }
 
 /// Checks a service against the rules for services. `private` contains the names of the definition's private types.
@@ -73,12 +100,98 @@ fn module_file(item: &Item, errors: &mut Vec<Error>) {
     }
 }
 
-/// Rejects modules that have the same name as a generated module.
+/// Rejects modules and imports that have the same name as a generated module.
 fn part_name(item: &Item, errors: &mut Vec<Error>) {
-    if let Item::Mod(module) = item
-        && ["client", "server", "types"].iter().any(|part| module.ident == part)
-    {
-        errors.push(Error::new(module.ident.span(), "a generated module has the same name: rename this one"));
+    let mut names = Vec::new();
+    match item {
+        Item::Mod(module) => names.push(module.ident.clone()),
+        Item::Use(import) => scope::bound(&import.tree, &mut names),
+        _ => {}
+    }
+    for name in names.iter().filter(|name| ["client", "server", "types"].iter().any(|part| *name == part)) {
+        errors.push(Error::new(name.span(), "a generated module has the same name: rename this one"));
+    }
+}
+
+/// Rejects `include_str!("file")` and its relatives if the file is next to the definition.
+fn relative_include(tokens: TokenStream, definition: &Path, errors: &mut Vec<Error>) {
+    let tokens: Vec<_> = tokens.into_iter().collect();
+    for (index, token) in tokens.iter().enumerate() {
+        let TokenTree::Group(group) = token else { continue };
+        let names = ["include", "include_bytes", "include_str"];
+        let is_include = called_macro(&tokens[..index]).is_some_and(|name| names.iter().any(|include| name == include));
+        if is_include
+            && let Ok(file) = syn::parse2::<LitStr>(group.stream())
+            && Path::new(&file.value()).is_relative()
+            && definition.with_file_name("").join(file.value()).exists()
+        {
+            let message = "rustc would search for this file next to the generated code: start the path at the crate, \
+                 with `concat!(env!(\"CARGO_MANIFEST_DIR\"), \"/..\")`";
+            errors.push(Error::new(file.span(), message));
+        }
+        relative_include(group.stream(), definition, errors);
+    }
+}
+
+/// Rejects calls of `macros`, which only the module of the definition's first service can see.
+fn own_macro(tokens: TokenStream, macros: &[&Ident], errors: &mut Vec<Error>) {
+    let tokens: Vec<_> = tokens.into_iter().collect();
+    for (index, token) in tokens.iter().enumerate() {
+        let TokenTree::Group(group) = token else { continue };
+        if let Some(name) = called_macro(&tokens[..index]).filter(|name| macros.contains(name)) {
+            let message = format!(
+                "only the first service of a definition can see this macro: write `pub(crate) use {name};` below the \
+                 macro"
+            );
+            errors.push(Error::new(name.span(), message));
+        }
+        own_macro(group.stream(), macros, errors);
+    }
+}
+
+/// Returns the name of a macro if `tokens` end with that name and `!`.
+fn called_macro(tokens: &[TokenTree]) -> Option<&Ident> {
+    match tokens {
+        [.., TokenTree::Ident(name), TokenTree::Punct(punct)] if punct.as_char() == '!' => Some(name),
+        _ => None,
+    }
+}
+
+/// Rejects paths that start with an item of a service, which is generated into a module of its own.
+struct GeneratedNames<'a> {
+    names: Vec<Ident>,
+    errors: &'a mut Vec<Error>,
+}
+
+impl<'a> GeneratedNames<'a> {
+    fn of(service: &ItemTrait, scope: &Scope, errors: &'a mut Vec<Error>) -> Self {
+        let suffixes = ["", "BlockingClient", "Client", "Handler", "Methods", "Server"];
+        let names = suffixes.iter().map(|suffix| format_ident!("{}{suffix}", service.ident.unraw()));
+        let names = names.filter(|name| !scope.own.contains(name) && !scope.imported.contains(name));
+        Self { names: names.collect(), errors }
+    }
+}
+
+impl<'ast> Visit<'ast> for GeneratedNames<'_> {
+    fn visit_expr_path(&mut self, expression: &'ast ExprPath) {
+        // A value with such a name is another item, such as an imported variant.
+        if expression.path.get_ident().is_none() {
+            visit::visit_expr_path(self, expression);
+        }
+    }
+
+    fn visit_path(&mut self, path: &'ast syn::Path) {
+        if let Some(first) = path.segments.first().filter(|_| path.leading_colon.is_none())
+            && self.names.contains(&first.ident)
+        {
+            let message = format!(
+                "`{}` is generated into another module than this code: move the code out of the definition, or write \
+                 the whole path, starting with `crate::`",
+                first.ident
+            );
+            self.errors.push(Error::new(first.ident.span(), message));
+        }
+        visit::visit_path(self, path);
     }
 }
 
@@ -92,12 +205,24 @@ fn private_service(service: &ItemTrait, errors: &mut Vec<Error>) {
 
 fn conditional_service(service: &ItemTrait, errors: &mut Vec<Error>) {
     for attribute in &service.attrs {
-        if attribute.path().is_ident("cfg") || attribute.path().is_ident("cfg_attr") {
+        if may_remove(&attribute.meta) {
             let message = "the condition must apply to all generated files: put it on the `mod` item of the \
                  generated module";
             errors.push(Error::new_spanned(attribute, message));
         }
     }
+}
+
+/// Returns whether an attribute is a `cfg`, or a `cfg_attr` with one.
+fn may_remove(attribute: &Meta) -> bool {
+    let Meta::List(list) = attribute else { return false };
+    if !list.path.is_ident("cfg_attr") {
+        return list.path.is_ident("cfg");
+    }
+    let is_comma = |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
+    let after_condition = list.tokens.clone().into_iter().skip_while(|token| !is_comma(token)).skip(1).collect();
+    let attributes = Punctuated::<Meta, Token![,]>::parse_terminated.parse2(after_condition);
+    attributes.is_ok_and(|attributes| attributes.iter().any(may_remove))
 }
 
 /// Refuses private types in signatures. They would be private to `types.rs`, but `client.rs` and `server.rs` use them.

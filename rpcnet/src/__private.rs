@@ -1,6 +1,7 @@
 //! Items that generated code refers to. Not part of the public API.
 //!
-//! rpcnet-macros always has the same version as rpcnet.
+//! rpcnet-macros always has the same version as rpcnet. The files that earlier releases of `rpcnet-gen` have written
+//! must keep compiling, so nothing may be removed.
 
 pub use core::{
     clone::Clone,
@@ -11,7 +12,7 @@ pub use core::{
     result::Result,
     time::Duration,
 };
-pub use std::{convert::Into, sync::Arc};
+pub use std::{convert::Into, future::pending, sync::Arc};
 
 pub use futures::FutureExt;
 
@@ -20,15 +21,16 @@ pub use crate::reflection::detect::WithoutJsonSchema;
 #[cfg(feature = "reflection")]
 pub use crate::reflection::internal::{Describer, Schema};
 pub use crate::{
-    __declared as declared, __describe as describe, __forward as forward, __lock as lock,
-    __register_errors as register_errors, BlockingCallResult, BlockingRequests, BlockingResponses, CallError,
-    CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult, PlainBlockingResponses,
-    PlainResponseStream, Requests, ResponseStream, RpcError, ServerConfig, ServiceDescriptor, StreamingCallResult,
-    Target,
+    __blocking_client as blocking_client, __blocking_connect as blocking_connect, __classify as classify,
+    __client as client, __connect as connect, __declared as declared, __describe as describe, __forward as forward,
+    __lock as lock, __methods as methods, __register_errors as register_errors, __server as server, BlockingCallResult,
+    BlockingRequests, BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata,
+    Method, MethodResult, PlainBlockingResponses, PlainResponseStream, Requests, ResponseStream, RpcError,
+    ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
-        returned::{Classified, Declared, NoError, NotResult, Plain, ReturnType},
-        signature::{AroundStream, Checked, ErrorOf, OutputOf, OwnStream, Signature},
+        returned::{Classified, Classify, Declared, DeclaredError, NoError, NotResult, Plain, ReturnType},
+        signature::{AroundStream, Checked, ErrorOf, MethodOf, OutputOf, OwnStream, Signature},
     },
     channel::{
         Caller, Channel,
@@ -39,7 +41,7 @@ pub use crate::{
     codec::{Wire, advice},
     forward::{Forward, ForwardedCall, ForwardedReply, Route, forward_to, forward_with},
     reflection::internal::{Described, LockError, check_lock},
-    service::{EncodedCall, Reply, Service},
+    service::{EncodedCall, Reply, Service, Serving},
 };
 
 /// Serves one service until the server stops, or until another process has taken over its port and the calls in flight

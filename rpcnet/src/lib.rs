@@ -83,6 +83,7 @@ mod error;
 mod forward;
 #[cfg(feature = "reflection")]
 mod gateway;
+mod generated;
 pub mod health;
 mod in_process;
 mod input;
@@ -101,6 +102,7 @@ mod reflection {
     #[path = "disabled.rs"]
     pub(crate) mod internal;
 }
+pub mod returned;
 pub mod runtime;
 mod server;
 mod service;
@@ -155,7 +157,8 @@ pub use proto::ErrorClass;
 ///   one for each [`RoutedCall`].
 /// - `GreetingClient`, the typed client. `GreetingClient::connect(target, config)` opens a connection, and
 ///   `GreetingClient::new(channel)` uses an existing [`Client`] or another [`Channel`], which [`AnyChannel`] can
-///   hide. It can be cloned, and its futures are `'static`.
+///   hide. It can be cloned, and its futures are `'static`. A method of the service that is named `connect` replaces
+///   that constructor.
 /// - `GreetingMethods`, the descriptors of the methods.
 ///
 /// # Methods
@@ -176,7 +179,8 @@ pub use proto::ErrorClass;
 ///
 /// Methods have up to 16 arguments. The arguments, `T` and `E` must be owned types that derive serde's `Serialize` and
 /// `Deserialize`. The client's methods have the same arguments, and return the handler's error as a
-/// [`CallError<E>`](CallError). Documentation, `#[deprecated]` and `#[cfg]` are copied to the generated items.
+/// [`CallError<E>`](CallError). Documentation, `#[deprecated]`, `#[cfg]` and lint levels also apply to the generated
+/// items.
 ///
 /// Arguments and the fields of structs are encoded with their names, so client and server may have different versions
 /// of the service. Unknown arguments and fields are ignored. Missing ones are `None`, or the default of a field with
@@ -232,10 +236,7 @@ pub use proto::ErrorClass;
 /// The macro reports all errors of a trait at once, each at the code to change and with a suggestion. They are
 /// explained in `docs/COMPILE-ERRORS.md`.
 ///
-/// # Warnings
-///
-/// The macro warns about `usize` and `isize`, whose values may be too large for the receiving machine.
-/// `#[allow(deprecated)]` on the method disables these warnings.
+/// # Examples
 ///
 /// ```
 /// use serde::{Deserialize, Serialize};

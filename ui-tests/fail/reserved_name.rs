@@ -4,7 +4,6 @@
 #[rpcnet::service]
 pub trait Greeting {
     async fn new(&self) -> Result<(), String>;
-    async fn connect(&self) -> Result<(), String>;
     async fn with_timeout(&self) -> Result<(), String>;
     async fn SERVICE(&self) -> Result<(), String>;
 }

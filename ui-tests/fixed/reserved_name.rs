@@ -2,8 +2,6 @@
 pub trait Greeting {
     #[rpc(rename = "new")]
     async fn create(&self) -> Result<(), String>;
-    #[rpc(rename = "connect")]
-    async fn join(&self) -> Result<(), String>;
     #[rpc(rename = "with_timeout")]
     async fn in_time(&self) -> Result<(), String>;
     #[rpc(rename = "SERVICE")]

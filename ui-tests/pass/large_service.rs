@@ -109,3 +109,24 @@ pub trait Large {
 fn main() {
     assert_eq!(LargeMethods::SERVICE.methods().len(), 100);
 }
+
+/// Defines a service whose methods return their names.
+macro_rules! named {
+    ($($(#[$cfg:meta])* $method:ident)*) => {
+        #[rpcnet::service(blocking)]
+        pub trait Named {
+            $($(#[$cfg])* async fn $method(&self) -> String { stringify!($method).to_owned() })*
+        }
+
+        impl Named for () {}
+
+        #[test]
+        fn each_call_reaches_its_method_in_any_group() {
+            let channel = async { Ok(rpcnet::InProcess::new(NamedServer::new(()))) };
+            let client = NamedBlockingClient::new(channel).expect("a runtime");
+            $($(#[$cfg])* assert_eq!(client.$method().expect("a response"), stringify!($method));)*
+        }
+    };
+}
+
+named!(a b c #[cfg(false)] d e f g h i j k l m n o p q r s t u v w x y z aa ab ac ad ae af ag #[cfg(false)] ah);

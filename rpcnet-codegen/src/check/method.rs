@@ -1,6 +1,7 @@
 //! Rules for the qualifiers, receiver, name and attributes of a method.
 
 use quote::ToTokens;
+use syn::ext::IdentExt;
 use syn::punctuated::Punctuated;
 use syn::{Attribute, FnArg, Meta, Receiver, Signature, Token};
 
@@ -107,7 +108,7 @@ fn not_async(signature: &Signature, errors: &mut Errors) {
 }
 
 fn reserved_name(names: &Names, method: &Method, errors: &mut Errors) {
-    let name = method.ident();
+    let name = &method.ident().unraw();
     let owner = if RESERVED_BY_CLIENT.iter().any(|reserved| name == reserved) {
         &names.client
     } else if name == TABLE {

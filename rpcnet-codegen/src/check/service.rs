@@ -1,5 +1,7 @@
 //! Rules for the trait as a whole.
 
+use std::collections::HashMap;
+
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 use syn::{Attribute, ItemTrait, TraitItem};
@@ -18,7 +20,7 @@ pub(super) fn run(service: &Service, errors: &mut Errors) {
         associated_item(item, errors);
         visible_method(item, errors);
     }
-    if !service.is_incomplete {
+    if service.syntax_error.is_none() {
         empty_trait(&service.original, errors);
     }
     duplicate_method(&service.methods, errors);
@@ -118,22 +120,26 @@ fn empty_trait(original: &ItemTrait, errors: &mut Errors) {
 
 /// Rejects methods with the same name, unless `cfg` selects one of them.
 fn duplicate_method(methods: &[Method], errors: &mut Errors) {
-    for (index, method) in methods.iter().enumerate() {
-        let is_same = |earlier: &&Method| earlier.ident() == method.ident() && coexist(earlier, method);
-        if methods.iter().take(index).any(|earlier| is_same(&earlier)) {
-            let name = method.ident();
+    let mut by_name = HashMap::<_, Vec<&Method>>::new();
+    for method in methods {
+        let name = method.ident();
+        let namesakes = by_name.entry(name.to_string()).or_default();
+        if namesakes.iter().any(|earlier| coexist(earlier, method)) {
             errors.at(name, format!("duplicate method `{name}`: rename one of them"));
         }
+        namesakes.push(method);
     }
 }
 
 fn duplicate_wire_name(methods: &[Method], errors: &mut Errors) {
-    for (index, method) in methods.iter().enumerate() {
+    let mut by_name = HashMap::<_, Vec<&Method>>::new();
+    for method in methods {
         let name = method.wire_name();
-        let is_same = |earlier: &&Method| {
-            earlier.wire_name() == name && earlier.ident() != method.ident() && coexist(earlier, method)
-        };
-        let Some(earlier) = methods.iter().take(index).find(is_same) else { continue };
+        let namesakes = by_name.entry(name.clone()).or_default();
+        let is_same = |earlier: &&Method| earlier.ident() != method.ident() && coexist(earlier, method);
+        let earlier = namesakes.iter().copied().find(is_same);
+        namesakes.push(method);
+        let Some(earlier) = earlier else { continue };
         let tokens = match &method.options.rename {
             Some(rename) => rename.to_token_stream(),
             None => method.ident().to_token_stream(),

@@ -1,22 +1,21 @@
 //! Generates the methods that clients had in the release 5fea051, as hidden aliases.
 //!
-//! Only the macro generates them. The output of `rpcnet-gen` must stay the same, because users check it with `--check`.
+//! Only the macro generates them, because the files that `rpcnet-gen` wrote in that release contain their own.
 
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 
-use super::Context;
-use super::modules::ItemModule;
+use super::{Context, Reader};
 use crate::model::Service;
+use crate::names::Names;
 
 /// Generates the aliases of the client of `service`, except those whose name is taken by a method of the service.
 pub(crate) fn aliases(service: &Service) -> TokenStream {
-    let context = Context::of(service);
-    let Context { names, private, names_trait, .. } = &context;
-    let client = ItemModule::of(&context, &names.client).path();
+    let context = Context::of(service, Reader::Compiler);
+    let Context { names, private, visibility, allows, .. } = &context;
+    let client = Names::path_of(&names.client);
     let channel = &names.channel;
-    let visibility = &service.original.vis;
     let aliases = [
         ("with_deadline", "with_timeout", quote!(timeout), quote!(#private::Duration)),
         ("with_answer_metadata", "with_response_metadata", quote!(metadata), quote!(&#private::CapturedMetadata)),
@@ -36,8 +35,7 @@ pub(crate) fn aliases(service: &Service) -> TokenStream {
         }
     });
     quote! {
-        #[allow(dead_code)]
-        #names_trait
+        #(#allows)*
         impl<#channel: #private::Channel> #client<#channel> {
             #(#methods)*
         }

@@ -1,43 +1,53 @@
-//! Generates the description of the service, which is empty unless `rpcnet` has the feature `reflection`.
+//! Generates the description of the service, and the test of its lock file.
 
-use proc_macro2::{Literal, TokenStream};
+use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::ext::IdentExt;
 use syn::{Attribute, Expr, ExprLit, Lit, Meta};
 
 use super::Context;
+use crate::names::generated;
 
-/// Generates a call of `describe!`, which describes the service. The arguments include the name and documentation of
-/// the service, and the index and documentation of each method.
+/// Generates the input of `methods!` with the name of the service, its methods, and their documentation.
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
-    let Context { service, names, private, .. } = context;
+    let Context { service, names, .. } = context;
     let types = &names.types;
     let name = service.wire_name();
     let own = documentation(&service.original.attrs);
-    let methods = service.methods.iter().enumerate().map(|(place, method)| {
+    let methods = context.compiled_methods().iter().map(|method| {
         let cfgs = &method.attributes.cfgs;
-        let place = Literal::usize_unsuffixed(place);
+        let ident = generated(method.ident());
         let documentation = documentation(&method.attributes.docs);
-        quote!(#(#cfgs)* #place: #documentation)
+        quote!(#(#cfgs)* #ident = #documentation)
     });
-    quote!(#private::describe!(#types: #name, #own #(, #methods)*);)
+    quote! {
+        const NAME: &str = #name;
+        const DOCUMENTATION: &str = #own;
+        enum #types {
+            #(#methods,)*
+        }
+    }
 }
 
 /// Generates a call of `lock!`, which defines the test that compares the service with its lock file.
 pub(super) fn lock(context: &Context<'_>) -> Option<TokenStream> {
     let Context { service, names, private, .. } = context;
-    let types = &names.types;
+    let table = &names.methods;
     let path = service.options.lock.as_ref()?;
-    let test = format_ident!("schema_lock_of_{}", names.service.unraw());
+    let test = format_ident!("schema_lock_of_{}", names.service.unraw(), span = Span::call_site());
     // With this argument, cargo rebuilds the crate when the lock file changes.
     let tracked = service.is_locked.then(|| quote!(, TRACKED));
     // If a `cfg` has removed one of these methods, the test keeps its locked version.
     let conditional = service.methods.iter().filter(|method| !method.attributes.cfgs.is_empty());
-    let conditional = conditional.map(|method| {
-        let name = method.wire_name();
-        quote!(; #name)
-    });
-    Some(quote!(#private::lock!(#types, #test, #path #tracked #(#conditional)*);))
+    let conditional = conditional.map(|method| method.wire_name());
+    Some(quote! {
+        #private::lock! {
+            fn #test() {
+                check::<#table>(#path #tracked);
+            }
+            #(const CONDITIONAL: &str = #conditional;)*
+        }
+    })
 }
 
 /// Returns the text of doc comments, without the space at the start of each line.

@@ -6,7 +6,7 @@
 //! errors.
 
 use proc_macro2::TokenStream;
-use quote::{format_ident, quote};
+use quote::{format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 
 use crate::model::Service;
@@ -22,5 +22,23 @@ pub(crate) fn skeleton(service: &Service, error: &syn::Error) -> TokenStream {
         #[allow(non_snake_case)]
         mod #refused { #errors }
         #visibility use #refused::{#name, #handler, #methods, #client, #server, #blocking};
+    }
+}
+
+/// Returns code that reports a syntax error only if rustc has not done so before it called the macro.
+///
+/// rustc may know syntax that this crate does not. The code triggers a denied lint, and lints run only if there is no
+/// other error.
+pub(crate) fn unless_reported(error: &syn::Error) -> TokenStream {
+    let reason = format!("`#[rpcnet::service]` cannot parse this: {error}");
+    quote_spanned! {error.span()=>
+        #[deny(unused_must_use)]
+        const _: () = {
+            #[must_use = #reason]
+            const fn unknown_syntax() -> bool {
+                true
+            }
+            unknown_syntax();
+        };
     }
 }

@@ -4,15 +4,15 @@ use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
-use syn::{Attribute, Type, parse_quote_spanned};
+use syn::{Attribute, TraitItemFn, Type, parse_quote_spanned};
 
-use super::Context;
+use super::{Context, Reader};
 use crate::model::{Method, Output};
-use crate::names::{generated_at, located};
+use crate::names::{at_attribute, generated_at, located};
 use crate::stream;
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
-    let Context { service, names, private, names_trait, .. } = context;
+    let Context { service, names, private, hidden, deprecated, .. } = context;
     let original = &service.original;
     let attributes = &original.attrs;
     let visibility = &original.vis;
@@ -22,7 +22,15 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
     let supertraits = &original.supertraits;
     let plus = (!supertraits.is_empty() && !supertraits.trailing_punct()).then(|| quote!(+));
     let clause = &original.generics.where_clause;
-    let methods = service.methods.iter().map(|method| signature(private, method));
+    let methods = service.methods.iter().map(|method| match context.reader {
+        Reader::Compiler | Reader::Reviewer(_) => signature(private, method),
+        Reader::Editor => as_written(method),
+    });
+    let allow = (!deprecated.is_empty()).then(|| quote!(#[allow(deprecated)]));
+    let aliased = at_attribute(name);
+    let alias_visibility = &context.visibility;
+    // `self::` prefers the trait to a glob's item with its name, but does not reach a trait in a function.
+    let module = matches!(context.reader, Reader::Reviewer(_)).then(|| quote!(self::));
     let documentation = format!(" An alias of [`{}`], the trait that servers implement.", name.unraw());
     let hint = hint(attributes);
     quote! {
@@ -33,10 +41,15 @@ pub(super) fn expand(context: &Context<'_>) -> TokenStream {
         }
 
         #[doc = #documentation]
-        #[allow(unused_imports)]
-        #names_trait
-        #visibility use #name as #handler;
+        #(#hidden)*
+        #allow
+        #alias_visibility use #module #aliased as #handler;
     }
+}
+
+/// Keeps the `async fn`, which an editor copies into implementations. It does not check that their futures are `Send`.
+fn as_written(method: &Method) -> TokenStream {
+    TraitItemFn { attrs: method.attributes.kept.clone(), ..method.original.clone() }.into_token_stream()
 }
 
 /// Generates a line of documentation that recommends `async fn`, since rustdoc does not show the method as `async`. If

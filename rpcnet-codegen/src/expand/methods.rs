@@ -1,77 +1,60 @@
 //! Generates the table of methods, which the client and the server share.
 
-use std::collections::HashSet;
-
 use proc_macro2::{Literal, TokenStream};
-use quote::{ToTokens, format_ident, quote, quote_spanned};
+use quote::{format_ident, quote};
 use syn::ext::IdentExt;
-use syn::spanned::Spanned;
 
 use super::returned::ReturnType;
-use super::{Context, advice, description};
+use super::{Context, description, signature};
 use crate::duration::Duration;
 use crate::model::{Method, Shape};
-use crate::names::{generated, generated_at, located};
-use crate::returned::Returned;
-use crate::stream::result_types;
 
 pub(super) fn expand(context: &Context<'_>) -> TokenStream {
-    let Context { service, names, private, names_methods, .. } = context;
-    let visibility = &service.original.vis;
+    let Context { service, names, private, visibility, hidden, .. } = context;
     let table = &names.methods;
-    let types = &names.types;
+    let documentation = format!(" The descriptors of the methods of [`{}`].", names.service.unraw());
+    let description = description::expand(context);
     let wire_name = service.wire_name();
     let constants = service.methods.iter().map(|method| constant(context, &wire_name, method));
-    let entries = service.methods.iter().map(|method| {
-        let cfgs = &method.attributes.cfgs;
-        let ident = generated(method.ident());
-        quote!(#(#cfgs)* Self::#ident)
-    });
-    let signatures = service.methods.iter().enumerate().map(|(place, method)| signature(context, place, method));
-    let errors = errors(context);
-    let description = description::expand(context);
+    let classifications = classifications(context);
+    let signatures = context.compiled_methods().iter().map(|method| signature::expand(context, method));
     let lock = description::lock(context);
-    let warnings = service.methods.iter().map(super::warnings::expand);
-    let documentation = format!(" The descriptors of the methods of [`{}`].", names.service.unraw());
-    let table_documentation = format!(" The descriptor of the service `{wire_name}`.");
     // The generated type derives no traits: if its name is already taken, rustc would report an error for each derived
     // trait.
     quote! {
-        #[doc = #documentation]
-        #[allow(dead_code)]
-        #visibility struct #table;
-
-        #[allow(dead_code, non_upper_case_globals)]
-        #names_methods
-        impl #table {
-            #(#constants)*
-
-            #[doc = #table_documentation]
-            #visibility const SERVICE: #private::ServiceDescriptor =
-                #private::ServiceDescriptor::new(#wire_name, &[#(#entries),*]);
+        #private::methods! {
+            #[doc = #documentation]
+            #(#hidden)*
+            #visibility struct #table;
+            #description
         }
 
-        #[allow(dead_code)]
-        struct #types;
+        impl #table {
+            #(#constants)*
+        }
+
+        #classifications
 
         #(#signatures)*
 
-        #errors
-
-        #description
-
         #lock
-
-        #(#warnings)*
     }
 }
 
+/// Generates the constants and aliases for the return types that only rustc can classify.
+fn classifications(context: &Context<'_>) -> Option<TokenStream> {
+    let private = &context.private;
+    let of_method = |method| ReturnType::of(context, method).classifications(&context.attributes_of(method));
+    let types: TokenStream = context.service.methods.iter().map(of_method).collect();
+    (!types.is_empty()).then(|| quote!(#private::classify! { #types }))
+}
+
 fn constant(context: &Context<'_>, service: &str, method: &Method) -> TokenStream {
-    let Context { private, .. } = context;
-    let visibility = &context.service.original.vis;
+    let Context { private, visibility, .. } = context;
     let cfgs = &method.attributes.cfgs;
+    let hidden = &method.attributes.hidden;
     let deprecated = &method.attributes.deprecated;
-    let ident = generated(method.ident());
+    let ident = context.namesake(method);
     let wire_name = format!("{service}.{}", method.wire_name());
     let arguments = method.arguments.iter().map(|argument| argument.name.unraw().to_string());
     let shape = shape(method);
@@ -80,83 +63,11 @@ fn constant(context: &Context<'_>, service: &str, method: &Method) -> TokenStrea
     quote! {
         #[doc = #documentation]
         #(#cfgs)*
+        #(#hidden)*
         #(#deprecated)*
         #visibility const #ident: #private::Method =
             #private::Method::new(#wire_name, &[#(#arguments),*])#shape #options;
     }
-}
-
-/// Generates the signature of a method. Only this code requires that its types can be serialized, so that rustc reports
-/// an invalid type once, at the user's signature.
-fn signature(context: &Context<'_>, place: usize, method: &Method) -> TokenStream {
-    let Context { names, private, names_methods, .. } = context;
-    let cfgs = &method.attributes.cfgs;
-    let ident = generated(method.ident());
-    let table = &names.methods;
-    let types = &names.types;
-    let return_type = ReturnType::of(context, place, method);
-    let attributes = quote!(#(#cfgs)* #names_methods);
-    let alias = return_type.alias(&attributes);
-    let output = return_type.declared();
-    let place = Literal::usize_unsuffixed(place);
-    let arguments = method.arguments.iter().map(|argument| &argument.original.ty);
-    let requests = method.requests.iter().map(|requests| &requests.argument.original.ty);
-    let fits = fits(private, method, &return_type);
-    quote! {
-        #alias
-
-        #attributes
-        impl #private::Signature<#place> for #types {
-            const DESCRIPTOR: &'static #private::Method = &#table::#ident;
-            type Types = #private::Checked<((#(#arguments,)*), #(#requests,)* #output), { #fits }>;
-        }
-    }
-}
-
-/// Generates code that registers the `Display` and `Error` implementations of the methods' error types, so that
-/// `CallError` can use them. If several methods have the same error type, only the first of these methods is included.
-fn errors(context: &Context<'_>) -> TokenStream {
-    let Context { service, names, private, .. } = context;
-    let types = &names.types;
-    let mut seen = HashSet::new();
-    let methods = service.methods.iter().enumerate().filter_map(|(place, method)| {
-        let error = ReturnType::of(context, place, method).error_key();
-        let cfgs = &method.attributes.cfgs;
-        let place = Literal::usize_unsuffixed(place);
-        seen.insert(quote!(#(#cfgs)* #error).to_string()).then(|| quote!(#(#cfgs)* #place))
-    });
-    quote!(#private::register_errors!(#types: #(#methods)*);)
-}
-
-/// Returns an expression that is `true` if all arguments and results of the method can be sent over the
-/// network, and causes a compile error otherwise.
-fn fits(private: &TokenStream, method: &Method, return_type: &ReturnType<'_>) -> TokenStream {
-    let check = |ty: &dyn ToTokens, wire: TokenStream| {
-        // If the type borrows, rustc reports the error at the whole expression, so all of its tokens need the type's
-        // span.
-        let ty = ty.to_token_stream();
-        let span = generated_at(ty.span());
-        let wire = located(&quote!(#private::#wire), span);
-        quote_spanned!(span=> <#ty as #wire>::FITS)
-    };
-    let wire = |ty| advice::of(ty).map_or_else(|| quote!(Wire), |advice| quote!(advice::#advice));
-    let responded = method.output.responded();
-    let [value, error] = return_type.parts();
-    let value_wire = match return_type.returned {
-        Returned::Result => result_types(responded).map_or_else(|| quote!(Wire), |(value, _)| wire(value)),
-        Returned::Plain | Returned::Unknown => wire(responded),
-    };
-    let arguments = method.arguments.iter().map(|argument| &*argument.original.ty);
-    let sent = arguments.chain(method.requests.iter().map(|requests| &requests.item));
-    let mut checks: Vec<_> = sent.map(|ty| check(ty, wire(ty))).collect();
-    checks.extend([check(&value, value_wire), check(&error, quote!(advice::ApplicationError))]);
-    checks.extend(method.requests.iter().map(|requests| check(&requests.argument.original.ty, quote!(OwnStream))));
-    let alias_around_stream = return_type.around_stream().filter(|around| result_types(around).is_none());
-    checks.extend(alias_around_stream.map(|alias| check(&alias, quote!(AroundStream))));
-    // Remove duplicate checks, because clippy reports equal operands.
-    let mut seen = HashSet::new();
-    checks.retain(|check| seen.insert(check.to_string()));
-    quote!(#(#checks)&&*)
 }
 
 fn shape(method: &Method) -> Option<TokenStream> {

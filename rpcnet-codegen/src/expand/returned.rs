@@ -8,51 +8,73 @@ use syn::{Type, parse_quote};
 
 use super::Context;
 use crate::model::{Method, Output};
-use crate::names::{generated_at, located};
+use crate::names::located;
 use crate::returned::Returned;
 use crate::stream::{first_argument_mut, result_types};
 
 /// The return type of a method.
 pub(super) struct ReturnType<'a> {
     private: &'a TokenStream,
+    /// The module with the aliases of rpcnet's `returned_aliases!`.
+    module: &'a Ident,
     output: &'a Output,
-    /// The name of the alias of a type that is [`Returned::Unknown`].
-    alias: Ident,
+    /// The names for a response that is [`Returned::Unknown`].
+    response: Classified,
+    /// The names for the type around a stream.
+    start: Classified,
     pub(super) returned: Returned,
 }
 
+/// The names that rpcnet's `classify!` defines for a type.
+struct Classified {
+    /// The alias of its `Declared` type.
+    alias: Ident,
+    /// The constant that says whether it is a `Result`.
+    is_result: Ident,
+}
+
+impl Classified {
+    fn new(name: &str, span: Span) -> Self {
+        Self {
+            alias: Ident::new(&format!("__{name}"), span),
+            is_result: Ident::new(&format!("__is_result_{name}"), span),
+        }
+    }
+}
+
 impl<'a> ReturnType<'a> {
-    pub(super) fn of(context: &'a Context<'_>, place: usize, method: &'a Method) -> Self {
-        let name = format!("__{}Declared{place}", context.names.service.unraw());
-        let alias = Ident::new(&name, generated_at(method.output.responded().span()));
-        Self { private: &context.private, output: &method.output, alias, returned: method.output.returned() }
+    pub(super) fn of(context: &'a Context<'_>, method: &'a Method) -> Self {
+        let span = context.span_for(method.output.responded().span());
+        let name = format!("{}__{}", context.names.service.unraw(), method.ident().unraw());
+        Self {
+            private: &context.private,
+            module: &context.names.types,
+            output: &method.output,
+            response: Classified::new(&name, span),
+            start: Classified::new(&format!("start_of_{name}"), span),
+            returned: method.output.returned(),
+        }
     }
 
-    /// Generates an alias for a type that rustc has to classify, so that it does so once.
-    pub(super) fn alias(&self, attributes: &TokenStream) -> Option<TokenStream> {
-        let alias = &self.alias;
-        let declared = self.declared_in_full();
-        (self.returned == Returned::Unknown).then(|| quote!(#attributes type #alias = #declared;))
+    /// Generates the input of `classify!` for the types that rustc has to classify.
+    pub(super) fn classifications(&self, attributes: &TokenStream) -> TokenStream {
+        let classify = |names: &Classified, ty: &Type, error: Option<TokenStream>| {
+            let Classified { alias, is_result } = names;
+            let error = error.into_iter();
+            quote!(#attributes type #alias = Classify<#ty, #is_result #(, #error)*>;)
+        };
+        let mut classifications = TokenStream::new();
+        if self.returned != Returned::Result {
+            classifications.extend(self.alias_around_stream().map(|around| classify(&self.start, &around, None)));
+        }
+        if self.returned == Returned::Unknown {
+            classifications.extend(classify(&self.response, self.output.responded(), self.error_before_stream()));
+        }
+        classifications
     }
 
     /// Returns the type that stands for the response in the method's signature, or for each response in a stream.
     pub(super) fn declared(&self) -> TokenStream {
-        match self.returned {
-            Returned::Result | Returned::Plain => self.declared_in_full(),
-            Returned::Unknown => self.alias.to_token_stream(),
-        }
-    }
-
-    /// Returns tokens that are equal for two methods only if these have the same error type.
-    pub(super) fn error_key(&self) -> TokenStream {
-        let [_, error] = self.parts();
-        match self.returned {
-            Returned::Result | Returned::Plain => error,
-            Returned::Unknown => self.declared_in_full(),
-        }
-    }
-
-    fn declared_in_full(&self) -> TokenStream {
         let responded = self.output.responded();
         let error = self.error_before_stream().into_iter();
         let span = responded.span();
@@ -60,8 +82,17 @@ impl<'a> ReturnType<'a> {
         match self.returned {
             Returned::Result => responded.to_token_stream(),
             Returned::Plain => quote_spanned!(span=> #private::Plain<#responded #(, #error)*>),
-            Returned::Unknown => quote_spanned!(span=> #private::declared!(#responded #(=> #error)*)),
+            Returned::Unknown => self.response.alias.to_token_stream(),
         }
+    }
+
+    /// Applies the alias `name` of `returned_aliases!` to a response that is [`Returned::Unknown`].
+    pub(super) fn documented(&self, name: &TokenStream) -> TokenStream {
+        let module = self.module;
+        let is_result = &self.response.is_result;
+        let responded = self.output.responded();
+        let error = self.error_before_stream().into_iter();
+        quote!(#module::#name<#responded, #(#error,)* #is_result>)
     }
 
     /// Returns the types of the value and of the handler's error.
@@ -76,9 +107,9 @@ impl<'a> ReturnType<'a> {
             }
             Returned::Unknown => {
                 let span = responded.span();
-                let declared = self.declared();
                 let private = located(private, span);
-                let result = quote_spanned!(span=> <#declared as #private::Declared>::Result);
+                let alias = &self.response.alias;
+                let result = quote_spanned!(span=> <#alias as #private::Declared>::Result);
                 parts_of_alias(&private, &result, span)
             }
         }
@@ -98,9 +129,10 @@ impl<'a> ReturnType<'a> {
         }
     }
 
-    /// Returns the type around a stream, with `()` in its place, since an `impl Trait` cannot stand in a path.
-    pub(super) fn around_stream(&self) -> Option<Type> {
-        let mut around = self.output.around_stream()?.clone();
+    /// Returns the type around a stream, unless it is written as `Result<T, E>`.
+    pub(super) fn alias_around_stream(&self) -> Option<Type> {
+        let mut around = self.output.around_stream().filter(|around| result_types(around).is_none())?.clone();
+        // An `impl Trait` cannot stand in a path.
         if let Some(stream) = first_argument_mut(&mut around) {
             *stream = parse_quote!(());
         }
@@ -109,17 +141,12 @@ impl<'a> ReturnType<'a> {
 
     /// Returns the error of the `Result` around a stream, if there is one.
     fn error_before_stream(&self) -> Option<TokenStream> {
-        let private = self.private;
-        let around = self.around_stream()?;
-        Some(match result_types(&around) {
-            Some((_, error)) => error.to_token_stream(),
-            // This exists for every type, so that one that is no `Result` causes only the error of `AroundStream`.
-            None => {
-                let result = quote!(<#private::declared!(#around) as #private::Declared>::Result);
-                let [_, error] = parts_of_alias(private, &result, around.span());
-                error
-            }
-        })
+        let module = self.module;
+        let is_result = &self.start.is_result;
+        match self.alias_around_stream() {
+            Some(around) => Some(quote!(#module::__StartErrorOf<#around, #is_result>)),
+            None => result_types(self.output.around_stream()?).map(|(_, error)| error.to_token_stream()),
+        }
     }
 }
 

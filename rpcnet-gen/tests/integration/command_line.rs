@@ -243,6 +243,13 @@ fn refuses_code_that_would_mean_something_else_in_the_generated_files() {
     check("struct A;\nSERVICE", "2:55", "`A` would be private to the generated `types.rs`");
     check("mod a { pub struct A; }\nuse self::a::A;\nSERVICE", "3:55", "`A` would be private");
     check("#[cfg(test)]\nSERVICE", "1:1", "put it on the `mod` item");
+    check("#[cfg_attr(a, cfg_attr(b, inline, cfg(c)))]\nSERVICE", "1:1", "put it on the `mod` item");
+    check("SERVICE\nuse http::{client};", "2:12", "has the same name");
+    check("SERVICE\nimpl S for () {}", "2:6", "`S` is generated into another module");
+    check("SERVICE\npub struct B(SClient);", "2:14", "`SClient` is generated into another module");
+    check("SERVICE\nconst B: &str = include_str!(\"greeting.rpc.rs\");", "2:30", "CARGO_MANIFEST_DIR");
+    let second = "#[rpcnet::service] pub trait T { async fn f(&self) -> id!(); }";
+    check(&format!("macro_rules! id {{ () => {{ u8 }} }}\nSERVICE\n{second}"), "3:55", "`pub(crate) use id;`");
     check("SERVICE\npub struct 3;", "2:12", "expected identifier");
 }
 

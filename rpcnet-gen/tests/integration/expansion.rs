@@ -16,7 +16,8 @@ fn the_files_contain_the_same_items_as_the_macro_generates() {
     let report = Builder::new().input(SHOP).output(output.path()).write().expect("a definition");
     let mut generated = Vec::new();
     for file in report.services.iter().flat_map(|service| &service.files) {
-        generated.extend(items(parse(&file.path)));
+        let text = fs::read_to_string(&file.path).expect("a generated file").replace("rpc::", "::rpcnet::__private::");
+        generated.extend(items(syn::parse_file(&text).expect("a file that is Rust")));
     }
     let mut expanded = items(expanded(parse(Path::new(SHOP))));
     generated.sort();
@@ -26,6 +27,35 @@ fn the_files_contain_the_same_items_as_the_macro_generates() {
         assert_eq!(generated, expanded);
     }
     assert_eq!(generated.len(), expanded.len());
+}
+
+#[test]
+fn a_new_method_only_adds_lines() {
+    let methods = [
+        "async fn a(&self, id: u64) -> Result<User, String>;",
+        "/// Watches.\n#[rpc(resume = from)] async fn b(&self, from: u64) -> impl Stream<Item = User>;",
+        "#[deprecated] async fn c(&self, users: Streaming<User>) -> Outcome<impl Stream<Item = User>>;",
+        "#[cfg(unix)] #[allow(clippy::all)] async fn d(&self) -> Result<(), String>;",
+        "async fn e(&self) {}",
+    ];
+    let folder = tempfile::tempdir().expect("a folder");
+    let generate = |methods: &[&str]| {
+        let definition = folder.path().join("users.rpc.rs");
+        let service =
+            format!("#[rpcnet::service(blocking, lock = \"new.lock\")] pub trait Users {{ {} }}", methods.join("\n"));
+        fs::write(&definition, service).expect("a file");
+        let report = Builder::new().input(definition).output(folder.path()).write().expect("a definition");
+        let files = report.services.iter().flat_map(|service| &service.files);
+        files.map(|file| fs::read_to_string(&file.path).expect("a file")).collect::<String>()
+    };
+    let all = generate(&methods);
+    for index in 0..methods.len() {
+        let fewer = generate(&[&methods[..index], &methods[index + 1..]].concat());
+        let mut lines = all.lines();
+        for line in fewer.lines() {
+            assert!(lines.any(|other| other == line), "`{}` changes `{line}`", methods[index]);
+        }
+    }
 }
 
 #[test]

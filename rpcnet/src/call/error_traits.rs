@@ -128,8 +128,8 @@ pub fn register<E: 'static>(
     REGISTERED.write().insert(TypeId::of::<E>(), Box::new(ErrorTraits { display, error, class }));
 }
 
-/// Registers the optional implementations of a service's error types. The service macro implements this
-/// trait for the same struct as `Signature`.
+/// Registers the optional implementations of a service's error types. Generated code implements this trait for the
+/// service's table of methods.
 #[doc(hidden)]
 pub trait RegisterErrors {
     /// Registers the implementations, so that [`CallError`](crate::CallError) can use them. Does nothing after the
@@ -137,25 +137,27 @@ pub trait RegisterErrors {
     fn register_errors();
 }
 
-/// Implements [`RegisterErrors`] for `$types`, the struct that implements `Signature`. Each `$method` is the index of a
-/// method whose error type is registered.
+/// Implements [`RegisterErrors`] for a table of methods, each of which is given as the parameters of its `Signature`.
+/// Generated files up to a0e7e6cb use the first form.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __register_errors {
-    ($types:ident: $($(#[$cfg:meta])* $method:literal)*) => {
-        impl $crate::__private::RegisterErrors for $types {
+    ($table:ident: $($(#[$cfg:meta])* $index:literal)*) => {
+        $crate::__register_errors!(for $table: $($(#[$cfg])* [$table, $index])*);
+    };
+    (for $table:ident: $($(#[$cfg:meta])* [$method:ty, $index:literal])*) => {
+        #[doc(hidden)]
+        impl $crate::__private::RegisterErrors for $table {
             #[inline]
             fn register_errors() {
-                #[allow(unused_imports)]
-                use $crate::__private::{ErrorOf, Implemented, NotImplemented as _, register_error};
+                use $crate::__private::NotImplemented as _;
                 static REGISTER: ::std::sync::Once = ::std::sync::Once::new();
                 REGISTER.call_once(|| {$(
                     $(#[$cfg])*
-                    register_error::<ErrorOf<$types, $method>>(
-                        Implemented::<ErrorOf<$types, $method>>::DISPLAY,
-                        Implemented::<ErrorOf<$types, $method>>::ERROR,
-                        Implemented::<ErrorOf<$types, $method>>::CLASS,
-                    );
+                    {
+                        type Implemented = $crate::__private::Implemented<$crate::__private::ErrorOf<$method, $index>>;
+                        $crate::__private::register_error(Implemented::DISPLAY, Implemented::ERROR, Implemented::CLASS);
+                    }
                 )*});
             }
         }

@@ -186,17 +186,23 @@ impl ServiceDescriptor {
     /// Panics if two methods have the same id. In a constant this is a compile error.
     #[doc(hidden)]
     pub const fn new(name: &'static str, methods: &'static [Method]) -> Self {
-        let mut left = 0;
-        while left < methods.len() {
-            let mut right = left + 1;
-            while right < methods.len() {
+        // rustc evaluates constants slowly, so only a method whose bucket is taken is compared with the earlier ones.
+        const BUCKETS: usize = 4096;
+        let mut is_taken = [false; BUCKETS];
+        let mut index = 0;
+        while index < methods.len() {
+            let id = methods[index].id;
+            let bucket = id as usize % BUCKETS;
+            let mut earlier = 0;
+            while is_taken[bucket] && earlier < index {
                 assert!(
-                    methods[left].id != methods[right].id,
+                    methods[earlier].id != id,
                     "two methods of one service have the same id on the wire: rename one with #[rpc(rename = \"…\")]"
                 );
-                right += 1;
+                earlier += 1;
             }
-            left += 1;
+            is_taken[bucket] = true;
+            index += 1;
         }
         Self { name, methods }
     }

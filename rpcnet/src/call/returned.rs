@@ -1,6 +1,6 @@
 //! Gives every return type of a method the form `Result<T, E>`, which the rest of the crate works with.
 //!
-//! The macro cannot tell an alias of `Result` from a struct. So it asks rustc with `declared!`.
+//! The macro cannot tell an alias of `Result` from a struct. So it asks rustc for [`ReturnType::IS_RESULT`].
 
 use std::marker::PhantomData;
 
@@ -18,6 +18,9 @@ pub trait Declared {
     /// Converts what the handler has returned.
     fn result(returned: Self::Returned) -> Self::Result;
 }
+
+/// The handler's error of a [`Declared`] type.
+pub type DeclaredError<D> = <<D as Declared>::Result as MethodResult>::Error;
 
 impl<T, E> Declared for Result<T, E> {
     type Returned = Self;
@@ -46,6 +49,9 @@ impl<T, E> Declared for Plain<T, E> {
 /// The error of a handler that cannot fail.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum NoError {}
+
+/// The [`Declared`] type of the return type `R`. `E` is the error of a [`Plain`] type.
+pub type Classify<R, const IS_RESULT: bool, E = NoError> = <R as Classified<IS_RESULT, E>>::Declared;
 
 /// Selects the [`Declared`] type of a return type.
 pub trait Classified<const IS_RESULT: bool, E = NoError> {
@@ -78,14 +84,13 @@ pub trait NotResult {
 
 impl<R> NotResult for ReturnType<R> {}
 
-/// Expands to the [`Declared`] type of a return type. A type after `=>` is the error of a [`Plain`] type.
+/// Expands to [`Classify`] in the generated files of a0e7e6cb. A type after `=>` is the error of a [`Plain`] type.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __declared {
     ($type:ty $(=> $error:ty)?) => {
         <$type as $crate::__private::Classified<
             {
-                #[allow(unused_imports)]
                 use $crate::__private::NotResult as _;
                 <$crate::__private::ReturnType<$type>>::IS_RESULT
             }

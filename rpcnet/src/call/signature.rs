@@ -24,18 +24,31 @@ use crate::{
     reflection::internal::Described,
 };
 
-/// The descriptor and the types of the method with the index `METHOD` in its trait. Generated code implements it for a
-/// private struct, the service's table of types.
+/// The descriptor and the types of a method. Generated code implements it for a private type with the method's name.
+/// Generated files up to a0e7e6cb have one type for all methods, and `METHOD` is the index in the trait.
 ///
 /// The macro wraps the user's types in [`Checked`], which is a compile error for a type that cannot be sent. rustc then
 /// reports nothing further about the type. With bounds on the user's types, it would report the same error again for
 /// the client, the server and each call.
-pub trait Signature<const METHOD: usize>: RegisterErrors + Described {
+pub trait Signature<const METHOD: usize = 0>: RegisterErrors + Described {
     /// The method's name and options.
     const DESCRIPTOR: &'static Method;
 
     /// `(Arguments, Declared)`, or with a stream of requests, `(Arguments, Streaming<Request>, Declared)`.
     type Types: Types;
+}
+
+/// The type of a method, which shares the error types and the schema of its service.
+pub trait MethodOf {
+    /// The service's table of methods.
+    type Service: RegisterErrors + Described;
+}
+
+impl<M: MethodOf> RegisterErrors for M {
+    #[inline]
+    fn register_errors() {
+        M::Service::register_errors();
+    }
 }
 
 /// The types of a method's [`Signature`].

@@ -1,4 +1,5 @@
 //! Uses every alias, so that none can be removed unnoticed.
+#![expect(dead_code, unreachable_pub, reason = "lints apply to the macros of `generated` within their own crate")]
 
 use std::{error::Error, future::pending, io, time::Duration};
 

@@ -23,7 +23,7 @@ pub use route::RoutedCall;
 /// The future of a forwarded call. With a box, rustc need not check a further future for each method of each service.
 pub type ForwardedReply = BoxFuture<'static, Reply>;
 
-/// The methods of a service. Generated code implements it for the same struct as `Signature`.
+/// The methods of a service. Generated code implements it for its table of methods.
 pub trait Forward: Described + 'static {
     /// The service's name and methods.
     const SERVICE: &'static ServiceDescriptor;
@@ -84,16 +84,17 @@ impl<S, C: Clone, D> Clone for Forwarder<S, C, D> {
     }
 }
 
-/// Implements [`Forward`] for `$types`, the struct that implements `Signature`. Each `$method` is the index of a
-/// method, and `$kind` the function of [`ForwardedCall`] that forwards it.
+/// Implements [`Forward`] for `$types`. Each method is given as the parameters of its `Signature`, and the function of
+/// [`ForwardedCall`] that forwards it. Generated files up to a0e7e6cb use the second form.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __forward {
     (
-        $(#[$allow:meta])* $types:ident, $table:ident:
-        $($(#[$attribute:meta])* $method:literal $kind:ident $(($advance:expr))?),*
+        $(#[$lint:meta])* impl $types:ident, $table:ident:
+        $($(#[$attribute:meta])* [$method:ty, $index:literal] $kind:ident $(($advance:expr))?),*
     ) => {
-        $(#[$allow])*
+        $(#[$lint])*
+        #[doc(hidden)]
         impl $crate::__private::Forward for $types {
             const SERVICE: &'static $crate::__private::ServiceDescriptor = &$table::SERVICE;
 
@@ -102,12 +103,20 @@ macro_rules! __forward {
             ) -> $crate::__private::ForwardedReply {
                 $(
                     $(#[$attribute])*
-                    if call.is::<Self, $method>() {
-                        return call.$kind::<Self, $method>($($advance)?);
+                    if call.is::<$method, $index>() {
+                        return call.$kind::<$method, $index>($($advance)?);
                     }
                 )*
                 call.unknown_method()
             }
         }
+    };
+    (
+        $(#[$lint:meta])* $types:ident, $table:ident:
+        $($(#[$attribute:meta])* $index:literal $kind:ident $(($advance:expr))?),*
+    ) => {
+        $crate::__forward!(
+            $(#[$lint])* impl $types, $table: $($(#[$attribute])* [$types, $index] $kind $(($advance))?),*
+        );
     };
 }

@@ -44,8 +44,7 @@ impl Describer {
         }
     }
 
-    /// Adds a method to the description. `S` contains the signatures of the service's methods, and `METHOD` is the
-    /// method's index. Returns the method's types.
+    /// Adds a method to the description. Returns the method's types.
     pub fn method<S: Signature<METHOD, Types: DescribeTypes>, const METHOD: usize>(
         &mut self,
         documentation: &str,
@@ -169,25 +168,41 @@ where
     }
 }
 
-/// Generates the description of a service. The long form implements `Described` for the service's table of types. The
-/// short form defines `Service::schema`, which returns this description.
+/// Generates the description of a service. The short form defines `Service::schema`. The form with `for` implements
+/// `Described` for a table of methods, each of which is given as the parameters of its `Signature`. Generated files up
+/// to a0e7e6cb use the remaining form.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __describe {
-    ($types:ident) => {
+    ($table:ident) => {
         fn schema() -> $crate::__private::Option<&'static $crate::__private::Schema> {
-            $crate::__private::Option::Some(<$types as $crate::__private::Described>::schema())
+            $crate::__private::Option::Some(<$table as $crate::__private::Described>::schema())
         }
     };
-    ($types:ident: $name:literal, $service:literal $(, $(#[$cfg:meta])* $method:literal: $documentation:literal)*) => {
-        impl $crate::__private::Described for $types {
+    ($table:ident: $name:literal, $service:literal $(, $(#[$cfg:meta])* $index:literal: $documentation:literal)*) => {
+        $crate::__describe!(for $table: $name, $service $(, $(#[$cfg])* [$table, $index]: $documentation)*);
+    };
+    (
+        for $table:ident: $name:literal, $service:literal
+        $(, $(#[$cfg:meta])* [$method:ty, $index:literal]: $documentation:literal)*
+    ) => {
+        #[doc(hidden)]
+        impl $crate::__private::Described for $table {
             fn schema() -> &'static $crate::__private::Schema {
                 static SCHEMA: $crate::__private::Schema = $crate::__private::Schema::new(|| {
-                    #[allow(unused_mut)]
                     let mut describer = $crate::__private::Describer::new($name, $service);
                     $(
                         $(#[$cfg])*
-                        $crate::__detect_json_schemas!(describer, describer.method::<$types, $method>($documentation));
+                        {
+                            // rustc checks many small functions faster than a large one.
+                            fn describe(describer: &mut $crate::__private::Describer) {
+                                $crate::__detect_json_schemas!(
+                                    describer,
+                                    describer.method::<$method, $index>($documentation)
+                                );
+                            }
+                            describe(&mut describer);
+                        }
                     )*
                     describer.finish()
                 });

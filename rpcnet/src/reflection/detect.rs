@@ -50,7 +50,6 @@ macro_rules! __detect_json_schemas {
         $crate::__detect_json_schemas!($describer, $types, 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18)
     };
     ($describer:ident, $types:expr, $($index:literal)*) => {{
-        #[allow(unused_imports)]
         use $crate::__private::WithoutJsonSchema as _;
         let __types = $types;
         $(

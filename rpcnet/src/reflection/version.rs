@@ -13,10 +13,16 @@ use crate::{
     proto::SchemaVersion,
 };
 
-/// Provides the schema of a service. Generated code implements this trait and `Signature` for the same struct.
+/// Provides the schema of a service. Generated code implements this trait for the table of methods.
 pub trait Described {
     /// Returns the schema.
     fn schema() -> &'static Schema;
+}
+
+impl<M: crate::call::signature::MethodOf> Described for M {
+    fn schema() -> &'static Schema {
+        M::Service::schema()
+    }
 }
 
 /// The schema of the service that a call belongs to. Empty for a raw call.

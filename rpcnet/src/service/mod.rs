@@ -89,6 +89,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 }
 
+/// The future of a call that a handler serves. With this bound, rustc proves once that it is `Send`, and not for each
+/// method of each service.
+pub trait Serving: Future<Output = Reply> + Send {}
+
+impl<F: Future<Output = Reply> + Send> Serving for F {}
+
 /// A call that has arrived, with its encoded request.
 #[derive(Debug)]
 pub struct EncodedCall {
@@ -113,6 +119,12 @@ impl EncodedCall {
     /// Returns whether this is a call of `method`.
     pub fn is(&self, method: &Method) -> bool {
         self.method_id == method.id()
+    }
+
+    /// Returns whether this is a call of one of `methods`.
+    #[doc(hidden)]
+    pub fn is_any(&self, methods: &[&Method]) -> bool {
+        methods.iter().any(|method| self.is(method))
     }
 
     /// Starts counting the messages of a streaming call, and returns the counters. Returns `None` for a unary call.
@@ -145,80 +157,90 @@ impl EncodedCall {
 
     /// Decodes the arguments, runs the handler and encodes its result.
     #[doc(hidden)]
-    pub async fn unary<S, const METHOD: usize, H, F>(self, handler: H) -> Reply
+    pub fn unary<S, const METHOD: usize, H, F>(self, handler: H) -> impl Serving
     where
         S: Signature<METHOD>,
-        H: FnOnce(ArgumentsOf<S, METHOD>) -> F,
-        F: Future<Output = ReturnedOf<S, METHOD>>,
+        H: FnOnce(ArgumentsOf<S, METHOD>) -> F + Send,
+        F: Future<Output = ReturnedOf<S, METHOD>> + Send,
     {
-        let encoding = self.encoding;
-        let (arguments, reserved) = match self.arguments::<S, METHOD>() {
-            Ok(decoded) => decoded,
-            Err(refusal) => return refusal,
-        };
-        // The call is dropped before the handler runs, because its message keeps a packet buffer allocated. It is
-        // dropped as a whole, because this method's future would otherwise have room for two copies of it.
-        drop(self);
-        let output = DeclaredOf::<S, METHOD>::result(handler(arguments).await);
-        drop(reserved);
-        output.into_reply(encoding).with_response_metadata()
+        async move {
+            let encoding = self.encoding;
+            let (arguments, reserved) = match self.arguments::<S, METHOD>() {
+                Ok(decoded) => decoded,
+                Err(refusal) => return refusal,
+            };
+            // The call is dropped before the handler runs, because its message keeps a packet buffer allocated. It is
+            // dropped as a whole, because this method's future would otherwise have room for two copies of it.
+            drop(self);
+            let output = DeclaredOf::<S, METHOD>::result(handler(arguments).await);
+            drop(reserved);
+            output.into_reply(encoding).with_response_metadata()
+        }
     }
 
     /// Decodes the arguments, runs the handler and sends the items of its stream.
     #[doc(hidden)]
-    pub async fn server_streaming<S, const METHOD: usize, H, F, St>(self, handler: H) -> Reply
+    pub fn server_streaming<S, const METHOD: usize, H, F, St>(self, handler: H) -> impl Serving
     where
         S: Signature<METHOD>,
-        H: FnOnce(ArgumentsOf<S, METHOD>) -> F,
-        F: Future<Output = Result<St, ErrorOf<S, METHOD>>>,
-        St: Stream<Item = ReturnedOf<S, METHOD>>,
+        H: FnOnce(ArgumentsOf<S, METHOD>) -> F + Send,
+        F: Future<Output = Result<St, ErrorOf<S, METHOD>>> + Send,
+        St: Stream<Item = ReturnedOf<S, METHOD>> + Send,
+        ErrorOf<S, METHOD>: Send,
     {
-        let encoding = self.encoding;
-        match self.open::<S, METHOD>() {
-            Ok((arguments, _reserved, streams)) => {
-                // This kind of method takes no request stream, so the queue of requests is closed.
-                streams.requests.close();
-                send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments).await, encoding, streams).await
+        async move {
+            let encoding = self.encoding;
+            match self.open::<S, METHOD>() {
+                Ok((arguments, _reserved, streams)) => {
+                    // This kind of method takes no request stream, so the queue of requests is closed.
+                    streams.requests.close();
+                    send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments).await, encoding, streams).await
+                }
+                Err(refusal) => refusal,
             }
-            Err(refusal) => refusal,
         }
     }
 
     /// Decodes the arguments, runs the handler with a stream of requests, and encodes its result.
     #[doc(hidden)]
-    pub async fn client_streaming<S, const METHOD: usize, H, F>(self, handler: H) -> Reply
+    pub fn client_streaming<S, const METHOD: usize, H, F>(self, handler: H) -> impl Serving
     where
         S: Signature<METHOD, Types: RequestTypes>,
-        H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F,
-        F: Future<Output = ReturnedOf<S, METHOD>>,
+        H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F + Send,
+        F: Future<Output = ReturnedOf<S, METHOD>> + Send,
     {
-        let encoding = self.encoding;
-        match self.open::<S, METHOD>() {
-            Ok((arguments, _reserved, streams)) => {
-                let requests = Streaming::new(&streams, codec::item_decoder(encoding));
-                let output = DeclaredOf::<S, METHOD>::result(handler(arguments, requests).await);
-                output.into_reply(encoding).with_response_metadata()
+        async move {
+            let encoding = self.encoding;
+            match self.open::<S, METHOD>() {
+                Ok((arguments, _reserved, streams)) => {
+                    let requests = Streaming::new(&streams, codec::item_decoder(encoding));
+                    let output = DeclaredOf::<S, METHOD>::result(handler(arguments, requests).await);
+                    output.into_reply(encoding).with_response_metadata()
+                }
+                Err(refusal) => refusal,
             }
-            Err(refusal) => refusal,
         }
     }
 
     /// Decodes the arguments, runs the handler with a stream of requests, and sends the items of its response stream.
     #[doc(hidden)]
-    pub async fn bidirectional<S, const METHOD: usize, H, F, St>(self, handler: H) -> Reply
+    pub fn bidirectional<S, const METHOD: usize, H, F, St>(self, handler: H) -> impl Serving
     where
         S: Signature<METHOD, Types: RequestTypes>,
-        H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F,
-        F: Future<Output = Result<St, ErrorOf<S, METHOD>>>,
-        St: Stream<Item = ReturnedOf<S, METHOD>>,
+        H: FnOnce(ArgumentsOf<S, METHOD>, Streaming<RequestOf<S, METHOD>>) -> F + Send,
+        F: Future<Output = Result<St, ErrorOf<S, METHOD>>> + Send,
+        St: Stream<Item = ReturnedOf<S, METHOD>> + Send,
+        ErrorOf<S, METHOD>: Send,
     {
-        let encoding = self.encoding;
-        match self.open::<S, METHOD>() {
-            Ok((arguments, _reserved, streams)) => {
-                let requests = Streaming::new(&streams, codec::item_decoder(encoding));
-                send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments, requests).await, encoding, streams).await
+        async move {
+            let encoding = self.encoding;
+            match self.open::<S, METHOD>() {
+                Ok((arguments, _reserved, streams)) => {
+                    let requests = Streaming::new(&streams, codec::item_decoder(encoding));
+                    send_items::<DeclaredOf<S, METHOD>, St>(handler(arguments, requests).await, encoding, streams).await
+                }
+                Err(refusal) => refusal,
             }
-            Err(refusal) => refusal,
         }
     }
 
@@ -277,31 +299,4 @@ async fn send_items<D: Declared<Result: WireOutcome>, St: Stream<Item = D::Retur
         Err(error) => D::Result::error_reply(error, encoding),
     };
     reply.with_response_metadata()
-}
-
-/// Defines the test that compares a service with its lock file. With `tracked`, cargo rebuilds the crate when the file
-/// changes. The last arguments are the names of methods with a `cfg`.
-#[doc(hidden)]
-#[macro_export]
-macro_rules! __lock {
-    ($types:ident, $test:ident, $path:literal $(, $tracked:ident)? $(; $conditional:literal)*) => {
-        const _: () = {
-            $(
-                #[allow(dead_code)]
-                const $tracked: &[u8] =
-                    ::core::include_bytes!(::core::concat!(::core::env!("CARGO_MANIFEST_DIR"), "/", $path));
-            )?
-            // Makes cargo rebuild the crate when this variable changes. If it is `write`, `#[rpcnet::service]` does not
-            // compare the trait with the lock file.
-            let _ = ::core::option_env!("RPCNET_LOCK");
-        };
-
-        #[cfg(test)]
-        #[allow(non_snake_case)]
-        #[::core::prelude::v1::test]
-        fn $test() -> $crate::__private::Result<(), $crate::__private::LockError> {
-            let path = ::core::concat!(::core::env!("CARGO_MANIFEST_DIR"), "/", $path);
-            $crate::__private::check_lock::<$types>(path, &[$($conditional),*])
-        }
-    };
 }

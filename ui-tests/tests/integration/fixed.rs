@@ -27,8 +27,6 @@ mod boxed_stream;
 mod conditional_option;
 #[path = "../../fixed/cursor_without_resume.rs"]
 mod cursor_without_resume;
-#[path = "../../fixed/doubtful_type.rs"]
-mod doubtful_type;
 #[path = "../../fixed/duplicate_argument.rs"]
 mod duplicate_argument;
 #[path = "../../fixed/duplicate_method.rs"]
@@ -119,6 +117,8 @@ mod self_type;
 mod stream_error_differs;
 #[path = "../../fixed/stream_without_item.rs"]
 mod stream_without_item;
+#[path = "../../fixed/syntax_error.rs"]
+mod syntax_error;
 #[path = "../../fixed/too_many_arguments.rs"]
 mod too_many_arguments;
 #[path = "../../fixed/two_request_streams.rs"]

@@ -4,8 +4,11 @@
 pub extern crate rpcnet as renamed;
 
 mod architecture;
+mod compiler;
+mod definitions;
 mod failure_scenarios;
 mod fixed;
+mod lints;
 mod lock;
 mod page;
 pub mod pass;

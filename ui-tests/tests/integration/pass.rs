@@ -19,6 +19,8 @@ pub mod in_function;
 pub mod item_names;
 #[path = "../../pass/large_service.rs"]
 pub mod large_service;
+#[path = "../../pass/method_names.rs"]
+pub mod method_names;
 #[path = "../../pass/no_implicit_prelude.rs"]
 pub mod no_implicit_prelude;
 #[path = "../../pass/own_types.rs"]
@@ -35,5 +37,7 @@ pub mod several_services;
 pub mod shadowed_prelude;
 #[path = "../../pass/streams.rs"]
 pub mod streams;
+#[path = "../../pass/trait_attributes.rs"]
+pub mod trait_attributes;
 #[path = "../../pass/visibility.rs"]
 pub mod visibility;

@@ -2,7 +2,7 @@
 
 use std::{env, fs, io, path::Path, process::Command};
 
-use serde_json::Value;
+use crate::compiler::library_flags;
 
 #[test]
 fn invalid_services_have_the_expected_errors() -> io::Result<()> {
@@ -54,29 +54,6 @@ fn run_in_new_process(test: &str, variables: &[(&str, &str)]) -> io::Result<()> 
     let [results, log] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     assert!(output.status.success() && results.contains(" 1 passed;"), "{log}\n{results}");
     Ok(())
-}
-
-/// Returns the flags of rustc that provide the libraries of the programs.
-///
-/// Cargo lists the dependencies of a test of this package. After `cargo test --workspace`, it has nothing to build.
-fn library_flags() -> io::Result<Vec<String>> {
-    let output = Command::new(env!("CARGO"))
-        .args(["build", "--workspace", "--test=strict_lints", "--message-format=json"])
-        .output()?;
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-
-    let mut flags = Vec::new();
-    for message in serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>() {
-        let message = message?;
-        let (Some(name), Some(file)) = (message["target"]["name"].as_str(), message["filenames"][0].as_str()) else {
-            continue;
-        };
-        if ["async_trait", "futures", "rpcnet", "serde"].contains(&name) && message["executable"].is_null() {
-            flags.push(format!("--extern={name}={file}"));
-        }
-    }
-    flags.push(format!("-Ldependency={}", Path::new(env!("CARGO_TARGET_TMPDIR")).join("../debug/deps").display()));
-    Ok(flags)
 }
 
 /// The flags with which trybuild checks the programs. The variable above replaces its own list.

@@ -4,7 +4,7 @@ use futures::FutureExt;
 
 use super::{PlainBlockingResponses, PlainResponseStream, into_rpc_error};
 use crate::{
-    BlockingCallResult, CallResult, RpcError, StreamingCallResult,
+    BlockingCallResult, BlockingResponses, CallError, CallResult, ResponseStream, RpcError, StreamingCallResult,
     call::returned::{Declared, Plain},
 };
 
@@ -40,6 +40,12 @@ pub trait Received: Declared {
     type Stream;
     /// See [`Iterator`].
     type Iterator;
+    /// See [`ErrorOf`](crate::returned::ErrorOf).
+    type Error;
+    /// See [`ResponsesOf`](crate::returned::ResponsesOf).
+    type Responses;
+    /// See [`BlockingResponsesOf`](crate::returned::BlockingResponsesOf).
+    type BlockingResponses;
 
     /// Converts the result of a call with one response.
     fn value(result: CallResult<Self::Result>) -> Self::Value;
@@ -55,6 +61,9 @@ impl<T, E> Received for Result<T, E> {
     type Value = CallResult<Self>;
     type Stream = StreamingCallResult<Self>;
     type Iterator = BlockingCallResult<Self>;
+    type Error = CallError<E>;
+    type Responses = ResponseStream<T, E>;
+    type BlockingResponses = BlockingResponses<T, E>;
 
     #[inline(always)]
     fn value(result: CallResult<Self>) -> Self::Value {
@@ -74,6 +83,9 @@ impl<T> Received for Plain<T> {
     type Value = Result<T, RpcError>;
     type Stream = Result<PlainResponseStream<T>, RpcError>;
     type Iterator = Result<PlainBlockingResponses<T>, RpcError>;
+    type Error = RpcError;
+    type Responses = PlainResponseStream<T>;
+    type BlockingResponses = PlainBlockingResponses<T>;
 
     #[inline(always)]
     fn value(result: CallResult<Self::Result>) -> Self::Value {

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `a0e7e6cb/schema.lock` | `rpcnet new`, with `"documented": true`, for the service in `greeting.rs` |
 //! | `a0e7e6cb/greeting.proto` | `rpcnet gen proto` for that lock file |
+//! | `a0e7e6cb/gen/lamp` | `rpcnet-gen` for `lamp.rpc.rs` in the same folder; its test has written `schema.lock` |
 //! | `a0e7e6cb/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
 //! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
 //! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
@@ -26,12 +27,15 @@
 
 #![cfg(test)]
 
+mod generated;
 mod greeting;
 mod import;
 #[rustfmt::skip]
 #[path = "../a0e7e6cb/import/api.rs"]
 mod imported;
 mod keys;
+#[path = "../a0e7e6cb/gen/lamp/mod.rs"]
+mod lamp;
 mod lock;
 mod metrics;
 mod settings;

@@ -3,156 +3,83 @@
 //! The client of the service `Shop`.
 #![cfg_attr(rustfmt, rustfmt_skip)]
 
+use ::rpcnet::__private as rpc;
 use super::*;
 
-#[allow(non_snake_case)]
-mod __ShopClient {
-    /// A client of [`Shop`](super::Shop). Create one with [`connect`](Self::connect), or with [`new`](Self::new) for an existing channel.
-    #[derive(::rpcnet::__private::Clone, ::rpcnet::__private::Debug)]
-    #[allow(dead_code)]
-    pub struct ShopClient<C = ::rpcnet::Client> {
-        pub(super) caller: ::rpcnet::__private::Caller<C>,
-    }
+rpc::client! {
+    /// A client of [`Shop`](super::Shop).
+    pub use __ShopClient::ShopClient;
 }
 
-#[allow(unused_imports)]
-pub use __ShopClient::ShopClient as ShopClient;
-
-#[allow(dead_code)]
-impl __ShopClient::ShopClient {
-    /// Connects to a server.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the connection cannot be established.
-    ///
-    /// # Panics
-    ///
-    /// Panics if it is called outside of a tokio runtime.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future cancels the attempt to connect.
-    pub fn connect(
-        target: impl ::rpcnet::__private::Into<::rpcnet::__private::Target>,
-        config: ::rpcnet::__private::ClientConfig,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::Result<Self, ::rpcnet::__private::RpcError>,
-    > + ::rpcnet::__private::Send {
-        let target: ::rpcnet::__private::Target = ::rpcnet::__private::Into::into(
-            target,
-        );
-        async move {
-            ::rpcnet::__private::Result::map(
-                ::rpcnet::__private::Client::connect(target, config).await,
-                Self::new,
-            )
-        }
-    }
+rpc::connect! {
+    impl __ShopClient::ShopClient {}
 }
 
-#[allow(dead_code, private_interfaces)]
-#[allow(deprecated)]
-impl<C: ::rpcnet::__private::Channel> __ShopClient::ShopClient<C> {
-    /// Creates a client that sends its calls over `channel`.
-    #[must_use]
-    pub fn new(channel: C) -> Self {
-        Self {
-            caller: ::rpcnet::__private::Caller::new(channel),
-        }
-    }
-    /// Returns a client whose calls have this timeout, which is capped at 30 days.
-    #[must_use]
-    pub fn with_timeout(&self, timeout: ::rpcnet::__private::Duration) -> Self {
-        Self {
-            caller: ::rpcnet::__private::Caller::with_timeout(&self.caller, timeout),
-        }
-    }
-    /// Returns a client that sends `metadata` with each call. Replaces metadata that was set before.
-    #[must_use]
-    pub fn with_metadata(&self, metadata: ::rpcnet::__private::Metadata) -> Self {
-        Self {
-            caller: ::rpcnet::__private::Caller::with_metadata(&self.caller, metadata),
-        }
-    }
-    /// Returns a client that stores the metadata of each response in `metadata`.
-    #[must_use]
-    pub fn with_response_metadata(
-        &self,
-        metadata: &::rpcnet::__private::CapturedMetadata,
-    ) -> Self {
-        Self {
-            caller: ::rpcnet::__private::Caller::with_response_metadata(
-                &self.caller,
-                metadata,
-            ),
-        }
-    }
+impl<C: rpc::Channel> __ShopClient::ShopClient<C> {
     /// Returns the amount in stock.
     pub fn count(
         &self,
         name: String,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::received::Value<__ShopDeclared0>,
-    > + ::rpcnet::__private::Send + use<C> {
-        let call = self.caller.unary::<__ShopTypes, 0>((name,));
-        ::rpcnet::__private::received::value::<__ShopDeclared0, _>(call)
+    ) -> impl rpc::Future<
+        Output = __Shop::__Value<ShopResult<u32>, __is_result_Shop__count>,
+    > + rpc::Send + use<C> {
+        let call = self.caller.unary::<__Shop::count, _>((name,));
+        rpc::received::value::<__Shop__count, _>(call)
     }
     /// Buys an item. The purchase is completed even if the client disconnects.
     pub fn buy(
         &self,
         item: Item,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::Result<
-            Item,
-            ::rpcnet::__private::CallError<ShopError>,
-        >,
-    > + ::rpcnet::__private::Send + use<C> {
-        self.caller.unary::<__ShopTypes, 1>((item,))
+    ) -> impl rpc::Future<
+        Output = rpc::Result<Item, rpc::CallError<ShopError>>,
+    > + rpc::Send + use<C> {
+        self.caller.unary::<__Shop::buy, _>((item,))
     }
     /// Lists all items in stock.
     pub fn shelves(
         &self,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::Result<
-            ::rpcnet::__private::ResponseStream<Item, ShopError>,
-            ::rpcnet::__private::CallError<ShopError>,
+    ) -> impl rpc::Future<
+        Output = rpc::Result<
+            rpc::ResponseStream<Item, ShopError>,
+            rpc::CallError<ShopError>,
         >,
-    > + ::rpcnet::__private::Send + use<C> {
-        self.caller.server_streaming::<__ShopTypes, 2>(())
+    > + rpc::Send + use<C> {
+        self.caller.server_streaming::<__Shop::shelves, _>(())
     }
     /// Adds the delivered items to the stock, and returns their number.
-    pub fn deliver<S: ::rpcnet::__private::Requests<Item>>(
+    pub fn deliver<S: rpc::Requests<Item>>(
         &self,
         from: String,
         items: S,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::Result<
-            u32,
-            ::rpcnet::__private::CallError<ShopError>,
-        >,
-    > + ::rpcnet::__private::Send + use<C, S> {
-        self.caller.client_streaming::<__ShopTypes, 3, S>((from,), items)
+    ) -> impl rpc::Future<
+        Output = rpc::Result<u32, rpc::CallError<ShopError>>,
+    > + rpc::Send + use<C, S> {
+        self.caller.client_streaming::<__Shop::deliver, _, _>((from,), items)
     }
     /// Returns the amount in stock for each name.
-    pub fn ask<S: ::rpcnet::__private::Requests<String>>(
+    pub fn ask<S: rpc::Requests<String>>(
         &self,
         names: S,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::StreamingCallResult<
-            <__ShopDeclared4 as ::rpcnet::__private::Declared>::Result,
+    ) -> impl rpc::Future<
+        Output = rpc::StreamingCallResult<
+            __Shop::__ItemOf<
+                ShopResult<Item>,
+                __Shop::__StartErrorOf<ShopResult<()>, __is_result_start_of_Shop__ask>,
+                __is_result_Shop__ask,
+            >,
         >,
-    > + ::rpcnet::__private::Send + use<C, S> {
-        self.caller.bidirectional::<__ShopTypes, 4, S>((), names)
+    > + rpc::Send + use<C, S> {
+        self.caller.bidirectional::<__Shop::ask, _, _>((), names)
     }
     /// Returns whether the shop is open.
     #[deprecated = "always open"]
+    #[allow(deprecated)]
     pub fn open(
         &self,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::received::Value<__ShopDeclared5>,
-    > + ::rpcnet::__private::Send + use<C> {
-        let call = self.caller.unary::<__ShopTypes, 5>(());
-        ::rpcnet::__private::received::value::<__ShopDeclared5, _>(call)
+    ) -> impl rpc::Future<
+        Output = __Shop::__Value<ShopResult<bool>, __is_result_Shop__open>,
+    > + rpc::Send + use<C> {
+        let call = self.caller.unary::<__Shop::open, _>(());
+        rpc::received::value::<__Shop__open, _>(call)
     }
 }

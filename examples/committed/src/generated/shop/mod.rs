@@ -5,6 +5,7 @@
 #![allow(
     dead_code,
     missing_debug_implementations,
+    nonstandard_style,
     unreachable_pub,
     unused_imports,
     clippy::module_inception,
@@ -19,160 +20,126 @@ pub use client::*;
 pub use server::*;
 use rpcnet::prelude::{Stream, Streaming};
 use serde::{Deserialize, Serialize};
+use ::rpcnet::__private as rpc;
 
-/// The descriptors of the methods of [`Shop`].
-#[allow(dead_code)]
-pub struct ShopMethods;
+rpc::methods! {
+    /// The descriptors of the methods of [`Shop`].
+    pub struct ShopMethods;
+    const NAME: &str = "corner.Shop";
+    const DOCUMENTATION: &str = "A shop with a stock of articles.";
+    enum __Shop {
+        count = "Returns the amount in stock.",
+        buy = "Buys an item. The purchase is completed even if the client disconnects.",
+        shelves = "Lists all items in stock.",
+        deliver = "Adds the delivered items to the stock, and returns their number.",
+        ask = "Returns the amount in stock for each name.",
+        open = "Returns whether the shop is open.",
+    }
+}
 
-#[allow(dead_code, non_upper_case_globals)]
-#[allow(deprecated)]
 impl ShopMethods {
     /// The descriptor of `corner.Shop.howMany`.
-    pub const count: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-            "corner.Shop.howMany",
-            &["name"],
-        )
+    pub const count: rpc::Method = rpc::Method::new("corner.Shop.howMany", &["name"])
         .idempotent()
-        .timeout(::rpcnet::__private::Duration::from_secs(2));
+        .timeout(rpc::Duration::from_secs(2));
     /// The descriptor of `corner.Shop.buy`.
-    pub const buy: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-            "corner.Shop.buy",
-            &["item"],
-        )
+    pub const buy: rpc::Method = rpc::Method::new("corner.Shop.buy", &["item"])
         .no_cancel();
     /// The descriptor of `corner.Shop.shelves`.
-    pub const shelves: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-            "corner.Shop.shelves",
-            &[],
-        )
+    pub const shelves: rpc::Method = rpc::Method::new("corner.Shop.shelves", &[])
         .server_streaming();
     /// The descriptor of `corner.Shop.deliver`.
-    pub const deliver: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-            "corner.Shop.deliver",
-            &["from"],
-        )
+    pub const deliver: rpc::Method = rpc::Method::new("corner.Shop.deliver", &["from"])
         .client_streaming();
     /// The descriptor of `corner.Shop.ask`.
-    pub const ask: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-            "corner.Shop.ask",
-            &[],
-        )
+    pub const ask: rpc::Method = rpc::Method::new("corner.Shop.ask", &[])
         .bidirectional();
     /// The descriptor of `corner.Shop.open`.
     #[deprecated = "always open"]
-    pub const open: ::rpcnet::__private::Method = ::rpcnet::__private::Method::new(
-        "corner.Shop.open",
-        &[],
-    );
-    /// The descriptor of the service `corner.Shop`.
-    pub const SERVICE: ::rpcnet::__private::ServiceDescriptor = ::rpcnet::__private::ServiceDescriptor::new(
-        "corner.Shop",
-        &[Self::count, Self::buy, Self::shelves, Self::deliver, Self::ask, Self::open],
-    );
+    pub const open: rpc::Method = rpc::Method::new("corner.Shop.open", &[]);
 }
 
-#[allow(dead_code)]
-struct __ShopTypes;
+rpc::classify! {
+    type __Shop__count = Classify<ShopResult<u32>, __is_result_Shop__count>;
+    type __start_of_Shop__ask = Classify<ShopResult<()>, __is_result_start_of_Shop__ask>;
+    type __Shop__ask = Classify<
+        ShopResult<Item>,
+        __is_result_Shop__ask,
+        __Shop::__StartErrorOf<ShopResult<()>, __is_result_start_of_Shop__ask>,
+    >;
+    #[allow(deprecated)]
+    type __Shop__open = Classify<ShopResult<bool>, __is_result_Shop__open>;
+}
 
-#[allow(deprecated)]
-type __ShopDeclared0 = ::rpcnet::__private::declared!(ShopResult < u32 >);
-
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<0> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::count;
-    type Types = ::rpcnet::__private::Checked<
-        ((String,), __ShopDeclared0),
+impl rpc::Signature for __Shop::count {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::count;
+    type Types = rpc::Checked<
+        ((String,), __Shop__count),
         {
-            <String as ::rpcnet::__private::Wire>::FITS
-                && <<<__ShopDeclared0 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<<__ShopDeclared0 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+            <String as rpc::Wire>::FITS
+                && <<<__Shop__count as rpc::Declared>::Result as rpc::MethodResult>::Ok as rpc::Wire>::FITS
+                && <<<__Shop__count as rpc::Declared>::Result as rpc::MethodResult>::Error as rpc::advice::ApplicationError>::FITS
         },
     >;
 }
 
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<1> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::buy;
-    type Types = ::rpcnet::__private::Checked<
+impl rpc::Signature for __Shop::buy {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::buy;
+    type Types = rpc::Checked<
         ((Item,), Result<Item, ShopError>),
         {
-            <Item as ::rpcnet::__private::Wire>::FITS
-                && <ShopError as ::rpcnet::__private::advice::ApplicationError>::FITS
+            <Item as rpc::Wire>::FITS
+                && <ShopError as rpc::advice::ApplicationError>::FITS
         },
     >;
 }
 
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<2> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::shelves;
-    type Types = ::rpcnet::__private::Checked<
+impl rpc::Signature for __Shop::shelves {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::shelves;
+    type Types = rpc::Checked<
         ((), Result<Item, ShopError>),
         {
-            <Item as ::rpcnet::__private::Wire>::FITS
-                && <ShopError as ::rpcnet::__private::advice::ApplicationError>::FITS
+            <Item as rpc::Wire>::FITS
+                && <ShopError as rpc::advice::ApplicationError>::FITS
         },
     >;
 }
 
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<3> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::deliver;
-    type Types = ::rpcnet::__private::Checked<
+impl rpc::Signature for __Shop::deliver {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::deliver;
+    type Types = rpc::Checked<
         ((String,), Streaming<Item>, Result<u32, ShopError>),
         {
-            <String as ::rpcnet::__private::Wire>::FITS
-                && <Item as ::rpcnet::__private::Wire>::FITS
-                && <u32 as ::rpcnet::__private::Wire>::FITS
-                && <ShopError as ::rpcnet::__private::advice::ApplicationError>::FITS
-                && <Streaming<Item> as ::rpcnet::__private::OwnStream>::FITS
+            <String as rpc::Wire>::FITS && <Item as rpc::Wire>::FITS
+                && <u32 as rpc::Wire>::FITS
+                && <ShopError as rpc::advice::ApplicationError>::FITS
+                && <Streaming<Item> as rpc::OwnStream>::FITS
         },
     >;
 }
 
-#[allow(deprecated)]
-type __ShopDeclared4 = ::rpcnet::__private::declared!(
-    ShopResult < Item > => < < ::rpcnet::__private::declared!(ShopResult < () >) as
-    ::rpcnet::__private::Declared > ::Result as ::rpcnet::__private::MethodResult >
-    ::Error
-);
-
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<4> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::ask;
-    type Types = ::rpcnet::__private::Checked<
-        ((), Streaming<String>, __ShopDeclared4),
+impl rpc::Signature for __Shop::ask {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::ask;
+    type Types = rpc::Checked<
+        ((), Streaming<String>, __Shop__ask),
         {
-            <String as ::rpcnet::__private::Wire>::FITS
-                && <<<__ShopDeclared4 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<<__ShopDeclared4 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
-                && <Streaming<String> as ::rpcnet::__private::OwnStream>::FITS
-                && <ShopResult<()> as ::rpcnet::__private::AroundStream>::FITS
+            <String as rpc::Wire>::FITS
+                && <<<__Shop__ask as rpc::Declared>::Result as rpc::MethodResult>::Ok as rpc::Wire>::FITS
+                && <<<__Shop__ask as rpc::Declared>::Result as rpc::MethodResult>::Error as rpc::advice::ApplicationError>::FITS
+                && <Streaming<String> as rpc::OwnStream>::FITS
+                && <ShopResult<()> as rpc::AroundStream>::FITS
         },
     >;
 }
 
 #[allow(deprecated)]
-type __ShopDeclared5 = ::rpcnet::__private::declared!(ShopResult < bool >);
-
-#[allow(deprecated)]
-impl ::rpcnet::__private::Signature<5> for __ShopTypes {
-    const DESCRIPTOR: &'static ::rpcnet::__private::Method = &ShopMethods::open;
-    type Types = ::rpcnet::__private::Checked<
-        ((), __ShopDeclared5),
+impl rpc::Signature for __Shop::open {
+    const DESCRIPTOR: &'static rpc::Method = &ShopMethods::open;
+    type Types = rpc::Checked<
+        ((), __Shop__open),
         {
-            <<<__ShopDeclared5 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Ok as ::rpcnet::__private::Wire>::FITS
-                && <<<__ShopDeclared5 as ::rpcnet::__private::Declared>::Result as ::rpcnet::__private::MethodResult>::Error as ::rpcnet::__private::advice::ApplicationError>::FITS
+            <<<__Shop__open as rpc::Declared>::Result as rpc::MethodResult>::Ok as rpc::Wire>::FITS
+                && <<<__Shop__open as rpc::Declared>::Result as rpc::MethodResult>::Error as rpc::advice::ApplicationError>::FITS
         },
     >;
 }
-
-::rpcnet::__private::register_errors!(__ShopTypes : 0 1 4 5);
-
-::rpcnet::__private::describe!(
-    __ShopTypes : "corner.Shop", "A shop with a stock of articles.", 0 :
-    "Returns the amount in stock.", 1 :
-    "Buys an item. The purchase is completed even if the client disconnects.", 2 :
-    "Lists all items in stock.", 3 :
-    "Adds the delivered items to the stock, and returns their number.", 4 :
-    "Returns the amount in stock for each name.", 5 : "Returns whether the shop is open."
-);

@@ -3,32 +3,29 @@
 //! The handler trait and the server of the service `Shop`.
 #![cfg_attr(rustfmt, rustfmt_skip)]
 
+use ::rpcnet::__private as rpc;
 use super::*;
 
 /// A shop with a stock of articles.
 ///
 /// Implement the methods as `async fn`.
-pub trait Shop: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static {
+pub trait Shop: rpc::Send + rpc::Sync + 'static {
     /// Returns the amount in stock.
     fn count(
         &self,
         name: String,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
-        Output = ShopResult<u32>,
-    >;
+    ) -> impl rpc::Send + rpc::Future<Output = ShopResult<u32>>;
     /// Buys an item. The purchase is completed even if the client disconnects.
     fn buy(
         &self,
         item: Item,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
-        Output = Result<Item, ShopError>,
-    >;
+    ) -> impl rpc::Send + rpc::Future<Output = Result<Item, ShopError>>;
     /// Lists all items in stock.
     fn shelves(
         &self,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
+    ) -> impl rpc::Send + rpc::Future<
         Output = Result<
-            impl Stream<Item = Result<Item, ShopError>> + ::rpcnet::__private::Send,
+            impl Stream<Item = Result<Item, ShopError>> + rpc::Send,
             ShopError,
         >,
     >;
@@ -37,146 +34,60 @@ pub trait Shop: ::rpcnet::__private::Send + ::rpcnet::__private::Sync + 'static 
         &self,
         from: String,
         items: Streaming<Item>,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
-        Output = Result<u32, ShopError>,
-    >;
+    ) -> impl rpc::Send + rpc::Future<Output = Result<u32, ShopError>>;
     /// Returns the amount in stock for each name.
     fn ask(
         &self,
         names: Streaming<String>,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
-        Output = ShopResult<
-            impl Stream<Item = ShopResult<Item>> + ::rpcnet::__private::Send,
-        >,
+    ) -> impl rpc::Send + rpc::Future<
+        Output = ShopResult<impl Stream<Item = ShopResult<Item>> + rpc::Send>,
     >;
     /// Returns whether the shop is open.
     #[deprecated = "always open"]
-    fn open(
-        &self,
-    ) -> impl ::rpcnet::__private::Send + ::rpcnet::__private::Future<
-        Output = ShopResult<bool>,
-    >;
+    fn open(&self) -> impl rpc::Send + rpc::Future<Output = ShopResult<bool>>;
 }
 
 /// An alias of [`Shop`], the trait that servers implement.
-#[allow(unused_imports)]
-pub use Shop as ShopHandler;
+pub use self::Shop as ShopHandler;
 
-#[allow(non_snake_case)]
-mod __ShopServer {
+rpc::server! {
     /// The service [`Shop`](super::Shop). Add it to a server, or call [`serve`](Self::serve) to run it alone.
-    #[derive(::rpcnet::__private::Debug)]
-    #[allow(dead_code)]
-    pub struct ShopServer<H> {
-        pub(super) handler: ::rpcnet::__private::Arc<H>,
+    pub use __ShopServer::ShopServer;
+    type Methods = ShopMethods;
+    enum __Shop<H: Shop> {
+        count = unary,
+        buy = unary,
+        shelves = server_streaming,
+        deliver = client_streaming,
+        ask = bidirectional,
+        open = unary,
     }
 }
 
-#[allow(unused_imports)]
-pub use __ShopServer::ShopServer as ShopServer;
-
-#[allow(dead_code)]
-impl<H: Shop> __ShopServer::ShopServer<H> {
-    /// Creates a service whose calls are handled by `handler`.
-    #[must_use]
-    pub fn new(handler: H) -> Self {
-        Self::from_arc(::rpcnet::__private::Arc::new(handler))
+impl<'a, H: Shop> __ShopServer::__Call<'a, H> {
+    fn count(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |(name,)| <H as Shop>::count(handler, name);
+        call.unary::<__Shop::count, _, _, _>(handle)
     }
-    /// Creates a service whose calls are handled by a shared `handler`.
-    #[must_use]
-    pub fn from_arc(handler: ::rpcnet::__private::Arc<H>) -> Self {
-        Self { handler }
+    fn buy(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |(item,)| <H as Shop>::buy(handler, item);
+        call.unary::<__Shop::buy, _, _, _>(handle)
     }
-    /// Runs a server with only this service.
-    ///
-    /// Logs the server's address at the level `info`. Returns only after another process has taken over the
-    /// port (see `ServerConfigBuilder::with_handover_socket`) and the calls in flight have ended. Streaming
-    /// calls are cancelled after the server's maximum timeout.
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if the server cannot be started.
-    pub fn serve(
-        self,
-        config: ::rpcnet::__private::ServerConfig,
-    ) -> impl ::rpcnet::__private::Future<
-        Output = ::rpcnet::__private::Result<(), ::rpcnet::__private::RpcError>,
-    > + ::rpcnet::__private::Send {
-        ::rpcnet::__private::serve(self, config)
+    fn shelves(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |()| <H as Shop>::shelves(handler);
+        call.server_streaming::<__Shop::shelves, _, _, _, _>(handle)
+    }
+    fn deliver(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |(from,), items| <H as Shop>::deliver(handler, from, items);
+        call.client_streaming::<__Shop::deliver, _, _, _>(handle)
+    }
+    fn ask(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |(), names| <H as Shop>::ask(handler, names);
+        call.bidirectional::<__Shop::ask, _, _, _, _>(handle)
+    }
+    #[allow(deprecated)]
+    fn open(Self(handler, call): Self) -> impl rpc::Serving + 'a {
+        let handle = move |()| <H as Shop>::open(handler);
+        call.unary::<__Shop::open, _, _, _>(handle)
     }
 }
-
-impl<H> ::rpcnet::__private::Clone for __ShopServer::ShopServer<H> {
-    fn clone(&self) -> Self {
-        Self {
-            handler: ::rpcnet::__private::Arc::clone(&self.handler),
-        }
-    }
-}
-
-#[allow(deprecated)]
-impl<H: Shop> ::rpcnet::__private::Service for __ShopServer::ShopServer<H> {
-    const DESCRIPTOR: &'static ::rpcnet::__private::ServiceDescriptor = &ShopMethods::SERVICE;
-    ::rpcnet::__private::describe!(__ShopTypes);
-    async fn call(
-        self,
-        call: ::rpcnet::__private::EncodedCall,
-    ) -> ::rpcnet::__private::Reply {
-        if call.is(&ShopMethods::count) {
-            let handle = |(name,)| <H as Shop>::count(&self.handler, name);
-            return call.unary::<__ShopTypes, 0, _, _>(handle).await;
-        }
-        if call.is(&ShopMethods::buy) {
-            let handle = |(item,)| <H as Shop>::buy(&self.handler, item);
-            return call.unary::<__ShopTypes, 1, _, _>(handle).await;
-        }
-        if call.is(&ShopMethods::shelves) {
-            let handle = |()| <H as Shop>::shelves(&self.handler);
-            return call.server_streaming::<__ShopTypes, 2, _, _, _>(handle).await;
-        }
-        if call.is(&ShopMethods::deliver) {
-            let handle = |(from,), items| <H as Shop>::deliver(
-                &self.handler,
-                from,
-                items,
-            );
-            return call.client_streaming::<__ShopTypes, 3, _, _>(handle).await;
-        }
-        if call.is(&ShopMethods::ask) {
-            let handle = |(), names| <H as Shop>::ask(&self.handler, names);
-            return call.bidirectional::<__ShopTypes, 4, _, _, _>(handle).await;
-        }
-        if call.is(&ShopMethods::open) {
-            let handle = |()| <H as Shop>::open(&self.handler);
-            return call.unary::<__ShopTypes, 5, _, _>(handle).await;
-        }
-        call.unknown_method()
-    }
-}
-
-#[allow(dead_code)]
-impl __ShopServer::ShopServer<()> {
-    /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
-    #[must_use]
-    pub fn forward(
-        channel: impl ::rpcnet::__private::Channel,
-    ) -> impl ::rpcnet::__private::Service {
-        ::rpcnet::__private::forward_to::<__ShopTypes>(channel)
-    }
-    /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
-    #[must_use]
-    pub fn forward_with<
-        C: ::rpcnet::__private::Channel,
-        D: ::rpcnet::__private::Channel,
-    >(
-        channel: C,
-        route: impl ::rpcnet::__private::Route<C, D>,
-    ) -> impl ::rpcnet::__private::Service {
-        ::rpcnet::__private::forward_with::<__ShopTypes, C, D>(channel, route)
-    }
-}
-
-::rpcnet::__private::forward!(
-    #[allow(deprecated)] __ShopTypes, ShopMethods : 0 unary, 1 unary, 2 server_streaming,
-    3 client_streaming, 4 bidirectional, 5 unary
-);

@@ -1,0 +1,102 @@
+//! Defines the table of a service's methods.
+
+/// Defines the table, and a module with a type for each method, which implements `Signature`. The value of each method
+/// is its documentation.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __methods {
+    (
+        $(#[$attribute:meta])*
+        $visibility:vis struct $table:ident;
+        const NAME: &str = $name:literal;
+        const DOCUMENTATION: &str = $documentation:literal;
+        enum $methods:ident {
+            $($(#[$cfg:meta])* $method:ident = $method_documentation:literal,)*
+        }
+    ) => {
+        $(#[$attribute])*
+        $visibility struct $table;
+
+        mod $methods {
+            $($(#[$cfg])* pub(super) enum $method {})*
+
+            $crate::__returned_aliases!();
+        }
+
+        $(
+            $(#[$cfg])*
+            impl $crate::__private::MethodOf for $methods::$method {
+                type Service = $table;
+            }
+        )*
+
+        impl $table {
+            #[doc = ::core::concat!("The descriptor of the service `", $name, "`.")]
+            $visibility const SERVICE: $crate::ServiceDescriptor = {
+                const METHODS: &[$crate::Method] =
+                    &[$($(#[$cfg])* *<$methods::$method as $crate::__private::Signature>::DESCRIPTOR),*];
+                $crate::ServiceDescriptor::new($name, METHODS)
+            };
+        }
+
+        $crate::__register_errors!(for $table: $($(#[$cfg])* [$methods::$method, 0])*);
+        $crate::__describe!(
+            for $table: $name, $documentation $(, $(#[$cfg])* [$methods::$method, 0]: $method_documentation)*
+        );
+    };
+}
+
+/// Defines aliases of `Classify`, each with the constant that says whether its type is a `Result`. rust-analyzer evaluates
+/// such a constant only if it has a name.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __classify {
+    ($($(#[$attribute:meta])* type $alias:ident = Classify<$type:ty, $is_result:ident $(, $error:ty)? $(,)?>;)*) => {$(
+        $(#[$attribute])*
+        const $is_result: ::core::primitive::bool = {
+            use $crate::__private::NotResult as _;
+            <$crate::__private::ReturnType<$type>>::IS_RESULT
+        };
+
+        $(#[$attribute])*
+        type $alias = $crate::__private::Classify<$type, $is_result $(, $error)?>;
+    )*};
+}
+
+/// Defines the aliases for a return type `R` that may be an alias of `Result`.
+///
+/// rustdoc replaces private aliases with their definitions, and would print the private constant that stands for
+/// `IS_RESULT`. So it gets definitions without that parameter.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __returned_aliases {
+    () => {
+        $crate::__returned_aliases!(__Value, ValueOf);
+        $crate::__returned_aliases!(__Stream, ResponsesOf);
+        $crate::__returned_aliases!(__Iterator, BlockingResponsesOf);
+        $crate::__returned_aliases! {
+            // The error of the type around a stream. It exists even if that type is no `Result`, which then causes
+            // only the error of `AroundStream`.
+            __StartErrorOf<R> =
+                $crate::__private::DeclaredError<$crate::__private::Classify<R, IS_RESULT>>,
+                <R as $crate::MethodResult>::Error;
+            // The items of a stream that is in a `Result` with the error `E`.
+            __ItemOf<R, E> =
+                <$crate::__private::Classify<R, IS_RESULT, E> as $crate::__private::Declared>::Result,
+                ::core::result::Result<$crate::returned::ValueOf<R>, E>;
+        }
+    };
+    ($alias:ident, $value:ident) => {
+        $crate::__returned_aliases! {
+            $alias<R> =
+                ::core::result::Result<$crate::returned::$value<R, IS_RESULT>, $crate::returned::ErrorOf<R, IS_RESULT>>,
+                ::core::result::Result<$crate::returned::$value<R>, $crate::returned::ErrorOf<R>>;
+        }
+    };
+    ($($alias:ident<$($parameter:ident),*> = $compiled:ty, $documented:ty;)*) => {$(
+        #[cfg(not(doc))]
+        pub(super) type $alias<$($parameter,)* const IS_RESULT: ::core::primitive::bool> = $compiled;
+        #[cfg(doc)]
+        pub(super) type $alias<$($parameter,)* const IS_RESULT: ::core::primitive::bool> = $documented;
+    )*};
+}

@@ -1,0 +1,158 @@
+//! Defines a server, which finds the method of a call.
+
+/// Defines the struct of a server, and implements `Service` and `Forward`. The value of each method is the function
+/// of `ForwardedCall` that forwards it. Generated code gives `__Call` a function for each method, which serves it.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __server {
+    (
+        $(#![$lint:meta])*
+        $(#[$attribute:meta])*
+        $visibility:vis use $module:ident::$server:ident;
+        type Methods = $table:ident;
+        enum $methods:ident<$handler:ident: $service:ident> {
+            $($(#[$cfg:meta])* $method:ident = $kind:ident $(($advance:expr $(,)?))?,)*
+        }
+    ) => {
+        $(#[$lint])*
+        $visibility use $module::$server;
+
+        $(#[$lint])*
+        mod $module {
+            $(#[$attribute])*
+            #[derive(::core::fmt::Debug)]
+            pub struct $server<$handler> {
+                pub(super) handler: $crate::__private::Arc<$handler>,
+            }
+
+            impl<$handler> ::core::clone::Clone for $server<$handler> {
+                fn clone(&self) -> Self {
+                    Self { handler: $crate::__private::Arc::clone(&self.handler) }
+                }
+            }
+
+            pub(super) struct __Call<'a, $handler>(pub(super) &'a $handler, pub(super) $crate::EncodedCall);
+
+            // A program that only calls the service must not get a warning that its trait is unused.
+            const _: fn($crate::__private::Arc<()>) -> $server<()> = |handler| $server { handler };
+        }
+
+        $(#[$lint])*
+        impl<$handler: $service> $module::$server<$handler> {
+            /// Creates a service whose calls are handled by `handler`.
+            #[must_use]
+            pub fn new(handler: $handler) -> Self {
+                Self::from_arc($crate::__private::Arc::new(handler))
+            }
+
+            /// Creates a service whose calls are handled by a shared `handler`.
+            #[must_use]
+            pub fn from_arc(handler: $crate::__private::Arc<$handler>) -> Self {
+                Self { handler }
+            }
+
+            /// Runs a server with only this service.
+            ///
+            /// Logs the server's address at the level `info`. Returns only after another process has taken over the
+            /// port (see `ServerConfigBuilder::with_handover_socket`) and the calls in flight have ended. Streaming
+            /// calls are cancelled after the server's maximum timeout.
+            ///
+            /// # Errors
+            ///
+            /// Returns an error if the server cannot be started.
+            pub fn serve(
+                self,
+                config: $crate::ServerConfig,
+            ) -> impl ::core::future::Future<Output = ::core::result::Result<(), $crate::RpcError>>
+            + ::core::marker::Send {
+                $crate::__private::serve(self, config)
+            }
+        }
+
+        $(#[$lint])*
+        impl $module::$server<()> {
+            /// Creates a service that passes all calls on to `channel`, with their streams, deadlines and errors.
+            #[must_use]
+            pub fn forward(channel: impl $crate::Channel) -> impl $crate::Service {
+                $crate::__private::forward_to::<$table>(channel)
+            }
+
+            /// Creates a service that passes each call on to the channel that `route(&channel, &call)` returns.
+            #[must_use]
+            pub fn forward_with<C: $crate::Channel, D: $crate::Channel>(
+                channel: C,
+                route: impl ::core::ops::Fn(&C, &$crate::RoutedCall<'_>) -> ::core::result::Result<D, $crate::RpcError>
+                + ::core::marker::Send
+                + ::core::marker::Sync
+                + 'static,
+            ) -> impl $crate::Service {
+                $crate::__private::forward_with::<$table, C, D>(channel, route)
+            }
+        }
+
+        $(#[$lint])*
+        impl<$handler: $service> $crate::Service for $module::$server<$handler> {
+            const DESCRIPTOR: &'static $crate::ServiceDescriptor = &$table::SERVICE;
+
+            $crate::__describe!($table);
+
+            async fn call(self, call: $crate::EncodedCall) -> $crate::Reply {
+                $crate::__dispatch!(
+                    [$handler: $service, $module, $methods] &*self.handler, call; $([$(#[$cfg])* $method])*
+                )
+            }
+        }
+
+        $crate::__forward!(
+            $(#[$lint])* impl $table, $table: $($(#[$cfg])* [$methods::$method, 0] $kind $(($advance))?),*
+        );
+    };
+}
+
+/// Expands to the reply of the method to which `$call` belongs.
+///
+/// The time that rustc takes for an `async fn` grows with the square of its awaits. So a large service gets a function
+/// for each group of 16 methods.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __dispatch {
+    (
+        $names:tt $handler:expr, $call:ident;
+        $a:tt $b:tt $c:tt $d:tt $e:tt $f:tt $g:tt $h:tt $i:tt $j:tt $k:tt $l:tt $m:tt $n:tt $o:tt $p:tt $($rest:tt)+
+    ) => {{
+        $crate::__dispatch_group!($names $handler, $call; $a $b $c $d $e $f $g $h $i $j $k $l $m $n $o $p);
+        $crate::__dispatch!($names $handler, $call; $($rest)+)
+    }};
+    (
+        [$type:ident: $service:ident, $module:ident, $methods:ident] $handler:expr, $call:ident;
+        $([$(#[$cfg:meta])* $method:ident])*
+    ) => {{
+        $(
+            $(#[$cfg])*
+            if $crate::EncodedCall::is(&$call, <$methods::$method as $crate::__private::Signature>::DESCRIPTOR) {
+                return $module::__Call::$method($module::__Call($handler, $call)).await;
+            }
+        )*
+        $crate::EncodedCall::unknown_method($call)
+    }};
+}
+
+/// Returns the reply if `$call` belongs to one of these methods.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __dispatch_group {
+    (
+        [$type:ident: $service:ident, $module:ident, $methods:ident] $handler:expr, $call:ident;
+        $([$(#[$cfg:meta])* $method:ident])*
+    ) => {{
+        async fn group<$type: $service>(handler: &$type, call: $crate::EncodedCall) -> $crate::Reply {
+            $crate::__dispatch!([$type: $service, $module, $methods] handler, call; $([$(#[$cfg])* $method])*)
+        }
+
+        const GROUP: &[&$crate::Method] =
+            &[$($(#[$cfg])* <$methods::$method as $crate::__private::Signature>::DESCRIPTOR),*];
+        if $crate::EncodedCall::is_any(&$call, GROUP) {
+            return group($handler, $call).await;
+        }
+    }};
+}
