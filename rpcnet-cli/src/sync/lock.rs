@@ -14,6 +14,7 @@ use super::{
     Mode,
     change::{Change, read},
     project::{Project, cargo},
+    skipped,
 };
 
 /// The start of a test's name, which the name of the trait follows.
@@ -23,7 +24,8 @@ const TEST_PREFIX: &str = "schema_lock_of_";
 pub(super) fn update(project: &Project, mode: Mode) -> Result<Vec<ServiceDescription>, Box<dyn Error>> {
     let traits = run_tests(project, mode)?;
     if traits.is_empty() {
-        return Err(format!("no service has a lock file: {HOW_TO_INCLUDE}").into());
+        let skipped: String = skipped::find(project, &[]).iter().map(|service| format!("\n{service}")).collect();
+        return Err(format!("no service has a lock file: {HOW_TO_INCLUDE}{skipped}").into());
     }
     let path = project.schema_lock.display();
     let text = read(&project.schema_lock)?

@@ -2,9 +2,11 @@
 
 pub(crate) mod change;
 mod lock;
+mod modules;
 pub(crate) mod outputs;
 mod project;
 mod runtime;
+mod skipped;
 
 use std::{
     env,
@@ -15,7 +17,7 @@ use std::{
 
 use serde::Serialize;
 
-use self::{change::Change, project::Project};
+use self::{change::Change, project::Project, skipped::Skipped};
 
 /// Update the lock file, the generated clients and their runtimes after a change of a service
 ///
@@ -44,8 +46,16 @@ enum Mode {
 
 /// The result of the command.
 #[derive(Debug, Serialize)]
+pub(crate) struct Report {
+    #[serde(flatten)]
+    files: Files,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    skipped: Vec<Skipped>,
+}
+
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Report {
+enum Files {
     Updated(Vec<PathBuf>),
     Outdated(Vec<PathBuf>),
 }
@@ -59,19 +69,31 @@ impl Synchronize {
         };
         let here = env::current_dir()?;
         let mut paths = Vec::new();
+        let mut skipped = Vec::new();
         for project in project::find(&here)? {
-            paths.extend(if self.runtimes { write_runtimes(&project)? } else { synchronize(&project, mode)? });
+            if self.runtimes {
+                paths.extend(write_runtimes(&project)?);
+            } else {
+                paths.extend(synchronize(&project, mode, &mut skipped)?);
+            }
         }
-        let paths = paths.iter().map(|path| path.strip_prefix(&here).unwrap_or(path)).map(Path::to_owned).collect();
-        Ok(if mode == Mode::Check { Report::Outdated(paths) } else { Report::Updated(paths) })
+        let relative = |path: &Path| path.strip_prefix(&here).unwrap_or(path).to_owned();
+        for service in &mut skipped {
+            service.file = relative(&service.file);
+        }
+        let paths = paths.iter().map(|path| relative(path)).collect();
+        let files = if mode == Mode::Check { Files::Outdated(paths) } else { Files::Updated(paths) };
+        Ok(Report { files, skipped })
     }
 }
 
-/// Updates or checks one package. Returns the files and runtimes that were outdated.
-fn synchronize(project: &Project, mode: Mode) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+/// Updates or checks one package. Returns the files and runtimes that were outdated, and adds the services that it
+/// skips.
+fn synchronize(project: &Project, mode: Mode, skipped: &mut Vec<Skipped>) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let mut paths = Vec::new();
     let earlier_lock = change::read(&project.schema_lock)?;
     let services = lock::update(project, mode)?;
+    skipped.extend(skipped::find(project, &services));
     if change::read(&project.schema_lock)? != earlier_lock {
         paths.push(project.schema_lock.clone());
     }
@@ -92,17 +114,24 @@ fn write_runtimes(project: &Project) -> Result<Vec<PathBuf>, Box<dyn Error>> {
 
 impl Report {
     pub(crate) fn is_outdated(&self) -> bool {
-        matches!(self, Self::Outdated(paths) if !paths.is_empty())
+        matches!(&self.files, Files::Outdated(paths) if !paths.is_empty())
     }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (heading, paths) = match self {
-            Self::Updated(paths) => ("updated:", paths),
-            Self::Outdated(paths) => ("outdated; run `rpcnet sync`:", paths),
+        for service in &self.skipped {
+            writeln!(f, "{service}")?;
+        }
+        let (heading, paths) = match &self.files {
+            Files::Updated(paths) => ("updated:", paths),
+            Files::Outdated(paths) => ("outdated; run `rpcnet sync`:", paths),
         };
-        f.write_str(if paths.is_empty() { "all files are up to date" } else { heading })?;
+        let current = match *self.skipped {
+            [] => "all files are up to date",
+            _ => "the files of the other services are up to date",
+        };
+        f.write_str(if paths.is_empty() { current } else { heading })?;
         paths.iter().try_for_each(|path| write!(f, "\n  {}", path.display()))
     }
 }

@@ -17,7 +17,16 @@ pub(super) struct Project {
     pub(super) schema_lock: PathBuf,
     /// The arguments with which `cargo test` builds the services.
     pub(super) test_args: Vec<String>,
+    /// The libraries and programs of the packages that these arguments select.
+    pub(super) sources: Vec<Source>,
     pub(super) outputs: Vec<Output>,
+}
+
+pub(super) struct Source {
+    /// The folder of the package.
+    pub(super) package: PathBuf,
+    /// The first file of the crate.
+    pub(super) root: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -38,6 +47,7 @@ struct Workspace {
 
 #[derive(Deserialize)]
 struct Package {
+    name: String,
     manifest_path: PathBuf,
     metadata: serde_json::Value,
     targets: Vec<Target>,
@@ -46,6 +56,27 @@ struct Package {
 #[derive(Deserialize)]
 struct Target {
     kind: Vec<String>,
+    src_path: PathBuf,
+}
+
+impl Workspace {
+    /// Returns the libraries and programs of `own`, and of the packages that `test_args` select.
+    fn sources(&self, own: &Package, test_args: &[String]) -> Vec<Source> {
+        let has_argument = |wanted: &str| test_args.iter().any(|argument| argument == wanted);
+        let is_named = |name: &str| ["", "-p", "--package="].iter().any(|flag| has_argument(&format!("{flag}{name}")));
+        let selects_all = has_argument("--workspace") || has_argument("--all");
+        let is_selected = |package: &&Package| selects_all || package.name == own.name || is_named(&package.name);
+        self.packages.iter().filter(is_selected).flat_map(Package::sources).collect()
+    }
+}
+
+impl Package {
+    fn sources(&self) -> impl Iterator<Item = Source> {
+        let is_product = |target: &&Target| target.kind.iter().any(|kind| kind == "bin" || kind.ends_with("lib"));
+        let source =
+            |target: &Target| Source { package: self.manifest_path.with_file_name(""), root: target.src_path.clone() };
+        self.targets.iter().filter(is_product).map(source)
+    }
 }
 
 /// Returns the projects of the Cargo workspace around the folder.
@@ -68,10 +99,12 @@ pub(super) fn find(folder: &Path) -> Result<Vec<Project>, Box<dyn Error>> {
         // After a change of the trait, the programs beside a library may not compile yet.
         let has_library = package.targets.iter().flat_map(|target| &target.kind).any(|kind| kind.ends_with("lib"));
         let targets = if has_library { "--lib" } else { "--bins" };
+        let test_args = table.test_args.unwrap_or_else(|| vec![targets.into()]);
         projects.push(Project {
             cargo_lock: workspace.workspace_root.join("Cargo.lock"),
             schema_lock: folder.join(table.lock.unwrap_or_else(|| "schema.lock".into())),
-            test_args: table.test_args.unwrap_or_else(|| vec![targets.into()]),
+            sources: workspace.sources(package, &test_args),
+            test_args,
             outputs: table.outputs,
             folder,
         });

@@ -162,6 +162,35 @@ fn a_removed_service_beside_one_with_another_wire_name_is_an_error() -> TestResu
 }
 
 #[test]
+fn skipped_services_are_named_with_a_remedy() -> TestResult {
+    let project = Project::new()?;
+    let service = |options: &str, name: &str| format!("#[rpcnet::service{options}] pub trait {name} {{}}");
+    let services = [
+        service("(lock = \"schema.lock\")", "Greeting"),
+        service("", "Billing"),
+        service("(name = \"shop.Stock\", lock = \"stock.lock\")", "Stock"),
+        format!("#[cfg(feature = \"admin\")] mod admin {{ {} }}", service("(lock = \"schema.lock\")", "Admin")),
+        format!("#[cfg(test)] mod tests {{ {} }}", service("", "Mock")),
+        "#[tarpc::service] trait Foreign {}".to_owned(),
+    ];
+    fs::write(project.path("src/api.rs"), services.join("\n"))?;
+    // The project has no dependencies, so it must not compile the module.
+    project.replace("src/lib.rs", "#[test]", "#[cfg(false)] mod api; #[test]")?;
+    for expected in [
+        r#"{"updated":[],"skipped":[{"service":"Billing","#,
+        "it has no lock file: write `#[rpcnet::service(lock = ",
+        r#""service":"shop.Stock""#,
+        "it has another lock file",
+        r#"`test-args` in [package.metadata.rpcnet]"}]}"#,
+    ] {
+        project.sync(&[], 0, expected)?;
+    }
+
+    project.replace("src/lib.rs", "#[test]", "#[cfg(false)]")?;
+    project.sync(&[], 1, "skipped `Billing` in ")
+}
+
+#[test]
 fn mistakes_in_the_table_name_their_cause() -> TestResult {
     let project = Project::new()?;
     let manifest = project.read("Cargo.toml")?;
