@@ -1,0 +1,136 @@
+"""Writes a workspace in which the crate `app` implements and calls the service of the crate `api`."""
+
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+@dataclass(frozen=True)
+class Form:
+    """A method, and the type of its call's result. `{Stream}` differs between the two clients."""
+
+    name: str
+    returned: str
+    result: str
+    takes_stream: bool = False
+
+    @property
+    def signature(self) -> str:
+        arguments = ", users: Streaming<User>" if self.takes_stream else ""
+        return f"async fn {self.name}(&self{arguments})" + (f" -> {self.returned}" if self.returned else "")
+
+    @property
+    def returns_stream(self) -> bool:
+        return "impl Stream" in self.returned
+
+
+VALUE = "Result<User, CallError<Failure>>"
+PLAIN = "Result<User, RpcError>"
+STREAM = "Result<{Stream}<User, Failure>, CallError<Failure>>"
+PLAIN_STREAM = "Result<Plain{Stream}<User>, RpcError>"
+FORMS = [
+    Form("written_out", "Result<User, Failure>", VALUE),
+    Form("aliased", "Outcome<User>", VALUE),
+    Form("qualified", "errors::Result<User>", VALUE),
+    Form("named", "User", PLAIN),
+    Form("standard", "Vec<User>", "Result<Vec<User>, RpcError>"),
+    Form("nothing", "", "Result<(), RpcError>"),
+    Form("watch_named", "impl Stream<Item = User>", PLAIN_STREAM),
+    Form("watch_standard", "impl Stream<Item = u8>", "Result<Plain{Stream}<u8>, RpcError>"),
+    Form("watch_aliased", "impl Stream<Item = Outcome<User>>", STREAM),
+    Form("open_written_out", "Result<impl Stream<Item = Result<User, Failure>>, Failure>", STREAM),
+    Form("open_named", "Result<impl Stream<Item = User>, Failure>", STREAM),
+    Form("open_aliased", "Outcome<impl Stream<Item = Outcome<User>>>", STREAM),
+    Form("open_mixed", "Outcome<impl Stream<Item = User>>", STREAM),
+    Form("upload_named", "User", PLAIN, takes_stream=True),
+    Form("upload_aliased", "Outcome<User>", VALUE, takes_stream=True),
+    Form("chat_named", "impl Stream<Item = User>", PLAIN_STREAM, takes_stream=True),
+    Form("chat_aliased", "Outcome<impl Stream<Item = Outcome<User>>>", STREAM, takes_stream=True),
+]
+
+TYPES = """pub use rpcnet::prelude::*;
+
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct User { pub id: u64 }
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
+pub struct Failure;
+pub type Outcome<T> = Result<T, Failure>;
+pub mod errors { pub type Result<T> = super::Outcome<T>; }
+"""
+
+# These items show the limits of rust-analyzer without rpcnet: a macro that uses a name for three methods, and a trait.
+CONTROL = """
+macro_rules! three_methods {
+    (#[$documentation:meta] fn $name:ident) => {
+        pub trait Controlled { #[$documentation] fn $name(&self); }
+        pub struct ControlledClient;
+        impl ControlledClient { #[$documentation] pub fn $name(&self) {} }
+        pub struct ControlledBlockingClient;
+        impl ControlledBlockingClient { #[$documentation] pub fn $name(&self) {} }
+    };
+}
+three_methods! {
+    /// About control.
+    fn control
+}
+#[allow(async_fn_in_trait)]
+pub trait Watching { async fn watch(&self) -> impl Stream<Item = u8>; }
+"""
+CONTROL_USES = """
+impl Controlled for Handler { fn control(&self) {} }
+pub fn use_control(client: ControlledClient, blocking: ControlledBlockingClient) {
+    client.control();
+    blocking.control();
+}
+"""
+
+
+def api() -> str:
+    methods = "".join(f"    /// About {form.name}.\n    {form.signature};\n" for form in FORMS)
+    values = "".join(f"    {form.signature.replace('fn ', 'fn v_')};\n" for form in FORMS if not form.returns_stream)
+    streams = "".join(f"    {form.signature.replace('fn ', 'fn s_')};\n" for form in FORMS if form.returns_stream)
+    return (
+        f"{TYPES}\n#[rpcnet::service(blocking)]\npub trait Users {{\n{methods}}}\n"
+        f"#[rpcnet::service]\npub trait Values {{\n{values}}}\n"
+        f"#[rpcnet::service]\npub trait Streams {{\n{streams}}}\n{CONTROL}"
+    )
+
+
+def app() -> str:
+    text = "use api::*;\n\npub struct Handler;\nimpl Users for Handler {\n"
+    for form in FORMS:
+        stream = "rpcnet::stream::empty()"
+        body = stream if form.returned.startswith("impl") else f"Ok({stream})" if form.returns_stream else "todo!()"
+        text += f"    {form.signature} {{ {body} }}\n"
+    text += "}\n\npub async fn call(client: UsersClient, blocking: UsersBlockingClient) {\n"
+    for form in FORMS:
+        stream, items = ("rpcnet::stream::empty()", "Vec::new()") if form.takes_stream else ("", "")
+        text += f"    let client_{form.name} = client.{form.name}({stream}).await;\n"
+        text += f"    let blocking_{form.name} = blocking.{form.name}({items});\n"
+        if form.result in (VALUE, PLAIN):
+            text += f"    let _ = client_{form.name}.unwrap().id;\n"
+    return f"{text}}}\n{CONTROL_USES}"
+
+
+def stub(name: str) -> str:
+    return f"use api::*;\n\nstruct Stub;\n\nimpl {name} for Stub {{}}\n\nfn main() {{}}\n"
+
+
+def write(workspace: Path) -> None:
+    files = {
+        "Cargo.toml": 'workspace = { members = ["api", "app"], resolver = "3" }\n'
+        "profile.dev = { debug = false, incremental = false }\n",
+        "api/Cargo.toml": 'package = { name = "api", edition = "2024" }\n[dependencies]\n'
+        f'rpcnet.path = "{ROOT}/rpcnet"\nserde = {{ version = "1", features = ["derive"] }}\n',
+        "api/src/lib.rs": api(),
+        "app/Cargo.toml": 'package = { name = "app", edition = "2024" }\n[dependencies]\n'
+        f'api.path = "../api"\nrpcnet.path = "{ROOT}/rpcnet"\n',
+        "app/src/lib.rs": app(),
+        **{f"app/examples/{name}.rs": stub(name) for name in ("Values", "Streams", "Watching")},
+    }
+    for name, text in files.items():
+        (workspace / name).parent.mkdir(parents=True, exist_ok=True)
+        (workspace / name).write_text(text)
+    shutil.copyfile(ROOT / "Cargo.lock", workspace / "Cargo.lock")
