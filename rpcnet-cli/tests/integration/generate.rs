@@ -15,7 +15,7 @@ fn gen_writes_the_code_of_a_service() -> TestResult {
     let (input, output) = (input.to_string_lossy(), output.to_string_lossy());
     check(&["gen", "--input", &input, "--output", &output], 0, "greeting")?;
     let client = fs::read_to_string(format!("{output}/greeting/client.rs"))?;
-    assert!(client.contains("struct GreetingClient"), "{client}");
+    assert!(client.contains("pub fn greet("), "{client}");
     check(&["gen", "--input", &input, "--output", &output, "--check"], 0, "")
 }
 
