@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use proc_macro2::{Group, Literal, TokenStream, TokenTree};
+use proc_macro2::{Group, Literal, Punct, Spacing, TokenStream, TokenTree};
 use quote::ToTokens;
 use rpcnet_gen::Builder;
 use syn::{File, Item, LitStr, Meta};
@@ -117,7 +117,7 @@ fn items(file: File) -> Vec<String> {
     file.items.iter().filter(|item| !is_link(item)).map(|item| tokens(item.to_token_stream()).to_string()).collect()
 }
 
-/// Normalizes trailing commas and raw string literals, because formatting can change them.
+/// Normalizes trailing commas, raw string literals and the spaces between punctuation, because formatting can change them.
 fn tokens(stream: TokenStream) -> TokenStream {
     let is = |token: &TokenTree, wanted| matches!(token, TokenTree::Punct(punct) if punct.as_char() == wanted);
     let mut tokens = stream.into_iter().peekable();
@@ -132,7 +132,8 @@ fn tokens(stream: TokenStream) -> TokenStream {
                 Ok(text) => Literal::string(&text.value()).into(),
                 Err(_) => literal.into(),
             },
-            other => other,
+            TokenTree::Punct(punct) => Punct::new(punct.as_char(), Spacing::Alone).into(),
+            TokenTree::Ident(_) => token,
         });
     }
     kept.into_iter().collect()
