@@ -7,7 +7,7 @@ use std::{
 
 use syn::{Attribute, Expr, ExprLit, Item, ItemMod, ItemTrait, Lit, Meta, ext::IdentExt};
 
-/// Returns the traits of the crate whose first file is `root`, with their files. Omits those that only tests have.
+/// Returns the traits of the crate whose first file is `root`, with their files. Omits the traits of tests.
 pub(super) fn traits(root: &Path) -> Vec<(PathBuf, ItemTrait)> {
     let mut finder = Finder::default();
     finder.visit_file(root, &root.with_file_name(""));
