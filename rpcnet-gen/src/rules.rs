@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use proc_macro2::{Delimiter, Ident, Span, TokenStream, TokenTree};
-use quote::{ToTokens, format_ident};
+use quote::{ToTokens, format_ident, quote};
 use syn::ext::IdentExt;
 use syn::parse::Parser;
 use syn::punctuated::Punctuated;
@@ -19,7 +19,6 @@ pub(crate) fn item(item: &Item, path: &Path, errors: &mut Vec<Error>) {
     relative_include(item.to_token_stream(), path, errors);
     leaving_path(item.to_token_stream(), 0, errors);
     module_file(item, errors);
-    part_name(item, errors);
 }
 
 /// Checks how the `services` and the other `items` of a definition use each other.
@@ -33,6 +32,11 @@ pub(crate) fn file(services: &[&ItemTrait], items: &[Item], scope: &Scope, error
         let mut finder = GeneratedNames::of(service, scope, errors);
         items.iter().filter(|item| !matches!(item, Item::Mod(_))).for_each(|item| finder.visit_item(item));
         services.iter().filter(|other| other.ident != service.ident).for_each(|other| finder.visit_item_trait(other));
+    }
+    let others = items.iter().filter(|item| !matches!(item, Item::Use(_)));
+    let code = quote!(#(#services)* #(#others)*);
+    for item in items {
+        part_name(item, &code, errors);
     }
     let unexported: Vec<_> = scope.macros.iter().filter(|name| !scope.imported.contains(name)).collect();
     for service in services.iter().skip(1) {
@@ -100,17 +104,35 @@ fn module_file(item: &Item, errors: &mut Vec<Error>) {
     }
 }
 
-/// Rejects modules and imports that have the same name as a generated module.
-fn part_name(item: &Item, errors: &mut Vec<Error>) {
+/// Rejects modules and imports that have the same name as a generated module. An import that `code` uses as a value is
+/// a function, which does not conflict with a module.
+fn part_name(item: &Item, code: &TokenStream, errors: &mut Vec<Error>) {
     let mut names = Vec::new();
     match item {
         Item::Mod(module) => names.push(module.ident.clone()),
-        Item::Use(import) => scope::bound(&import.tree, &mut names),
+        Item::Use(import) => {
+            scope::bound(&import.tree, &mut names);
+            names.retain(|name| !is_used_as_value(name, code.clone()));
+        }
         _ => {}
     }
     for name in names.iter().filter(|name| ["client", "server", "types"].iter().any(|part| *name == part)) {
         errors.push(Error::new(name.span(), "a generated module has the same name: rename this one"));
     }
+}
+
+/// Returns whether `name` occurs in `code` without a colon after it.
+fn is_used_as_value(name: &Ident, code: TokenStream) -> bool {
+    let mut tokens = code.into_iter().peekable();
+    while let Some(token) = tokens.next() {
+        let precedes_colon = matches!(tokens.peek(), Some(TokenTree::Punct(punct)) if punct.as_char() == ':');
+        match token {
+            TokenTree::Ident(ident) if ident == *name && !precedes_colon => return true,
+            TokenTree::Group(group) if is_used_as_value(name, group.stream()) => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Rejects `include_str!("file")` and its relatives if the file is next to the definition.

@@ -254,6 +254,14 @@ fn refuses_code_that_would_mean_something_else_in_the_generated_files() {
 }
 
 #[test]
+fn accepts_an_imported_function_with_the_name_of_a_generated_module() {
+    let service = "#[rpcnet::service] pub trait Greeting { async fn id(&self) -> u8 { client() } }";
+    let greeting = Crate::new(&format!("use crate::util::client;\n{service}"));
+    stdout(&greeting.generate(&[]));
+    assert!(greeting.read("src/generated/greeting/mod.rs").contains("use crate::util::client;"));
+}
+
+#[test]
 fn refuses_missing_inputs_and_inputs_without_a_service() {
     let greeting = Crate::new("pub struct Request;");
     assert_eq!(stderr(&greeting.run(&["-i", "none.rpc.rs"])), "Error: Input file 'none.rpc.rs' does not exist\n");
