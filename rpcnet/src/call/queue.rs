@@ -357,8 +357,14 @@ impl State {
         has_room
     }
 
+    /// Takes the batch. It is copied if much of its allocation is unused, because the limits count only its length.
     fn take_batch(&mut self) -> Option<Bytes> {
-        (!self.batch.is_empty()).then(|| std::mem::take(&mut self.batch).into())
+        let batch = std::mem::take(&mut self.batch);
+        if batch.is_empty() {
+            return None;
+        }
+        let is_compact = batch.capacity() - batch.len() <= batch.len() / USED_PER_UNUSED_BYTE_MIN;
+        Some(if is_compact { batch.into() } else { Bytes::copy_from_slice(&batch) })
     }
 
     fn close_batch(&mut self) {
@@ -414,6 +420,8 @@ fn wake(waker: Option<Waker>, lock: parking_lot::MutexGuard<'_, State>) {
 }
 
 const MESSAGE_OVERHEAD_BYTES: usize = 64;
+
+const USED_PER_UNUSED_BYTE_MIN: usize = 8;
 
 /// The smallest change that is reported to a budget, so that not every small message has to access the budget.
 pub(crate) const BUDGET_STEP_BYTES: usize = 4 * 1024;
@@ -474,6 +482,16 @@ mod tests {
         let _ = read(&queue);
         let _ = read(&queue);
         assert!(queue.poll_room(&cx()).is_ready());
+    }
+
+    #[test]
+    fn a_batch_that_is_read_early_does_not_keep_its_reserved_memory() {
+        let queue = MessageQueue::new(1 << 20);
+        queue.reserve_batch(16 * 1024);
+        queue.add_to_batch(&[7; 64], 64);
+        let Poll::Ready(Some(Ok(batch))) = read(&queue) else { panic!("no batch") };
+        assert_eq!(batch, [7; 64][..]);
+        assert_eq!(Vec::from(batch).capacity(), 64);
     }
 
     /// A shared limit that other queues have used up.
