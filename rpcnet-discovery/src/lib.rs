@@ -8,6 +8,7 @@
 //! | `dns-srv` | `SrvWorkers` | the workers in the SRV records of a DNS name |
 //! | `etcd` | `EtcdWorkers` | the workers that have registered themselves in etcd with `EtcdRegistration` |
 //! | `kubernetes` | `KubernetesWorkers` | the pods of a Kubernetes service |
+//! | `kubernetes-any-version` | `KubernetesWorkers` | the same, for a program that selects a version of `k8s-openapi` |
 //!
 //! While a platform is unreachable, a source keeps the last known workers. It logs a warning when an outage begins, and
 //! the number of failed requests when it ends. If the platform is unreachable from the start, the source reports that
@@ -15,23 +16,23 @@
 
 #[cfg(feature = "etcd")]
 mod etcd;
-#[cfg(feature = "kubernetes")]
+#[cfg(feature = "kubernetes-any-version")]
 mod kubernetes;
-#[cfg(any(feature = "dns-srv", feature = "etcd", feature = "kubernetes"))]
+#[cfg(any(feature = "dns-srv", feature = "etcd", feature = "kubernetes-any-version"))]
 mod outage;
-#[cfg(any(feature = "dns-srv", feature = "etcd", feature = "kubernetes"))]
+#[cfg(any(feature = "dns-srv", feature = "etcd", feature = "kubernetes-any-version"))]
 mod reporter;
 #[cfg(feature = "dns-srv")]
 mod srv;
 
 #[cfg(feature = "etcd")]
 pub use etcd::{Etcd, EtcdBuilder, EtcdRegistration, EtcdWorkers};
-#[cfg(feature = "kubernetes")]
+#[cfg(feature = "kubernetes-any-version")]
 pub use kubernetes::KubernetesWorkers;
 #[cfg(feature = "dns-srv")]
 pub use srv::SrvWorkers;
 
 /// Compiles the snippets of the book's chapter about this crate.
-#[cfg(all(doctest, feature = "dns-srv", feature = "etcd", feature = "kubernetes"))]
+#[cfg(all(doctest, feature = "dns-srv", feature = "etcd", feature = "kubernetes-any-version"))]
 #[doc = include_str!("../../book/src/clusters/platforms.md")]
 mod book {}

@@ -65,7 +65,7 @@ impl OutageLog {
 }
 
 /// Returns the messages of an error and its causes, without repetitions.
-#[cfg(any(feature = "etcd", feature = "kubernetes"))]
+#[cfg(any(feature = "etcd", feature = "kubernetes-any-version"))]
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let mut message = error.to_string();
     let mut cause = error.source();
@@ -80,7 +80,7 @@ pub(crate) fn describe(error: &dyn std::error::Error) -> String {
 }
 
 /// The pause after a successful request, which limits the load if the platform ends each watch immediately.
-#[cfg(any(feature = "etcd", feature = "kubernetes"))]
+#[cfg(any(feature = "etcd", feature = "kubernetes-any-version"))]
 pub(crate) const REQUEST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The time without failed requests after which an outage has ended.

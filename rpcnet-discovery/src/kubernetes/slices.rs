@@ -40,7 +40,7 @@ impl Slices {
 
     /// Returns whether the service has pods, but none of its slices has a port with this name.
     pub(super) fn lack_port(&self, name: &str) -> bool {
-        let mut slices = self.0.values().filter(|slice| slice.endpoints.as_ref().is_some_and(|all| !all.is_empty()));
+        let mut slices = self.0.values().filter(|slice| !endpoints(slice).is_empty());
         slices
             .next()
             .is_some_and(|first| port(first, name).is_none() && slices.all(|slice| port(slice, name).is_none()))
@@ -48,9 +48,8 @@ impl Slices {
 
     /// Returns the workers of all slices. If a pod has several addresses, its IPv4 address comes first.
     pub(super) fn workers(&self, service: &Service<'_>) -> Vec<WorkerInfo> {
-        let endpoints = self.0.values().filter_map(|slice| Some((port(slice, service.port_name)?, &slice.endpoints)));
-        let pods =
-            endpoints.flat_map(|(port, endpoints)| endpoints.iter().flatten().map(move |endpoint| (port, endpoint)));
+        let slices = self.0.values().filter_map(|slice| Some((port(slice, service.port_name)?, slice)));
+        let pods = slices.flat_map(|(port, slice)| endpoints(slice).iter().map(move |endpoint| (port, endpoint)));
         let mut workers: Vec<_> = pods.filter_map(|(port, endpoint)| service.worker(endpoint, port)).collect();
         workers.sort_by_key(|worker| worker.addr.is_ipv6());
         workers
@@ -89,6 +88,12 @@ impl Service<'_> {
         worker.tags = with_zone.unwrap_or_else(|| self.tags.clone());
         Some(worker)
     }
+}
+
+fn endpoints(slice: &EndpointSlice) -> &[Endpoint] {
+    // The field is optional only in newer versions of `k8s-openapi`. The conversion accepts both types.
+    let endpoints: Option<&Vec<Endpoint>> = (&slice.endpoints).into();
+    endpoints.map_or(&[], Vec::as_slice)
 }
 
 fn name(slice: &EndpointSlice) -> String {
