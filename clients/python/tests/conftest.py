@@ -20,6 +20,8 @@ CHECKOUT = Path(__file__).parents[3]
 # Tests wait for events, so this only ends those that hang.
 TEST_TIMEOUT = 60
 
+needs_unix = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no forks, Unix sockets or SIGTERM")
+
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem):
@@ -66,6 +68,14 @@ def started(program, *arguments, **environment):
             process.kill()
 
 
+def parse_targets(line):
+    targets = json.loads(line)
+    if sys.platform == "win32":
+        # Most tests only need a transport without TLS.
+        targets["unix"] = targets["ws"]
+    return targets
+
+
 @pytest.fixture(scope="session")
 def directory(tmp_path_factory):
     path = tmp_path_factory.mktemp("generated")
@@ -94,7 +104,7 @@ def generate(directory):
 def targets(directory):
     """The targets of the program `languages`."""
     with started("languages", TMPDIR=str(directory)) as (_, line):
-        yield json.loads(line)
+        yield parse_targets(line)
 
 
 @pytest.fixture(scope="session")

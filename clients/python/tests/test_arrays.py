@@ -12,7 +12,7 @@ from pathlib import Path
 
 import numpy
 import pytest
-from conftest import BINARIES, started
+from conftest import BINARIES, parse_targets, started
 
 import rpcnet
 
@@ -20,7 +20,7 @@ import rpcnet
 @pytest.fixture(scope="module")
 def server(directory):
     with started("languages", "arrays", TMPDIR=str(directory)) as (_, line):
-        yield json.loads(line)
+        yield parse_targets(line)
 
 
 @pytest.fixture(scope="module")

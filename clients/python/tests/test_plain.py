@@ -1,9 +1,8 @@
 """Methods without an error type, against testing/languages."""
 
-import json
 
 import pytest
-from conftest import started
+from conftest import parse_targets, started
 
 import rpcnet
 
@@ -11,7 +10,7 @@ import rpcnet
 @pytest.fixture(scope="module")
 def server(directory):
     with started("languages", "plain", TMPDIR=str(directory)) as (_, line):
-        yield json.loads(line)
+        yield parse_targets(line)
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 import pydantic
 import pytest
-from conftest import BINARIES, started
+from conftest import BINARIES, parse_targets, started
 
 import rpcnet
 from rpcnet import ErrorKind, Executed, RpcError
@@ -28,7 +28,7 @@ NOON = datetime(2001, 2, 3, 12, tzinfo=UTC)
 @pytest.fixture(scope="module")
 def server(directory):
     with started("languages", "values", TMPDIR=str(directory)) as (_, line):
-        yield json.loads(line)
+        yield parse_targets(line)
 
 
 @pytest.fixture(scope="module")

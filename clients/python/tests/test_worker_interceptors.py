@@ -205,3 +205,10 @@ def test_context_for_tests_has_bytes_and_text_for_extract():
 
 def test_runtime_does_not_import_opentelemetry():
     subprocess.run([sys.executable, "-c", "import rpcnet, sys; assert 'opentelemetry' not in sys.modules"], check=True)
+
+
+async def test_client_span_names_the_server(api, targets, config, spans):
+    async with rpcnet.Client(targets["tcp"], config, interceptors=[trace_calls]) as client:
+        await api.BehaviourClient(client).echo(b"")
+    [span] = spans()
+    assert "tcp://{}:{:d}".format(span.attributes["server.address"], span.attributes["server.port"]) == targets["tcp"]

@@ -46,9 +46,9 @@ async fn main() -> Outcome {
         .with_io_threads(1)
         .with_tcp_fallback(true)
         .with_plaintext_websocket("127.0.0.1:0")
-        .with_unix_socket(&socket)
         .with_allowed_origins(env::var("ORIGIN"))
         .with_calls_to_clients(true);
+    let config = if cfg!(unix) { config.with_unix_socket(&socket) } else { config };
 
     let (relay, workers) = (Relay::default(), DialInWorkers::new(|worker| Ok(worker.tags.clone())));
     let server = Server::builder(config.build()?).service(workers.service());

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import selectors
+import sys
 import threading
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Any, Generic, TypeVar
@@ -13,6 +14,8 @@ T = TypeVar("T")
 # Both are indexed by the id of the process. A forked child neither uses nor frees its parent's.
 _backgrounds: dict[int, "Background"] = {}
 _start_locks: dict[int, threading.Lock] = {}
+# On Windows, Ctrl-C takes effect only after a wait for a lock. -1 means no timeout.
+_INTERRUPT_INTERVAL = 0.1 if sys.platform == "win32" else -1
 
 
 class Background:
@@ -51,7 +54,8 @@ class Background:
         job = _Job(coroutine)
         self.loop.call_soon_threadsafe(job.start)
         try:
-            job.running.acquire()
+            while not job.running.acquire(timeout=_INTERRUPT_INTERVAL):
+                pass
         except BaseException:
             self.loop.call_soon_threadsafe(job.cancel)
             raise

@@ -132,7 +132,7 @@ class Client:
         call.owner = owner if owner and owner.logins is reconnector.logins else Owner(reconnector.logins)
         new_attempt = partial(unary_attempt, requests=requests) if call.method.requests else unary_attempt
         if self._interceptors:
-            chain = Chain(self._interceptors, call, partial(perform, reconnector, call, new_attempt))
+            chain = Chain(self._interceptors, call, reconnector.target, partial(perform, reconnector, call, new_attempt))
             attempt = await chain.run()
             chain.outgoing._end(None)
         else:

@@ -57,8 +57,11 @@ class Dial:
                 return self._opened.pop(0)
             if not racing.done():
                 self._errors.append(Rejection("no answer within the connect timeout"))
-            else:
-                racing.result()
+            elif failure := racing.exception():
+                # Any other kind of exception would end the attempt without telling the calls that wait for it.
+                if isinstance(failure, RpcError):
+                    raise failure
+                raise RpcError(ErrorKind.INTERNAL, Executed.NO, f"unexpected error: {failure!r}") from failure
             # A host often has an address on which nothing listens, and its error says the least.
             raise min(self._errors, key=is_refusal)
         finally:
@@ -84,6 +87,9 @@ class Dial:
 
     async def _routes(self) -> list[_Route]:
         if self._target.is_unix:
+            if not hasattr(socket, "AF_UNIX"):
+                message = "Unix sockets are not supported on this system: use tcp://HOST:PORT"
+                raise RpcError(ErrorKind.CONFIGURATION, Executed.NO, message)
             return [_Route(socket.AF_UNIX, self._target.name[len("unix:") :])]
         if self._target.address:
             return [_Route(*self._target.address)]

@@ -5,11 +5,13 @@ import logging
 import os
 import signal
 import socket
+import sys
 import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
+from ._forks import STOP_SIGNALS
 from ._stuck import AbandonedWork
 from ._threads import call_soon
 
@@ -58,10 +60,14 @@ class ForcedExit:
     def _relay(self, reader: socket.socket, loop_fd: int) -> None:
         reader.setblocking(True)
         while numbers := reader.recv(_SIGNALS_PER_READ):
-            if signal.SIGTERM in numbers or signal.SIGINT in numbers:
+            if any(number in numbers for number in STOP_SIGNALS):
                 self.arm()
-            with suppress(OSError):
-                os.write(loop_fd, numbers)
+            if sys.platform == "win32":
+                # A socket is no file there. Python runs the handler as soon as the loop wakes up.
+                call_soon(self._loop, lambda: None)
+            else:
+                with suppress(OSError):
+                    os.write(loop_fd, numbers)
 
     def _enforce(self) -> None:
         time.sleep(max(self._timeout, 0))

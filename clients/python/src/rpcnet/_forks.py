@@ -4,11 +4,16 @@ import asyncio
 import os
 import signal
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import Any
 from weakref import WeakSet
+
+STOP_SIGNALS = [signal.SIGINT, signal.SIGTERM]
+if sys.platform == "win32":
+    STOP_SIGNALS.append(signal.SIGBREAK)
 
 # The sockets of connections. A child that kept one open would hide the death of its parent from the server.
 sockets: WeakSet[socket.socket] = WeakSet()
@@ -18,15 +23,28 @@ _replaced_handlers: dict[signal.Signals, Any] = {}
 _forking = threading.local()
 
 
-@contextmanager
-def on_stop_signal(callback: Callable[[], None]) -> Iterator[None]:
-    """Handles SIGINT and SIGTERM in this process only.
+def on_stop_signal(callback: Callable[[], None]) -> AbstractContextManager[None]:
+    """Handles the `STOP_SIGNALS` in this process only."""
+    return _with_plain_handlers(callback) if sys.platform == "win32" else _with_loop_handlers(callback)
 
-    With asyncio's handlers alone, a forked child ignores these signals, and passes them on to its parent.
-    """
+
+@contextmanager
+def _with_plain_handlers(callback: Callable[[], None]) -> Iterator[None]:
+    """On Windows, asyncio has no handlers, and there are no forks."""
+    loop = asyncio.get_running_loop()
+    with ExitStack() as restore:
+        for number in STOP_SIGNALS:
+            previous = signal.signal(number, lambda *_: loop.call_soon_threadsafe(callback))
+            restore.callback(signal.signal, number, previous)
+        yield
+
+
+@contextmanager
+def _with_loop_handlers(callback: Callable[[], None]) -> Iterator[None]:
+    """With asyncio's handlers alone, a forked child ignores these signals, and passes them on to its parent."""
     loop = asyncio.get_running_loop()
     try:
-        for number in (signal.SIGINT, signal.SIGTERM):
+        for number in STOP_SIGNALS:
             loop.add_signal_handler(number, callback)
             _replaced_handlers[number] = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
         yield

@@ -11,6 +11,7 @@ from ._attempts import Attempt
 from ._call import Call
 from ._errors import ErrorKind, Executed, RpcError, expired
 from ._intercepted import InterceptedCall, Proceed
+from ._target import Target
 
 A = TypeVar("A", bound=Attempt)
 
@@ -18,8 +19,9 @@ A = TypeVar("A", bound=Attempt)
 class OutgoingCall(InterceptedCall):
     """A call, as an interceptor sees it. Entries that are added to `metadata` replace those of the stub."""
 
-    def __init__(self, method: str) -> None:
+    def __init__(self, method: str, target: Target | None = None) -> None:
         super().__init__(method)
+        self._target = target
         self.metadata: dict[str, str | bytes] = {}
         self.propagated: dict[str, str | bytes] = {}  # Servers pass these on. They replace only inherited entries.
 
@@ -30,8 +32,10 @@ Interceptor = Callable[[OutgoingCall, Proceed], Awaitable[None]]
 class Chain(Generic[A]):
     """Runs `send` inside interceptors, for one call or resumption."""
 
-    def __init__(self, interceptors: Sequence[Interceptor], call: Call, send: Callable[[], Awaitable[A]]) -> None:
-        self.outgoing = OutgoingCall(call.method.name)
+    def __init__(
+        self, interceptors: Sequence[Interceptor], call: Call, target: Target, send: Callable[[], Awaitable[A]]
+    ) -> None:
+        self.outgoing = OutgoingCall(call.method.name, target)
         self._interceptors = interceptors
         self._call = call
         self._send = send

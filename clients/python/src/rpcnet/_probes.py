@@ -15,7 +15,11 @@ _REQUEST_BYTES_MAX = 8192
 
 
 async def serve_probes(address: tuple[str, int], readiness: _Readiness) -> asyncio.Server:
-    listener = socket.create_server(address, family=socket.AF_INET6 if ":" in address[0] else socket.AF_INET)
+    if ":" in address[0]:
+        # As in Rust, "::" includes IPv4.
+        listener = socket.create_server(address, family=socket.AF_INET6, dualstack_ipv6=socket.has_dualstack_ipv6())
+    else:
+        listener = socket.create_server(address)
     sockets.add(listener)
     return await asyncio.start_server(partial(_answer, readiness), sock=listener, limit=_REQUEST_BYTES_MAX)
 

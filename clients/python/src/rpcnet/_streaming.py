@@ -114,7 +114,7 @@ class ResponseStream(AsyncIterator[T_co]):
     async def _open(self) -> None:
         send = partial(perform, self._reconnector, self._call, self._new_attempt)
         if self._interceptors:
-            chain = Chain(self._interceptors, self._call, send)
+            chain = Chain(self._interceptors, self._call, self._reconnector.target, send)
             attempt = await chain.run()
             self._outgoing = chain.outgoing
         else:

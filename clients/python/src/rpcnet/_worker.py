@@ -235,7 +235,7 @@ class Worker:
         return reasons
 
     async def run(self, *, exit_when_stuck_for: float | None = None) -> None:
-        """Serves until SIGINT or SIGTERM, and then shuts down. Needs the main thread of a Unix process.
+        """Serves until Ctrl-C, SIGTERM or, on Windows, Ctrl-Break, and then shuts down. Needs the main thread.
 
         If a whole pool of slots or the event loop stays stuck for `exit_when_stuck_for` seconds, the worker shuts down
         and raises `SystemExit`. If a handler holds the process beyond `shutdown_timeout`, it ends with the status 1.

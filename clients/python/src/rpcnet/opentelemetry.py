@@ -14,6 +14,7 @@ from ._errors import ApplicationError, ErrorClass, RpcError
 from ._handler_chain import IncomingCall
 from ._intercepted import Proceed, outcome_name
 from ._interceptors import OutgoingCall
+from ._target import Target
 
 __all__ = ["trace_calls"]
 _tracer = trace.get_tracer("rpcnet")
@@ -50,7 +51,10 @@ def _call_span(
     call: IncomingCall | OutgoingCall, kind: trace.SpanKind, parent: context.Context
 ) -> Iterator[trace.Span]:
     """The span is current in the block, and ends with the call."""
-    span = _tracer.start_span(call.method, parent, kind, {"rpc.system.name": "rpcnet", "rpc.method": call.method})
+    attributes: dict[str, str | int] = {"rpc.system.name": "rpcnet", "rpc.method": call.method}
+    if isinstance(call, OutgoingCall) and call._target:
+        attributes |= _server_attributes(call._target)
+    span = _tracer.start_span(call.method, parent, kind, attributes)
     call.on_end(partial(_end, span))
     token = context.attach(trace.set_span_in_context(span, parent))
     try:
@@ -61,6 +65,12 @@ def _call_span(
         raise
     finally:
         context.detach(token)
+
+
+def _server_attributes(target: Target) -> dict[str, str | int]:
+    if target.is_unix:
+        return {"server.address": target.url.path}
+    return {"server.address": target.host, "server.port": target.port}
 
 
 def _end(span: trace.Span, error: BaseException | None) -> None:
