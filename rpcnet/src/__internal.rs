@@ -98,9 +98,12 @@ pub mod timing {
     };
 }
 
-/// TCP sockets for HTTP servers.
+/// TCP sockets for HTTP servers, and the check of UDP ports.
 pub mod sockets {
-    pub use crate::sys::sockets::{limit_unacknowledged, limit_unsent, listen_tcp};
+    pub use crate::sys::{
+        closed_port::wait_closed,
+        sockets::{limit_unacknowledged, limit_unsent, listen_tcp},
+    };
 }
 
 /// The state and the settings of a server, for `rpcnet-gateway`.

@@ -38,10 +38,13 @@ impl Ports {
                 None => Self::bind_udp(addr, endpoints)?,
             };
             match ports.with_listeners(config) {
-                // The system has chosen a port that is free for UDP, but perhaps not for TCP.
+                // The system has chosen a port that is free for UDP, but perhaps used or reserved for TCP.
                 Err(error)
                     if addr.is_some_and(|addr| addr.port() == 0)
-                        && error.io_kind() == Some(io::ErrorKind::AddrInUse)
+                        && matches!(
+                            error.io_kind(),
+                            Some(io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
+                        )
                         && attempts < ATTEMPTS_MAX =>
                 {
                     attempts += 1

@@ -2,7 +2,7 @@
 
 use aws_lc_rs::hmac;
 
-/// The secret for reset tokens, which is the same after a restart of the server.
+/// The secret for reset tokens.
 ///
 /// All endpoints share it, because a client reaches any of them after a restart. No endpoint reveals the token of
 /// another's connection (RFC 9000, section 21.11), because it passes on every packet with another's tag.
@@ -15,6 +15,12 @@ impl ResetSecret {
         let key = derived(&hmac::Key::new(hmac::HMAC_SHA256, private_key), b"rpcnet/1 stateless reset");
         // This step gives the secret that earlier releases use for their first endpoint.
         Self(derived(&key, &0_usize.to_le_bytes()))
+    }
+
+    /// Returns a secret that only servers with this one and with the same `scope` have.
+    pub(crate) fn limited_to(&self, scope: &str) -> Self {
+        // A connection id has at most 20 bytes, so no token reveals a part of this secret.
+        Self(derived(&self.0, format!("rpcnet/1 stateless reset for {scope}").as_bytes()))
     }
 
     /// Returns the signature of a connection id, which starts with its reset token.

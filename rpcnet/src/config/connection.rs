@@ -225,8 +225,8 @@ macro_rules! connection_setters {
             pub fn with_idle_timeout(timeout: Duration)
                 => connection.timeout = Some(crate::config::Timeout::Idle(timeout));
 
-            /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500, or 16000 on
-            /// loopback).
+            /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500; on loopback 16000
+            /// on Linux, and 9000 elsewhere).
             ///
             /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
             /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides

@@ -31,6 +31,7 @@ pub(crate) struct ServerSettings {
     pub(crate) certificates: Arc<CurrentCertificates>,
     /// The identity that the server started with. The secret for stateless resets is derived from its key.
     pub(crate) first_identity: Identity,
+    pub(crate) has_shared_reset_secret: bool,
     pub(crate) client_auth: ClientAuth,
     pub(crate) bind_addr: SocketAddr,
     /// Whether gateways, too, may listen only on loopback.
@@ -115,6 +116,7 @@ impl ServerConfig {
             inline_handlers: InlineHandlers::Fast,
             listeners: Listeners::default(),
             handover_socket: None,
+            has_shared_reset_secret: false,
             connection: ConnectionDraft::default(),
             places: Places::default(),
         }
@@ -222,7 +224,7 @@ impl ServerConfig {
 /// | limits of memory | [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
 /// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
 /// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
-/// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket) |
+/// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket), [`with_shared_reset_secret`](Self::with_shared_reset_secret) |
 /// | performance | [`with_io_threads`](Self::with_io_threads), [`with_inline_handlers`](Self::with_inline_handlers), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
 /// | tests (`simulation`) | `with_simulated_network` |
 ///
@@ -246,6 +248,7 @@ pub struct ServerConfigBuilder {
     io_threads: Option<usize>,
     inline_handlers: InlineHandlers,
     pub(super) handover_socket: Option<PathBuf>,
+    has_shared_reset_secret: bool,
     connection: ConnectionDraft,
     pub(super) places: Places,
 }
@@ -438,6 +441,16 @@ impl ServerConfigBuilder {
         /// This is only supported on Linux. Other systems ignore the setting, and a second server on the port fails to
         /// start.
         pub fn with_handover_socket(path: impl Into<PathBuf>) => handover_socket = Some(path.into());
+
+        /// Lets any server with the same private key end this server's QUIC connections (default: `false`).
+        ///
+        /// After a crash, a new server answers the packets of old connections with a stateless reset, so that their
+        /// clients reconnect at once. By default, that works on Linux, if the new server has the same address in the
+        /// same network namespace, and the machine has not rebooted. Other clients notice the silence instead.
+        ///
+        /// With this setting, resets also work after a reboot, in a new container, and on other systems. Do not use it
+        /// for replicas that run at the same time: one packet that reaches the wrong replica would end its connection.
+        pub fn with_shared_reset_secret(is_shared: bool) => has_shared_reset_secret = is_shared;
     }
 
     /// Sets whether fast handlers start in the task of their connection (default: `true`).
@@ -590,6 +603,7 @@ impl ServerConfigBuilder {
             inline_handlers: self.inline_handlers,
             listeners: self.listeners,
             handover_socket: self.handover_socket,
+            has_shared_reset_secret: self.has_shared_reset_secret,
             connection,
         })))
     }

@@ -14,6 +14,8 @@ use {
     std::os::fd::AsRawFd,
 };
 
+pub(crate) const EXISTS: bool = cfg!(linux);
+
 /// Tells the system to queue error reports about sent packets.
 #[cfg(linux)]
 pub(crate) fn open(socket: &UdpSocket) -> io::Result<()> {

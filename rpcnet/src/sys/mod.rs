@@ -1,8 +1,10 @@
 //! Sockets, clocks and threads: the code that depends on the operating system.
 //!
-//! `build.rs` defines `cfg(linux)`. Outside of this module, it only switches off the hand-over.
+//! `build.rs` defines `cfg(linux)` and `cfg(macos)`. Outside of this module, they only switch off the hand-over.
 
 pub(crate) mod any_executor;
+pub(crate) mod closed_port;
+pub(crate) mod datagrams;
 pub(crate) mod error_queue;
 mod latch;
 pub(crate) mod port;
@@ -32,6 +34,3 @@ pub(crate) const SCHEDULING_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// How often a task checks a condition whose change may send no notification.
 pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
-pub(crate) const RECEIVES_BATCHES: bool = cfg!(linux);

@@ -2,7 +2,7 @@
 
 use std::{
     fmt::Display,
-    io,
+    fs, io,
     net::{SocketAddr, UdpSocket},
 };
 
@@ -17,12 +17,20 @@ use crate::{ErrorKind, Executed, RpcError};
 ///
 /// # Errors
 ///
-/// Returns `AddrInUse` if any other socket is bound to the port, even with `SO_REUSEPORT`.
+/// Fails if any other socket is bound to the port, even with `SO_REUSEPORT`. On Windows, a socket for all addresses can
+/// still be bound beside one for a single address, which keeps its packets.
 pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket>> {
     // If the first socket had `SO_REUSEPORT` from the start, a second server could bind the port as well and receive
     // half of the clients.
-    let mut group = vec![open(addr, |_| Ok(()))?];
+    let mut group = vec![open(addr, make_exclusive)?];
     if sockets > 1 {
+        #[cfg(linux)]
+        if try_join(&mut group, sockets).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
+            // gVisor ignores `SO_REUSEPORT` on a socket that is already bound. The port has just proved to be free.
+            let addr = group[0].local_addr()?;
+            group.clear();
+            group.push(open(addr, |socket| socket.set_reuse_port(true))?);
+        }
         join(&mut group, sockets);
         // The kernel chooses the socket for a client by a hash over all sockets of the port. A client that sent a
         // packet before the last socket was bound may now be assigned a different socket. That packet is discarded, and
@@ -32,6 +40,26 @@ pub(crate) fn bind(addr: SocketAddr, sockets: usize) -> io::Result<Vec<UdpSocket
         }
     }
     Ok(group)
+}
+
+/// Keeps other programs from binding one address of a port whose socket has all addresses. Only Windows permits that.
+#[cfg_attr(not(windows), expect(unused_variables))]
+fn make_exclusive(socket: &Socket) -> io::Result<()> {
+    #[cfg(windows)]
+    socket.set_exclusive_address(true)?;
+    Ok(())
+}
+
+/// Returns a text that no other running server has, and that a restart of this one keeps. Returns `None` if the system
+/// does not identify its network.
+pub(crate) fn identity(addr: SocketAddr) -> Option<String> {
+    if cfg!(not(linux)) {
+        return None;
+    }
+    // A network namespace has each address once, and its number is unique until the next boot.
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let namespace = fs::read_link("/proc/thread-self/ns/net").ok()?;
+    Some(format!("{boot} {} {addr}", namespace.display()))
 }
 
 /// Adds sockets to `group`, bound to the same port, until it contains `sockets` sockets.
@@ -62,14 +90,18 @@ fn try_join(_: &mut Vec<UdpSocket>, _: usize) -> io::Result<()> {
 
 /// Returns the error of a server that cannot bind `addr`.
 pub(crate) fn not_bound(addr: impl Display, error: io::Error) -> RpcError {
-    let message = match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            format!(
-                "cannot listen on {addr}: the address is in use; stop the other server, or bind another port or port 0"
-            )
+    let reason = match error.kind() {
+        io::ErrorKind::AddrInUse => format!("the address is in use; {STOP_THE_OTHER}"),
+        io::ErrorKind::PermissionDenied if cfg!(windows) => {
+            format!("the address is in use, or Windows has reserved the port; {STOP_THE_OTHER}")
         }
-        _ => format!("cannot listen on {addr}: {error}; check that this machine has the address"),
+        io::ErrorKind::PermissionDenied => {
+            format!("{error}; bind a port from 1024 on, or permit lower ones (on Linux with `CAP_NET_BIND_SERVICE`)")
+        }
+        io::ErrorKind::AddrNotAvailable => format!("{error}; check that this machine has the address"),
+        _ => error.to_string(),
     };
+    let message = format!("cannot listen on {addr}: {reason}");
     RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
 }
 
@@ -80,6 +112,8 @@ pub(crate) fn open(addr: SocketAddr, prepare: fn(&Socket) -> io::Result<()>) -> 
     socket.bind(&addr.into())?;
     Ok(socket.into())
 }
+
+const STOP_THE_OTHER: &str = "stop the other server, or bind another port or port 0";
 
 /// The maximum number of packets to discard from each socket because they may have arrived before all sockets were
 /// bound. Binding them takes microseconds, so fewer packets than this arrive in that time.
@@ -104,6 +138,22 @@ mod tests {
             drop(group);
             bind(addr, second).expect("free again");
         }
+    }
+
+    #[test]
+    fn rejects_one_address_of_a_server_on_all_addresses() {
+        let all = bind(([0, 0, 0, 0], 0).into(), 1).expect("a free port");
+        let one = SocketAddr::new(ANY_PORT.ip(), all[0].local_addr().expect("bound").port());
+        let error = not_bound(one, bind(one, 1).expect_err("taken"));
+        assert!(error.to_string().contains("the address is in use"), "{error}");
+    }
+
+    #[test]
+    fn advice_fits_the_cause() {
+        let advice = |kind: io::ErrorKind| not_bound(ANY_PORT, kind.into()).to_string();
+        assert!(advice(io::ErrorKind::AddrNotAvailable).contains("has the address"));
+        assert!(advice(io::ErrorKind::PermissionDenied).contains(if cfg!(windows) { "reserved" } else { "1024" }));
+        assert!(!advice(io::ErrorKind::OutOfMemory).contains("has the address"));
     }
 
     #[cfg(linux)]

@@ -4,7 +4,7 @@ use std::{
     convert::Infallible,
     io,
     net::UdpSocket,
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
 };
 
 use tokio::io::Interest;
@@ -30,14 +30,8 @@ impl Readiness {
         self.0.try_io(Interest::READABLE, read)
     }
 
-    pub(crate) fn poll_write(&self, cx: &mut Context<'_>, write: impl Fn() -> io::Result<()>) -> Poll<io::Result<()>> {
-        loop {
-            ready!(self.0.poll_send_ready(cx))?;
-            match self.0.try_io(Interest::WRITABLE, &write) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written),
-            }
-        }
+    pub(crate) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.poll_send_ready(cx)
     }
 
     /// Returns at once, because there is no error queue.

@@ -5,7 +5,7 @@ use std::{
     io,
     net::UdpSocket,
     sync::Arc,
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
 };
 
 use tokio::io::{Interest, unix::AsyncFd};
@@ -43,22 +43,9 @@ impl Readiness {
         self.0.try_io(Interest::READABLE, |_| read())
     }
 
-    /// Calls `write` whenever the socket is writable, until it returns something other than `WouldBlock`.
-    ///
-    /// Returns `WouldBlock` itself if the socket has an error to report. tokio treats that as the permanent end of
-    /// writing, so no registration can wait until the error has been read.
-    pub(crate) fn poll_write(&self, cx: &mut Context<'_>, write: impl Fn() -> io::Result<()>) -> Poll<io::Result<()>> {
-        loop {
-            let mut room = ready!(self.0.poll_write_ready(cx))?;
-            match write() {
-                // This clears only the event that occurred before the attempt. If room was freed since then, there is
-                // another event.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock && !room.ready().is_write_closed() => {
-                    room.clear_ready();
-                }
-                written => return Poll::Ready(written),
-            }
-        }
+    /// Waits until the send buffer has room, or the socket has an error to report.
+    pub(crate) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.0.poll_write_ready(cx).map_ok(drop)
     }
 
     /// Calls `read` whenever the socket's error queue has new entries. Returns if the runtime is ending.

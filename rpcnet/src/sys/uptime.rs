@@ -1,17 +1,25 @@
-//! A clock that also advances while the machine is suspended. On Linux, tokio's clock stops during that time.
+//! A clock that also advances while the machine is suspended. On Linux and macOS, tokio's clock stops during that time.
 
 use std::time::Duration;
 
-/// Returns the time since the machine was started, including suspensions.
+#[cfg(any(linux, macos))]
+use nix::time::{ClockId, clock_gettime};
+
 #[cfg(linux)]
+const CLOCK: ClockId = ClockId::CLOCK_BOOTTIME;
+
+#[cfg(macos)]
+const CLOCK: ClockId = ClockId::CLOCK_MONOTONIC;
+
+/// Returns the time since the machine was started, including suspensions.
+#[cfg(any(linux, macos))]
 pub(crate) fn uptime() -> Duration {
-    use nix::time::{ClockId, clock_gettime};
-    // This cannot fail, because every kernel since 2.6.39 has this clock.
-    clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default()
+    // This cannot fail, because all versions that Rust supports have this clock.
+    clock_gettime(CLOCK).map(Duration::from).unwrap_or_default()
 }
 
-/// Returns the time since this function was first called.
-#[cfg(not(linux))]
+/// Returns the time since this function was first called. On Windows, that includes suspensions.
+#[cfg(not(any(linux, macos)))]
 pub(crate) fn uptime() -> Duration {
     use std::{sync::LazyLock, time::Instant};
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);

@@ -13,7 +13,7 @@ pub mod wire;
 use std::{
     future::pending,
     io::Write,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, TcpListener, UdpSocket},
     sync::{
         Arc, Mutex,
         atomic::{AtomicU16, Ordering},
@@ -137,21 +137,21 @@ pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for work that takes seconds of CPU time, such as a call that waits behind thousands of others.
 pub const BULK_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Returns an address that no other test uses, even while its server is stopped: its host is derived from the process
-/// id. On systems that only have 127.0.0.1, any free port is used.
+/// Returns an address that no other test uses, even while its server is stopped: the system does not assign its port,
+/// and its host is derived from the process id. macOS has only 127.0.0.1, so ports that are in use are skipped.
 pub fn own_addr() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(7_910);
-    if cfg!(not(target_os = "linux")) {
-        return ([127, 0, 0, 1], 0).into();
-    }
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    ([127, high | 0x80, middle, low], PORT.fetch_add(1, Ordering::Relaxed)).into()
+    let host = if cfg!(macos) { [127, 0, 0, 1] } else { [127, high | 0x80, middle, low] };
+    let mut addrs = std::iter::repeat_with(|| SocketAddr::from((host, PORT.fetch_add(1, Ordering::Relaxed))));
+    let is_free = |addr: &SocketAddr| UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok();
+    addrs.find(|addr| cfg!(not(macos)) || is_free(addr)).expect("endless")
 }
 
 /// Returns whether this machine has the address. Some machines have no IPv6, and some have only one loopback address.
 /// Prints a missing address, because the caller skips the checks that need it.
 pub fn has_addr(ip: IpAddr) -> bool {
-    let exists = std::net::UdpSocket::bind((ip, 0)).is_ok();
+    let exists = UdpSocket::bind((ip, 0)).is_ok();
     if !exists {
         // The test harness hides the output of `eprintln!`.
         writeln!(std::io::stderr(), "skipped a check: this machine has no address {ip}").expect("printed");

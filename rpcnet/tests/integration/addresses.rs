@@ -73,7 +73,8 @@ async fn stateless_reset_works_between_any_numbers_of_endpoints() {
 
 async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after: Option<usize>) {
     let identity = Identity::self_signed(["127.0.0.1"]).expect("a name");
-    let config = || ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
+    // The two servers stand for one that has moved, and so they have different ports.
+    let config = || ServerConfig::builder().with_identity(identity.clone()).with_shared_reset_secret(true);
     let start = |threads: Option<usize>| echo_server(threads.map_or_else(config, |n| config().with_io_threads(n)));
     let [killed, restarted] = [start(io_threads_before).await, start(io_threads_after).await];
     let proxy = Proxy::to(killed.local_addr());
@@ -95,6 +96,27 @@ async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after:
     let (lost, _) = tokio::time::timeout(Duration::from_secs(60), calls).await.expect("they end soon");
     assert_eq!(lost.expect("no panic").expect_err("its connection is gone").executed(), Executed::Maybe);
     assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn packets_that_reach_another_replica_do_not_end_the_connection() {
+    let identity = Identity::self_signed(["127.0.0.1"]).expect("a name");
+    let config = || ServerConfig::builder().with_identity(identity.clone());
+    let [server, replica] = [echo_server(config()).await, echo_server(config()).await];
+    let proxy = Proxy::to(server.local_addr());
+    let config = ClientConfig::trusting(&identity).with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL));
+    let client = raw_client_over(&proxy, config).await;
+    assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
+
+    proxy.reroute(replica.local_addr());
+    proxy.rebind();
+    let before = proxy.delivered_packets();
+    let (echo, ()) = tokio::join!(client.call("echo", vec![7; 200]), async {
+        until("the replica has answered two packets", || proxy.delivered_packets() >= before + 2).await;
+        proxy.reroute(server.local_addr());
+        proxy.rebind();
+    });
+    assert_eq!(echo.expect("the connection has survived").len(), 200);
 }
 
 /// Replaces the frames of each packet with a PATH_CHALLENGE frame, once the flag is set.

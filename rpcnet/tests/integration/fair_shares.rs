@@ -403,6 +403,7 @@ async fn fill_memory(server: &Server, requests: usize) -> JoinSet<Result<Bytes, 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
     let server = server().await;
     let _calls = fill_memory(&server, 30).await;
@@ -412,6 +413,7 @@ async fn upload_succeeds_while_another_address_uses_most_of_the_memory() {
 
 /// A stream is slow if each item waits for the acknowledgement of the previous one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
     const UNACKNOWLEDGED_ITEMS: usize = 10;
     let may_send = Arc::new(Barrier::new(2));
@@ -450,6 +452,7 @@ async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn connection_at_its_own_limit_does_not_disconnect_others() {
     const CLIENTS: usize = 20;
     let config = development().with_max_message_size(1 << 20).with_max_memory_per_connection(2 << 20);

@@ -66,6 +66,7 @@ fn assert_unread(closed: &ConnectionError) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn closed_connections_count_towards_the_limit_until_quic_forgets_them() {
     let (server, identity) = server(|config| config.with_max_connections(100)).await;
     // QUIC remembers a closed connection for three times this delay.
@@ -184,6 +185,7 @@ async fn memory_limit_holds_while_clients_are_disconnected_to_make_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
     const LIMIT: usize = 1 << 20;
     let limits =
@@ -256,6 +258,7 @@ async fn unary_calls_on_separate_streams_count_towards_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
     const SLOW: Duration = Duration::from_millis(30);
     let identity = Identity::self_signed(["localhost"]).expect("a name");
@@ -333,6 +336,7 @@ async fn fill_with_calls(host: &str, addr: SocketAddr, identity: &Identity) -> V
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn calls_of_few_addresses_leave_capacity_for_others() {
     let (server, identity) = server(|config| config.with_max_concurrent_calls(1000)).await;
     let addr = server.local_addr();
@@ -347,6 +351,7 @@ async fn calls_of_few_addresses_leave_capacity_for_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn greedy_clients_are_disconnected_one_at_a_time() {
     let identity = Identity::self_signed(["localhost"]).expect("a name");
     let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
@@ -394,6 +399,7 @@ async fn pings_are_answered_slowly_after_a_burst() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn address_that_causes_many_panics_is_refused_only_that_method() {
     common::silence_panics();
     let (server, _observer, client) = common::serve(common::development()).await;

@@ -307,6 +307,7 @@ async fn open_silent_streams(client: &mut RawClient, streams: usize) -> Vec<Bidi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
 async fn memory_shortage_disconnects_only_clients_of_the_greedy_address() {
     let attacked = AttackedServer::start().await;
     let addr = attacked.server.local_addr();

@@ -16,6 +16,7 @@ mod blocked_thread;
 mod blocking;
 mod blocking_handlers;
 mod both_directions;
+mod bulk;
 mod busy_runtime;
 mod call_permits;
 mod calls;
@@ -68,7 +69,6 @@ mod mistyped_settings;
 mod networks;
 mod other_executor;
 mod plain_returns;
-#[cfg(linux)]
 mod port_unreachable;
 mod raw;
 mod raw_streams;

@@ -35,6 +35,7 @@ async fn connecting_to_a_closed_port_fails_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(linux), ignore = "only Linux reports a closed port to an established connection")]
 async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
     let (server, mut observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
@@ -48,6 +49,7 @@ async fn call_in_flight_fails_soon_after_the_servers_socket_closes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(linux), ignore = "only Linux reports a closed port to an established connection")]
 async fn idle_client_detects_closed_port_and_new_calls_wait_for_the_restart() {
     let (server, _observer, _) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());

@@ -12,7 +12,7 @@ use s2n_quic::{client::Connect, provider::tls::rustls as quic_tls};
 use tokio::{
     runtime::Handle as Runtime,
     sync::Mutex,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use super::{
     port_unreachable::port_unreachable_error,
     reachability::unreachable_error,
     settings::{self, MtuByPath},
-    udp::SocketHandle,
+    udp::{Refusals, SocketHandle},
     workarounds::observe,
 };
 use crate::{
@@ -35,7 +35,7 @@ use crate::{
     certificates::check_server_name,
     config::ClientSettings,
     proto::ALPN,
-    sys::port,
+    sys::{RECHECK_INTERVAL, closed_port::wait_closed, error_queue, port},
 };
 
 /// Connects to a server. Fails at once if the system reports that nothing listens there, or that there is no route.
@@ -52,7 +52,7 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     let mut attempt = HandshakeGuard { endpoint: Arc::downgrade(&endpoint), started: Instant::now() };
     let connected = tokio::select! {
         connected = endpoint.quic.connect(Connect::new(to).with_server_name(server_name)) => Ok(connected),
-        () = refusals.refused() => Err(port_unreachable_error("check that the server is running and that the port is correct")),
+        () = port_closed(&refusals, to, settings) => Err(port_unreachable_error("check that the server is running and that the port is correct")),
         error = refusals.unreachable() => Err(unreachable_error(settings.bind_addr, error)),
     };
     let connected = match connected {
@@ -71,7 +71,21 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     })?;
     let handle = endpoint.socket.connections.add(connection.handle());
     let local_port = has_fixed_port.then(|| Arc::clone(&endpoint) as _);
-    Connection::established(connection, handle, &endpoint.socket, &settings.connection, local_port)
+    let closer = SocketCloser { endpoint: Arc::downgrade(&endpoint), socket: endpoint.socket.clone() };
+    Connection::established(connection, handle, &endpoint.socket, &settings.connection, local_port, Some(closer))
+}
+
+/// Waits until the server's host reports that nothing listens on the port.
+async fn port_closed(refusals: &Refusals, to: SocketAddr, settings: &ClientSettings) {
+    if error_queue::EXISTS || settings.connection.is_simulated() {
+        return refusals.refused().await;
+    }
+    // Most handshakes end sooner, and need no second socket.
+    sleep(RECHECK_INTERVAL).await;
+    let from = settings.bind_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |from| from.ip());
+    if timeout(RECHECK_INTERVAL, wait_closed(from, to)).await.is_err() {
+        std::future::pending().await
+    }
 }
 
 fn has_fixed_port(settings: &ClientSettings) -> bool {
@@ -121,6 +135,27 @@ impl Endpoint {
         if let Some(last) = Arc::into_inner(self) {
             last.socket.end();
         }
+    }
+}
+
+/// Closes the socket of a connection that the client has closed, unless other connections use it.
+///
+/// QUIC would keep the socket for three probe timeouts. These double with each lost probe, and reach minutes.
+pub(super) struct SocketCloser {
+    endpoint: Weak<Endpoint>,
+    socket: SocketHandle,
+}
+
+impl SocketCloser {
+    /// Leaves time for telling the peer.
+    pub(super) fn close_soon(self) {
+        let Ok(runtime) = Runtime::try_current() else { return };
+        runtime.spawn(async move {
+            sleep(CLOSING_TIME).await;
+            if self.endpoint.strong_count() == 0 {
+                self.socket.end();
+            }
+        });
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     admission::HandshakeAdmission,
     errors::{no_socket, refused},
     events::Recorder,
+    reset,
     settings::{self, MtuByPath},
     stream_limits::LimitsByAddress,
     udp::{ServerRole, SocketHandle, Steering},
@@ -51,6 +52,7 @@ impl Listener {
         let connection = &config.settings().connection;
         let (tls, rejection) = tls::server_tls(config, &[ALPN])?;
         let ids = socket.connection_ids();
+        let reset_secret = reset::secret(config, socket.local_addr().map_err(no_socket)?);
         let (io, socket, controllers) = socket.open(connection).map_err(no_socket)?;
         let windows = windows(connection, REQUESTS_WINDOW_BYTES);
         let limits = LimitsByAddress {
@@ -80,7 +82,7 @@ impl Listener {
                 .with_mtu(MtuByPath { configured: connection.max_mtu })?
                 .with_connection_id(ids)?
                 .with_connection_close_formatter(CertificateAlerts)?
-                .with_stateless_reset_token(server.first_identity.key_pair().reset_secret().clone())?
+                .with_stateless_reset_token(reset_secret)?
                 .with_event((recorder, frame_observer))?
                 .with_packet_interceptor(packet_filter)?
                 .with_congestion_controller(controllers)?;
@@ -97,7 +99,7 @@ impl Listener {
             let handle = self.socket.connections.add(connection.handle());
             let settings = &self.config.settings().connection;
             // This fails if the connection is closed already.
-            if let Ok(connected) = Connection::established(connection, handle, &self.socket, settings, None) {
+            if let Ok(connected) = Connection::established(connection, handle, &self.socket, settings, None, None) {
                 return Some(connected);
             }
         }

@@ -29,6 +29,7 @@ mod workarounds;
 
 use std::{any::Any, mem, net::SocketAddr, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use s2n_quic::{
     application,
     connection::{BidirectionalStreamAcceptor, Handle, ReceiveStreamAcceptor},
@@ -50,6 +51,7 @@ pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers, streams_wit
 
 use super::{Connected, Path, Stream};
 use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use client::SocketCloser;
 use errors::connection_error;
 use events::Record;
 use udp::SocketHandle;
@@ -67,6 +69,8 @@ pub(crate) struct Connection {
     send_buffer_bytes: u32,
     /// The endpoint, if the next connection has to use the same port.
     pub(super) local_port: Option<Arc<dyn Any + Send + Sync>>,
+    /// `None` on a server, and after the connection was closed.
+    closer: Mutex<Option<SocketCloser>>,
     unread_grown: Arc<Notify>,
 }
 
@@ -84,6 +88,7 @@ impl Connection {
         socket: &SocketHandle,
         settings: &ConnectionSettings,
         local_port: Option<Arc<dyn Any + Send + Sync>>,
+        closer: Option<SocketCloser>,
     ) -> Result<Connected, RpcError> {
         let has_keep_alive = settings.keep_alive_interval.is_some();
         connection.keep_alive(has_keep_alive).map_err(connection_error)?;
@@ -107,6 +112,7 @@ impl Connection {
             streams_max,
             send_buffer_bytes,
             local_port,
+            closer: Mutex::new(closer),
             unread_grown,
         };
         Ok((Arc::new(super::Connection::Quic(connection)), super::Acceptor::Quic(acceptor)))
@@ -148,6 +154,9 @@ impl Connection {
 
     pub(super) fn close(&self, code: CloseCode) {
         close(&self.handle, code);
+        if let Some(closer) = self.closer.lock().take() {
+            closer.close_soon();
+        }
     }
 
     pub(super) async fn peer_gone(&self) -> RpcError {

@@ -4,12 +4,28 @@
 //! that only the holder of the key can create. The client then closes the connection at once instead of waiting for a
 //! timeout.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, net::SocketAddr, sync::LazyLock};
 
 use s2n_quic::provider::stateless_reset_token::{Generator, Provider};
 use s2n_quic_core::stateless_reset::token::{LEN, Token};
 
-use crate::certificates::ResetSecret;
+use crate::{ServerConfig, certificates::ResetSecret, sys::port};
+
+/// Returns the secret of the server that is bound to `addr`.
+///
+/// No other running server may have the same one. It would answer a single misrouted packet with a valid reset, which
+/// ends the connection (RFC 9000, section 21.11).
+pub(super) fn secret(config: &ServerConfig, addr: SocketAddr) -> ResetSecret {
+    static PROCESS: LazyLock<u128> = LazyLock::new(rand::random);
+    let settings = config.settings();
+    let of_key = settings.first_identity.key_pair().reset_secret();
+    if settings.has_shared_reset_secret {
+        return of_key.clone();
+    }
+    // The simulated network delivers each packet to the host that it names.
+    let scope = if settings.connection.is_simulated() { Some(addr.to_string()) } else { port::identity(addr) };
+    of_key.limited_to(&scope.unwrap_or_else(|| format!("{} {addr}", *PROCESS)))
+}
 
 impl Provider for ResetSecret {
     type Generator = Self;
@@ -45,6 +61,20 @@ mod tests {
     #[test]
     fn tokens_equal_those_of_earlier_releases() {
         assert_eq!(u128::from_be_bytes(token(b"key", b"id")), 0x1f14_20f3_113c_0d32_7704_fe0c_7038_cd1d);
+    }
+
+    #[cfg(feature = "development")]
+    #[test]
+    fn replicas_share_tokens_only_on_request() {
+        let identity = crate::Identity::self_signed(["localhost"]).expect("a name");
+        let token = |is_shared, port| {
+            let config = crate::ServerConfig::builder().with_identity(identity.clone());
+            let config = config.with_shared_reset_secret(is_shared).build().expect("valid");
+            secret(&config, ([127, 0, 0, 1], port).into()).generate(b"id").into_inner()
+        };
+        assert_eq!(token(false, 1), token(false, 1));
+        assert_ne!(token(false, 1), token(false, 2));
+        assert_eq!(token(true, 1), token(true, 2));
     }
 
     #[test]

@@ -69,11 +69,6 @@ const ACKS_PER_PING: u8 = 64;
 /// The maximum MTU to probe for outside of loopback, which is the MTU of Ethernet.
 pub(super) const MTU_MAX_NETWORK: u16 = 1500;
 
-/// The maximum MTU to probe for on loopback. One system call sends up to 64 KiB, which is four packets of this size.
-/// Compared with jumbo frames, calls of 1 KiB were up to a sixth faster and calls of 16 KiB up to a seventh. An MTU of
-/// 32,000 bytes was no faster (`benches/peers`, 64 in flight).
-pub(super) const MTU_MAX_LOOPBACK: u16 = 16_000;
-
 /// The size of the receive buffer to request for a socket. One large message overflows Linux's default of 208 KiB,
 /// which holds only two or three batches of packets. Each overflow loses a whole batch. With the default, streams of
 /// small items reached only 40% of the throughput, and large messages only half (`benches/peers`, one core each).

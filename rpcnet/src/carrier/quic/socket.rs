@@ -1,6 +1,9 @@
 //! The socket of an endpoint, on the system or in a simulation.
 
-use std::{io, net::UdpSocket};
+use std::{
+    io,
+    net::{SocketAddr, UdpSocket},
+};
 
 use s2n_quic::provider::io::Provider;
 use s2n_quic_core::{endpoint::Endpoint, inet::SocketAddress, path::Tuple};
@@ -11,7 +14,10 @@ use super::{
     settings::RECEIVE_BUFFER_BYTES,
     udp::{self, ServerRole, SocketHandle},
 };
-use crate::{config::ConnectionSettings, sys::sockets};
+use crate::{
+    config::ConnectionSettings,
+    sys::{datagrams, sockets},
+};
 
 /// The socket of an endpoint.
 pub(crate) enum Socket {
@@ -38,12 +44,21 @@ impl Socket {
         if let Self::System(_, Some(role)) = self { role.connection_ids() } else { ConnectionIds::new(None) }
     }
 
+    pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
+        match self {
+            Self::System(socket, _) => socket.local_addr(),
+            #[cfg(feature = "simulation")]
+            Self::Simulated(socket) => socket.local_addr(),
+        }
+    }
+
     /// Prepares the socket for an endpoint. Also returns the endpoint's congestion control.
     pub(super) fn open(self, settings: &ConnectionSettings) -> io::Result<(Io, SocketHandle, Controllers)> {
         let controllers = |buffer_bytes| Controllers::new(settings.congestion_controller, buffer_bytes);
         match self {
             Self::System(socket, role) => {
                 let buffer_bytes = sockets::enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES)?;
+                datagrams::enlarge_send_buffer(&socket)?;
                 let (provider, handle) = udp::Provider::new(socket, role, settings)?;
                 Ok((Io::System(provider), handle, controllers(buffer_bytes)))
             }

@@ -36,9 +36,12 @@ use tokio::task::{JoinHandle, unconstrained};
 use super::{
     connection_id::ConnectionIds,
     event_loop::{EventLoop, OpenConnections},
-    settings::MTU_MAX_LOOPBACK,
 };
-use crate::{carrier::watchdog::Watched, config::ConnectionSettings, sys::yield_task};
+use crate::{
+    carrier::watchdog::Watched,
+    config::ConnectionSettings,
+    sys::{datagrams::MTU_MAX_LOOPBACK, yield_task},
+};
 use packet_sink::SocketSink;
 use receiver::Receiver;
 use sender::Sender;

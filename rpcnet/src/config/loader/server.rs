@@ -64,6 +64,7 @@ section! { "server", ServerConfig, ServerConfigBuilder, [
     ("io_threads", |builder, value| Ok(builder.with_io_threads(value.parse()?))),
     ("inline_handlers", |builder, value| Ok(builder.with_inline_handlers(value.parse()?))),
     ("handover_socket", |builder, value| Ok(builder.with_handover_socket(value.literal_path()?))),
+    ("shared_reset_secret", |builder, value| Ok(builder.with_shared_reset_secret(value.parse()?))),
     ("handshake_timeout", |builder, value| Ok(builder.with_handshake_timeout(value.duration()?))),
     ("stuck_after", |builder, value| Ok(builder.with_stuck_after(value.duration()?))),
     ("stall_timeout", |builder, value| Ok(builder.with_stall_timeout(value.duration()?))),

@@ -29,6 +29,23 @@ fn first_call_after_a_silent_outage_succeeds_soon() {
     }
 }
 
+#[test]
+fn connection_that_is_closed_during_an_outage_ends_soon() {
+    workers(1).run(async move |cluster| {
+        let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
+        let before = tasks();
+        let client = Client::connect(cluster.node().addr_of("a"), cluster.node().client_config().build()?).await?;
+        cluster.partition(&["a"]).await;
+        // The probe timeout of QUIC doubles with each lost probe.
+        assert!(TokensClient::new(client.clone()).with_timeout(Duration::from_secs(20)).name().await.is_err());
+        client.close().await;
+        drop(client);
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(tasks(), before);
+        Ok(())
+    });
+}
+
 /// Checks that a server is used within `limit` after each of several reboots.
 fn check_return(limit: Duration, client: impl Fn(&TestNode) -> Result<AnyChannel, Box<dyn Error>> + 'static) {
     workers(1).run(async move |cluster| {

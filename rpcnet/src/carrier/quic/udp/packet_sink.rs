@@ -1,15 +1,11 @@
 //! Sends batches of packets to a socket.
 
 use std::{
-    future::Future,
     io,
-    pin::Pin,
+    net::UdpSocket,
     sync::Arc,
     task::{Context, Poll, ready},
-    time::Duration,
 };
-
-use tokio::time::{Sleep, sleep};
 
 use super::{batch::Batch, socket::RawSocket};
 use crate::sys::Readiness;
@@ -24,7 +20,7 @@ pub(super) trait PacketSink {
     /// lost.
     fn send(&self, batch: &Batch, bytes: &[u8]) -> io::Result<()>;
 
-    /// Sends `batch` as soon as there is room.
+    /// Sends `batch` as soon as there is room. It is lost if it is refused even then.
     fn poll_send(&mut self, cx: &mut Context<'_>, batch: &Batch, bytes: &[u8]) -> Poll<()>;
 
     /// Releases the resources with which [`poll_send`](Self::poll_send) waits for room.
@@ -33,17 +29,12 @@ pub(super) trait PacketSink {
 
 pub(super) struct SocketSink {
     socket: Arc<RawSocket>,
-    /// A registration that reports when the socket is writable. It exists only while packets wait for room in the send
-    /// buffer, because otherwise every sent packet would wake the runtime.
-    writable: Option<Readiness>,
-    /// A timer that replaces `writable` while the socket has an error to report, because `writable` would then be ready
-    /// at once.
-    pause: Option<Pin<Box<Sleep>>>,
+    room: Room,
 }
 
 impl SocketSink {
     pub(super) fn new(socket: Arc<RawSocket>) -> Self {
-        Self { socket, writable: None, pause: None }
+        Self { socket, room: Room::default() }
     }
 }
 
@@ -53,34 +44,57 @@ impl PacketSink for SocketSink {
     }
 
     fn poll_send(&mut self, cx: &mut Context<'_>, batch: &Batch, bytes: &[u8]) -> Poll<()> {
-        loop {
-            if let Some(pause) = &mut self.pause {
-                ready!(pause.as_mut().poll(cx));
-                self.pause = None;
-            }
-            if self.writable.is_none() {
-                self.writable = Readiness::for_writing(&self.socket.system).ok();
-            }
-            // Waiting requires a free file descriptor and a running runtime. Otherwise, the batch is lost.
-            let Some(writable) = &self.writable else {
-                return Poll::Ready(());
-            };
-            match ready!(writable.poll_write(cx, || self.socket.send(batch, bytes))) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    self.writable = None;
-                    self.pause = Some(Box::pin(sleep(PAUSE)));
-                }
-                _ => return Poll::Ready(()),
-            }
-        }
+        self.room.poll_send(cx, &self.socket.system, || self.socket.send(batch, bytes))
     }
 
     fn stop_waiting(&mut self) {
-        self.writable = None;
-        self.pause = None;
+        self.room = Room::default();
     }
 }
 
-/// The time to wait before sending again if the socket has an error to report. Reading the error takes less time, but
-/// tokio's timers have a resolution of 1 ms.
-const PAUSE: Duration = Duration::from_millis(1);
+/// Waits for room in a socket's send buffer.
+#[derive(Default)]
+struct Room {
+    /// A registration that reports when the socket is writable. It exists only while a batch waits, because otherwise
+    /// every sent packet would wake the runtime.
+    writable: Option<Readiness>,
+}
+
+impl Room {
+    /// Calls `send`. If that would block, calls it once more when the system reports room.
+    ///
+    /// A batch that is refused again is lost, because it may never fit, and all later packets wait behind it.
+    fn poll_send(&mut self, cx: &mut Context<'_>, socket: &UdpSocket, send: impl Fn() -> io::Result<()>) -> Poll<()> {
+        if self.writable.is_none() && send().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            // Waiting requires a free file descriptor and a running runtime. Otherwise, the batch is lost.
+            self.writable = Readiness::for_writing(socket).ok();
+        }
+        if let Some(writable) = &self.writable {
+            let _ = ready!(writable.poll_writable(cx));
+            self.writable = None;
+            let _ = send();
+        }
+        Poll::Ready(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::Cell, future::poll_fn};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn batch_that_never_fits_is_dropped_after_a_second_attempt() {
+        let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        let attempts = Cell::new(0);
+        let refuse = || {
+            attempts.set(attempts.get() + 1);
+            Err(io::ErrorKind::WouldBlock.into())
+        };
+        let mut room = Room::default();
+        poll_fn(|cx| room.poll_send(cx, &socket, refuse)).await;
+        assert_eq!(attempts.get(), 2);
+        assert!(room.writable.is_none());
+    }
+}

@@ -21,7 +21,10 @@ use super::{
     socket::{SLOT_BYTES, SLOTS, Socket},
     steering::Steering,
 };
-use crate::limits::{BURST_TIME_MAX, Scheduler};
+use crate::{
+    limits::{BURST_TIME_MAX, Scheduler},
+    sys::datagrams,
+};
 
 pub(super) struct Receiver {
     socket: Arc<Socket>,
@@ -116,7 +119,7 @@ impl Receive for Receiver {
     }
 
     fn is_readable(&self) -> Option<bool> {
-        Some(self.has_backlog() || self.socket.has_packets())
+        Some(self.has_backlog() || datagrams::has_packets(&self.socket.system))
     }
 
     fn has_received(&self) -> bool {

@@ -73,12 +73,9 @@ impl<O: PacketSink> Sender<O> {
 impl<O: PacketSink> Transmit for Sender<O> {
     fn renew(&mut self) -> bool {
         let was_cut_short = self.sends_left == 0 || !self.unsent.is_empty();
-        while let Some((batch, bytes)) = self.unsent.front() {
-            if self.sink.send(batch, bytes).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
-                // The send buffer is full, so another attempt would fail as well.
-                return false;
-            }
-            self.unsent.pop_front();
+        for (batch, bytes) in self.unsent.drain(..) {
+            // Without the runtime, a batch cannot wait for room. It is lost, so that it does not block later ones.
+            let _ = self.sink.send(&batch, &bytes);
         }
         self.sink.stop_waiting();
         self.sends_left = SENDS_MAX;

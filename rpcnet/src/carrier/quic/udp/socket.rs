@@ -14,7 +14,10 @@ use std::{
 use quinn_udp::{BATCH_SIZE, Transmit, UdpSocketState};
 
 use super::{super::workarounds::system_ports, batch::Batch, receiver::Buffers, refusals::Peers};
-use crate::sys::{RECEIVES_BATCHES, Readiness};
+use crate::sys::{
+    Readiness,
+    datagrams::{self, RECEIVES_BATCHES, SENDS_BATCHES, SENDS_ECN},
+};
 
 /// A socket that is registered with tokio.
 pub(super) struct Socket {
@@ -107,12 +110,6 @@ impl Deref for Socket {
 }
 
 impl RawSocket {
-    /// Returns whether packets are waiting. The system call for this takes less time than receiving a packet.
-    pub(super) fn has_packets(&self) -> bool {
-        // The buffer has one byte, because on macOS, `peek` always succeeds with an empty buffer.
-        self.system.peek(&mut [0]).is_ok()
-    }
-
     /// Makes packets to link-local addresses leave through the interface that `peer` names, if it names one.
     #[inline]
     pub(super) fn use_interface_of(&self, peer: SocketAddr) {
@@ -129,7 +126,7 @@ impl RawSocket {
 
     /// Returns how many packets one system call can send.
     pub(super) fn segments_max(&self) -> usize {
-        self.state.max_gso_segments()
+        if SENDS_BATCHES { self.state.max_gso_segments() } else { 1 }
     }
 
     /// Sends `batch`, whose packets are in `bytes`.
@@ -153,13 +150,13 @@ impl RawSocket {
             destination,
             // On short paths, s2n-quic marks most packets after a pause as congested, to test the peer, which then
             // acknowledges at once. That costs paced calls 7%, but shortens the probe before a failover by 25 ms.
-            ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8),
+            ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8).filter(|_| SENDS_ECN),
             contents: bytes,
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
             // A server that listens on all addresses must reply from the address to which the client sent its packet.
             src_ip: (!local_ip.is_unspecified()).then_some(local_ip),
         };
-        let send = || self.state.try_send((&*self.system).into(), &transmit);
+        let send = || datagrams::send(&self.system, &self.state, &transmit);
         let mut sent = send();
         for _ in 0..ERRORS_BEFORE_MAX {
             match &sent {

@@ -94,6 +94,16 @@ async fn receives_batched_packets_separately_with_ecn() {
     }
 }
 
+#[tokio::test]
+async fn only_linux_sends_the_mark_that_windows_refuses() {
+    let socket = open("127.0.0.1:0");
+    let addr = SocketAddress::from(socket.local_addr());
+    let path = Tuple { remote_address: addr.into(), local_address: addr.into() };
+    socket.send(&Batch { path, ecn: Ecn::Ce, segment_bytes: 1, segments: 1, bytes: 1 }, &[1]).expect("sent");
+    let packet = next_batch(&mut Receiver::new(socket)).await.remove(0);
+    assert_eq!(packet.ecn, if cfg!(linux) { Ecn::Ce } else { Ecn::NotEct });
+}
+
 /// On other systems, only another system call tells that the socket is empty.
 #[cfg(linux)]
 #[tokio::test]

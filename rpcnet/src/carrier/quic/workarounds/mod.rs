@@ -73,6 +73,7 @@
 //! |---|---|---|
 //! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
 //! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/quic/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
+//! | A connection closes for three probe timeouts, including their backoff | `SocketCloser` in `client.rs` | `current_pto`, `close` in `transport/connection/connection_impl.rs` |
 //! | Only a failed operation reports why a connection has ended | `close_reason` in `carrier/quic/mod.rs` | `keep_alive` in `transport/connection/connection_impl.rs` |
 //! | The event loop reads the clock often, and runs until nothing is left to do | `event_loop.rs`, `clock.rs` | `start` in `core/io/event_loop.rs` |
 //! | The provider for tokio uses three tasks and two ring buffers | `udp.rs` | `start` in `platform/io/tokio.rs` |

@@ -117,6 +117,17 @@ fn keeps_packets_in_order_while_the_send_buffer_is_full() {
 }
 
 #[test]
+fn refused_batch_blocks_no_others_while_the_runtime_is_blocked() {
+    let mut sender = sender(0);
+    push(&mut sender, &[(1, Ecn::Ect0, 100)]);
+    assert!(!sender.has_capacity());
+    assert!(sender.renew());
+    sender.sink.room = usize::MAX;
+    push(&mut sender, &[(2, Ecn::Ect0, 200)]);
+    assert_eq!(taken(&sender), [vec![200]]);
+}
+
+#[test]
 fn sends_single_packets_after_a_batch_is_rejected() {
     let mut sender = sender(usize::MAX);
     sender.sink.takes_single_packets_only = true;

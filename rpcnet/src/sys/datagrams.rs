@@ -1,0 +1,104 @@
+//! Sends and detects UDP packets, according to the rules of each system.
+
+use std::{io, net::UdpSocket};
+
+use quinn_udp::{Transmit, UdpSocketState};
+use socket2::SockRef;
+
+/// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
+pub(crate) const RECEIVES_BATCHES: bool = cfg!(linux);
+
+/// Whether one system call may send several packets. On Windows, the result would depend on each network driver.
+pub(crate) const SENDS_BATCHES: bool = cfg!(linux);
+
+/// Whether packets carry marks for explicit congestion notification (ECN). s2n-quic tests its peer with the mark
+/// "congestion experienced", and Windows refuses to send such packets.
+pub(crate) const SENDS_ECN: bool = cfg!(linux);
+
+/// The maximum MTU to probe for on loopback.
+///
+/// On Linux, one system call sends up to 64 KiB, which is four packets of this size. Compared with jumbo frames, calls
+/// of 1 KiB were up to a sixth faster and calls of 16 KiB up to a seventh. An MTU of 32,000 bytes was no faster
+/// (`benches/peers`, 64 in flight). Other systems use jumbo frames, which fit into the default send buffer of macOS.
+pub(crate) const MTU_MAX_LOOPBACK: u16 = if cfg!(linux) { 16_000 } else { 9_000 };
+
+/// The size of the send buffer to request. On macOS, it must hold the largest packet with its control messages.
+const SEND_BUFFER_BYTES: usize = 256 * 1024;
+
+/// Requests a send buffer that is large enough for any packet.
+pub(crate) fn enlarge_send_buffer(socket: &UdpSocket) -> io::Result<()> {
+    let socket = SockRef::from(socket);
+    if socket.send_buffer_size()? < SEND_BUFFER_BYTES {
+        // If the system refuses, packets that do not fit are lost, and QUIC uses smaller ones.
+        let _ = socket.set_send_buffer_size(SEND_BUFFER_BYTES);
+    }
+    Ok(())
+}
+
+/// Returns whether packets are waiting. The system call for this takes less time than receiving a packet.
+pub(crate) fn has_packets(socket: &UdpSocket) -> bool {
+    /// Winsock's `WSAEMSGSIZE`, which reports a packet that is larger than the buffer.
+    const TRUNCATED: i32 = 10_040;
+    // The buffer has one byte, because on macOS, `peek` always succeeds with an empty buffer.
+    match socket.peek_from(&mut [0]) {
+        Ok(_) => true,
+        Err(error) => cfg!(windows) && error.raw_os_error() == Some(TRUNCATED),
+    }
+}
+
+/// Sends packets without waiting.
+#[inline]
+pub(crate) fn send(socket: &UdpSocket, state: &UdpSocketState, packets: &Transmit<'_>) -> io::Result<()> {
+    #[cfg(macos)]
+    if let Some(std::net::IpAddr::V4(source)) = packets.src_ip.map(|source| source.to_canonical()) {
+        return send_from(source, socket, packets);
+    }
+    state.try_send(socket.into(), packets)
+}
+
+/// Sends one packet with `IP_PKTINFO`, because macOS ignores the source address as quinn-udp 0.5 passes it.
+#[cfg(macos)]
+fn send_from(source: std::net::Ipv4Addr, socket: &UdpSocket, packet: &Transmit<'_>) -> io::Result<()> {
+    use std::os::fd::AsRawFd;
+
+    use nix::{
+        libc::{in_addr, in_pktinfo},
+        sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg},
+    };
+
+    let source = in_addr { s_addr: u32::from_ne_bytes(source.octets()) };
+    let info = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: source, ipi_addr: in_addr { s_addr: 0 } };
+    let contents = [io::IoSlice::new(packet.contents)];
+    let destination = SockaddrStorage::from(packet.destination);
+    let control = [ControlMessage::Ipv4PacketInfo(&info)];
+    sendmsg(socket.as_raw_fd(), &contents, &control, MsgFlags::empty(), Some(&destination))?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn socket() -> UdpSocket {
+        UdpSocket::bind("127.0.0.1:0").expect("a free port")
+    }
+
+    #[test]
+    fn detects_a_packet_without_taking_it() {
+        let socket = socket();
+        socket.send_to(&[7; 100], socket.local_addr().expect("bound")).expect("sent");
+        assert!(has_packets(&socket));
+        socket.set_nonblocking(true).expect("a socket");
+        assert_eq!(socket.recv_from(&mut [0; 200]).expect("the packet").0, 100);
+        assert!(!has_packets(&socket));
+    }
+
+    #[test]
+    fn send_buffer_holds_the_largest_packet() {
+        const DEFAULT_OF_MACOS: usize = 9216;
+        let socket = socket();
+        SockRef::from(&socket).set_send_buffer_size(DEFAULT_OF_MACOS).expect("a smaller buffer");
+        enlarge_send_buffer(&socket).expect("a socket");
+        assert!(SockRef::from(&socket).send_buffer_size().expect("a size") > 2 * usize::from(u16::MAX));
+    }
+}
