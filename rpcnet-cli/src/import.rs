@@ -88,7 +88,7 @@ impl Import {
         {
             return Ok(Proto::from_descriptor_set(&read_bytes(set).map_err(|error| unreadable(set, error))?)?);
         }
-        let absolute = |path: &PathBuf| fs::canonicalize(path).map_err(|error| unreadable(path, error));
+        let absolute = |path: &PathBuf| dunce::canonicalize(path).map_err(|error| unreadable(path, error));
         let mut folders: Vec<_> = self.folders.iter().map(absolute).collect::<Result<_, _>>()?;
         // As for `protoc`, a name may also be relative to an include folder.
         let find = |file: &PathBuf| match folders.iter().map(|folder| folder.join(file)).find(|path| path.exists()) {

@@ -8,7 +8,7 @@ use std::{
     error::Error,
     fmt, fs,
     io::{self, Write},
-    path::{Path, PathBuf},
+    path::{MAIN_SEPARATOR, Path, PathBuf},
 };
 
 use rpcnet::reflection::ServiceDescription;
@@ -121,7 +121,8 @@ impl New {
         let run = |program| format!("cargo run --manifest-path {} --bin {program}", path("Cargo.toml"));
         let mut commands = vec![run("server"), run("client")];
         if self.python {
-            commands.push(format!("{} client.py", path("python/run")));
+            let launcher = if cfg!(windows) { "py " } else { "" };
+            commands.push(format!("{launcher}{} client.py", path("python/run")));
         }
         if self.web {
             commands.push(format!("npm start --prefix {}", path("web")));
@@ -168,10 +169,17 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
     options.write(true).create_new(true).open(file)?.write_all(text.as_bytes())
 }
 
-/// Quotes a path for a shell, if necessary.
+/// Quotes a path for this system's shells, if necessary.
 fn shell_word(path: &str) -> String {
-    let is_plain = path.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character));
-    if is_plain { path.to_owned() } else { format!("'{}'", path.replace('\'', r"'\''")) }
+    let path = path.replace(MAIN_SEPARATOR, "/");
+    if path.chars().all(|character| character.is_alphanumeric() || "/:._-".contains(character)) {
+        path
+    } else if cfg!(windows) {
+        // A path cannot contain this quote, and the command prompt knows no other.
+        format!("\"{path}\"")
+    } else {
+        format!("'{}'", path.replace('\'', r"'\''"))
+    }
 }
 
 /// Returns whether a parent of the folder is a Cargo workspace.

@@ -32,7 +32,8 @@ impl Source {
 
     /// Returns the source in a folder, or `None` if the folder does not contain rpcnet.
     pub(super) fn in_folder(folder: &Path) -> Option<Self> {
-        let folder = fs::canonicalize(folder).ok()?;
+        // Cargo cannot use the paths of `fs::canonicalize` on Windows, which start with `\\?\`.
+        let folder = dunce::canonicalize(folder).ok()?;
         if folder.join("rpcnet/src/lib.rs").is_file() {
             return Some(Self::Workspace(folder));
         }

@@ -9,7 +9,7 @@ use std::{
 use axum::{
     Form, Router,
     extract::{Request, State},
-    http::{HeaderMap, StatusCode},
+    http::{HeaderMap, StatusCode, Uri},
     middleware,
     response::{IntoResponse, Redirect, Response},
     routing::post,
@@ -88,12 +88,12 @@ async fn log_in(
     let mut sessions = SESSIONS.lock().await;
     sessions.retain(|_, session| session.end > now);
     sessions.insert(token.clone(), Session { name, end });
-    redirect_with_cookie(&token, SESSION_LIFETIME)
+    redirect_with_cookie(&headers, &token, SESSION_LIFETIME)
 }
 
 async fn log_out(State(server): State<ServerMonitor>, headers: HeaderMap) -> Response {
     end_session(&server, &headers).await;
-    redirect_with_cookie("", Duration::ZERO)
+    redirect_with_cookie(&headers, "", Duration::ZERO)
 }
 
 /// Deletes the session of a request, and then closes its connections.
@@ -109,10 +109,24 @@ async fn end_session(server: &ServerMonitor, headers: &HeaderMap) {
     }
 }
 
-fn redirect_with_cookie(token: &str, lifetime: Duration) -> Response {
+fn redirect_with_cookie(headers: &HeaderMap, token: &str, lifetime: Duration) -> Response {
     let seconds = lifetime.as_secs();
-    let cookie = format!("session={token}; Max-Age={seconds}; HttpOnly; Secure; SameSite=Lax");
+    let mut cookie = format!("session={token}; Max-Age={seconds}; HttpOnly; SameSite=Lax");
+    // Safari drops a `Secure` cookie of a page without HTTPS, even on this machine.
+    if !is_from_local_page(headers) {
+        cookie.push_str("; Secure");
+    }
     ([("set-cookie", cookie)], Redirect::to("/")).into_response()
+}
+
+/// Returns whether the browser has loaded the page from its own machine, without HTTPS.
+fn is_from_local_page(headers: &HeaderMap) -> bool {
+    let origin = headers.get("origin").map(|origin| origin.as_bytes());
+    let Some(origin) = origin.and_then(|origin| Uri::try_from(origin).ok()) else {
+        return false;
+    };
+    origin.scheme_str() == Some("http")
+        && matches!(origin.host(), Some("localhost" | "127.0.0.1" | "[::1]"))
 }
 
 /// Keeps a form on another site from logging a visitor in or out.

@@ -2,7 +2,10 @@ use std::{error::Error, process::ExitCode, time::Duration};
 
 use hello_rpc::{GreetRequest, GreetResponse, Greeting, GreetingError, GreetingServer};
 use rpcnet::{Server, ServerConfig};
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
+#[cfg(windows)]
+use tokio::signal::windows::{ctrl_break, ctrl_c};
 
 /// How long calls in flight may continue after SIGTERM or Ctrl-C.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,8 +33,13 @@ async fn main() -> ExitCode {
 
 async fn run() -> Result<(), Box<dyn Error>> {
     tracing_subscriber::fmt::init();
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    #[cfg(unix)]
+    let (mut terminate, mut interrupt) = (
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::interrupt())?,
+    );
+    #[cfg(windows)]
+    let (mut terminate, mut interrupt) = (ctrl_break()?, ctrl_c()?);
 
     let config = ServerConfig::from_env_or_development("127.0.0.1:7443")?;
     let server = Server::builder(config.build()?)
