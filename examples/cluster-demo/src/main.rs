@@ -11,6 +11,9 @@
 //! continuously. It exits in under a minute. The exit code is 0 only if all required limits were met. For example, no
 //! idempotent call may fail.
 
+#[cfg(not(unix))]
+compile_error!("this example needs Linux or macOS, because it pauses processes with signals");
+
 mod attempt_counters;
 mod call_log;
 mod chart;

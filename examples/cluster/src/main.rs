@@ -39,10 +39,7 @@ mod worker;
 
 use std::{error::Error, io, process::ExitCode};
 
-use tokio::{
-    io::AsyncReadExt,
-    signal::unix::{SignalKind, signal},
-};
+use tokio::io::AsyncReadExt;
 use tracing_subscriber::EnvFilter;
 
 use settings::Settings;
@@ -77,7 +74,10 @@ async fn run(role: Option<&str>, attached: bool) -> Result<(), Box<dyn Error>> {
 
 /// Waits for Ctrl-C, SIGTERM, or the end of the parent process.
 async fn stop_signal(attached: bool) -> io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
+    #[cfg(unix)]
+    let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut terminate = tokio::signal::windows::ctrl_break()?;
     let mut parent = tokio::io::stdin();
     tokio::select! {
         result = tokio::signal::ctrl_c() => result,

@@ -16,6 +16,7 @@ use std::{
 use rpcnet::{Channel, ClientConfig, Server, ServerConfig, Service, ShutdownOutcome, metrics::CallMetrics};
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{ClusterClient, DialInWorkers, metrics::MetricsObserver};
+#[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{embedder::EmbedderServer, telemetry::trace_calls};
@@ -26,7 +27,10 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(25);
 async fn main() -> anyhow::Result<()> {
     let spans = telemetry::start("director", tracing::Level::INFO)?;
     let metrics = Metrics::install()?;
+    #[cfg(unix)]
     let mut terminate = signal(SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut terminate = tokio::signal::windows::ctrl_c()?;
     let server = start().await?;
     let admin = Admin::builder().with_name("embeddings").with_metrics(metrics).with_server(server.monitor());
     let admin = admin.with_bind_addr((Ipv4Addr::LOCALHOST, 0)).start().await?;

@@ -8,6 +8,9 @@
 //! a second, kills another, restarts it at its old address, and makes a third one leave. Exits in under a minute, with
 //! code 0 only if every view was correct after every step.
 
+#[cfg(not(unix))]
+compile_error!("this example needs Linux or macOS, because it pauses processes with signals");
+
 mod display;
 mod node;
 mod processes;
