@@ -1,5 +1,6 @@
 //! Counts the sockets of a client whose workers do not answer. A program of its own, because it counts all open files.
-#![cfg(unix)]
+//! On other systems than Linux, each socket has two files.
+#![cfg(target_os = "linux")]
 
 use std::{
     fs,

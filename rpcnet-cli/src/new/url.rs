@@ -1,14 +1,16 @@
 //! Conversions of URLs in the normalized form that Cargo writes.
 
-use std::path::PathBuf;
+use std::path::{MAIN_SEPARATOR, PathBuf};
 
 /// Returns the `file://` URL of an absolute path.
 pub(super) fn from_path(path: &str) -> String {
     let encode = |byte: u8| {
-        let plain = byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte);
+        let plain = byte.is_ascii_alphanumeric() || b"/-._~:".contains(&byte);
         if plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
     };
-    format!("file://{}", path.bytes().map(encode).collect::<String>())
+    let path: String = path.replace(MAIN_SEPARATOR, "/").bytes().map(encode).collect();
+    // On Windows, a path starts with a drive.
+    format!("file:///{}", path.strip_prefix('/').unwrap_or(&path))
 }
 
 /// Returns the path of a `file://` URL, or `None` if the URL has another scheme or is invalid.
@@ -20,7 +22,9 @@ pub(super) fn to_path(url: &str) -> Option<PathBuf> {
         path.push(u8::from_str_radix(digits, 16).ok()?);
         path.extend(rest.bytes());
     }
-    String::from_utf8(path).ok().map(PathBuf::from)
+    let path = String::from_utf8(path).ok()?;
+    let has_drive = cfg!(windows) && matches!(path.as_bytes(), [b'/', _, b':', ..]);
+    Some(if has_drive { &path[1..] } else { &path }.into())
 }
 
 /// Removes the user name, the password and the query from a URL.
@@ -50,6 +54,13 @@ mod tests {
         let url = "file:///a%20b/100%25/%23%C3%A9%3F";
         assert_eq!(from_path(path), url);
         assert_eq!(to_path(url), Some(path.into()));
+    }
+
+    #[cfg(windows)]
+    #[test]
+    fn drive_follows_three_slashes() {
+        assert_eq!(from_path(r"C:\a b\c"), "file:///C:/a%20b/c");
+        assert_eq!(to_path("file:///C:/a%20b/c"), Some(r"C:\a b\c".into()));
     }
 
     #[test]

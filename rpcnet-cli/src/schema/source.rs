@@ -29,6 +29,8 @@ impl FromStr for Source {
         let text = text.to_owned();
         Ok(match text.rsplit_once(':') {
             _ if Path::new(&text).exists() => Self::File(text),
+            // On Windows, a path can start with a drive.
+            _ if cfg!(windows) && Path::new(&text).is_absolute() => Self::File(text),
             _ if text.starts_with("unix:") || text.contains("://") => Self::Server(text),
             Some((_, port)) if port.parse::<u16>().is_ok() => Self::Server(text),
             Some(_) => Self::Git(text),
@@ -120,6 +122,8 @@ mod tests {
             assert_eq!(text.parse(), Ok(expected(text.to_owned())));
         };
         check("localhost:7443", Source::Server);
+        #[cfg(windows)]
+        check(r"C:\missing\schema.lock", Source::File);
         check("[::1]:7443", Source::Server);
         check("wss://example.com/rpc", Source::Server);
         check("unix:/run/shop.sock", Source::Server);

@@ -27,8 +27,11 @@ async fn shows_members_and_events() -> TestResult {
     let one = start("one", None).await?;
     let two = start("two", Some(&one)).await?;
     let addr = one.local_addr().to_string();
-    let row = format!("two   alive     {:21}  role=worker", two.local_addr().to_string());
-    check(&["cluster", "members", &addr, "--format", "text", PATIENT], 0, &row)?;
+    let (code, table) = common::run(&["cluster", "members", &addr, "--format", "text", PATIENT])?;
+    // The tags include the load as soon as the node has reported it.
+    let start = format!("two   alive     {:21}  ", two.local_addr().to_string());
+    assert!(table.lines().any(|row| row.starts_with(&start) && row.ends_with("role=worker")), "{table}");
+    assert_eq!(code, Some(0));
     check(&["cluster", "members", &addr, PATIENT], 0, r#"{"id":"one","#)?;
 
     check(&["cluster", "wait", &addr, "--filter", "role=worker", "--at-least", "2", PATIENT], 0, r#""id":"two""#)?;

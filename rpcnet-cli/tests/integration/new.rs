@@ -1,6 +1,7 @@
 //! Creates projects with `rpcnet new`. The script `testing/install` also compiles them and runs their test.
 
 use std::{
+    env::consts::EXE_SUFFIX,
     error::Error,
     fs, io,
     path::{Path, PathBuf},
@@ -9,7 +10,7 @@ use std::{
 
 use tempfile::TempDir;
 
-use crate::common::{TestResult, check};
+use crate::common::{TestResult, check, run};
 
 #[test]
 fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
@@ -24,16 +25,16 @@ fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
         "src/lib.rs",
     ];
 
-    check(
-        &["new", &folder, "--format", "text"],
-        0,
-        &format!("cargo run --manifest-path {folder}/Cargo.toml --bin server"),
-    )?;
+    let (code, text) = run(&["new", &folder, "--format", "text"])?;
+    assert_eq!(code, Some(0), "{text}");
+    // The path has quotes if that of the temporary folder needs them.
+    let command = format!("cargo run --manifest-path {}/Cargo.toml --bin server", with_slashes(&folder));
+    assert!(text.replace(['"', '\''], "").contains(&command), "{text}");
 
     assert_eq!(files_in(Path::new(&folder))?, files.map(|file| Path::new(&folder).join(file)));
     let manifest = fs::read_to_string(format!("{folder}/Cargo.toml"))?;
     assert!(manifest.contains("name = \"my-app\""), "{manifest}");
-    let package = fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../rpcnet"))?;
+    let package = dunce::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("../rpcnet"))?;
     let dependency = &format!(r#"rpcnet = {{ path = {package:?}, features = {FEATURES} }}"#);
     assert!(manifest.contains(dependency), "{manifest}");
     assert!(!manifest.contains("[workspace]"), "{manifest}");
@@ -84,7 +85,8 @@ fn a_command_from_a_git_url_pins_the_commit_and_omits_credentials() -> TestResul
 #[test]
 fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> TestResult {
     let (_parent, parent) = folder_with_crates(&["my clone/rpcnet"])?;
-    let command = Installed::from(&format!("path+file://{parent}/my%20clone/rpcnet-cli"))?;
+    let url = file_url(&parent);
+    let command = Installed::from(&format!("path+{url}/my%20clone/rpcnet-cli"))?;
 
     let manifest = command.manifest(&[])?;
     assert!(
@@ -96,8 +98,7 @@ fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> Test
 
     fs::create_dir(format!("{parent}/my clone/.git"))?;
     let manifest = command.manifest(&["--rev", "1234abc"])?;
-    let dependency =
-        format!(r#"rpcnet = {{ git = "file://{parent}/my%20clone", rev = "1234abc", features = {FEATURES} }}"#);
+    let dependency = format!(r#"rpcnet = {{ git = "{url}/my%20clone", rev = "1234abc", features = {FEATURES} }}"#);
     assert!(manifest.contains(&dependency), "{manifest}");
     Ok(())
 }
@@ -106,7 +107,7 @@ fn a_command_from_a_folder_uses_its_path_and_needs_a_git_clone_for_rev() -> Test
 fn a_command_from_unpacked_packages_patches_crates_io() -> TestResult {
     let names = ["rpcnet", "rpcnet-codegen", "rpcnet-macros", "rpcnet-schema"];
     let (_parent, parent) = folder_with_crates(&names.map(|name| format!("{name}-{VERSION}")))?;
-    let command = Installed::from(&format!("path+file://{parent}/rpcnet-cli-{VERSION}"))?;
+    let command = Installed::from(&format!("path+{}/rpcnet-cli-{VERSION}", file_url(&parent)))?;
 
     let manifest = command.manifest(&[])?;
     assert!(
@@ -147,7 +148,7 @@ fn the_cluster_crate_comes_from_the_same_source() -> TestResult {
 #[test]
 fn a_command_whose_source_was_moved_needs_the_option_path() -> TestResult {
     let (_parent, parent) = folder_with_crates(&["new/rpcnet"])?;
-    let command = Installed::from(&format!("path+file://{parent}/old/rpcnet-cli"))?;
+    let command = Installed::from(&format!("path+{}/old/rpcnet-cli", file_url(&parent)))?;
 
     let error = command.error(&[])?;
     assert!(error.contains(&format!("`{parent}/old`, which was moved or deleted")), "{error}");
@@ -180,7 +181,7 @@ impl Installed {
         let command = Path::new(env!("CARGO_BIN_EXE_rpcnet"));
         let root = tempfile::tempdir_in(command.parent().ok_or("the command has no folder")?)?;
         fs::create_dir(root.path().join("bin"))?;
-        fs::hard_link(command, root.path().join("bin/rpcnet"))?;
+        fs::hard_link(command, root.path().join(format!("bin/rpcnet{EXE_SUFFIX}")))?;
         let record = serde_json::json!({ "installs": {
             "other 1.0.0 (path+file:///other)": { "bins": ["other"] },
             format!("rpcnet-cli {VERSION} ({source})"): { "bins": ["rpcnet"] },
@@ -194,7 +195,7 @@ impl Installed {
         let (_parent, folder) = project("my-app")?;
         let output = self.command(&folder).args(options).output()?;
         assert!(output.status.success(), "{output:?}");
-        Ok(fs::read_to_string(format!("{folder}/Cargo.toml"))?)
+        Ok(with_slashes(&fs::read_to_string(format!("{folder}/Cargo.toml"))?))
     }
 
     /// Checks that the command fails without creating a project, and returns its error.
@@ -203,14 +204,23 @@ impl Installed {
         let output = self.command(&folder).args(options).output()?;
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(!Path::new(&folder).exists());
-        Ok(String::from_utf8(output.stderr)?)
+        Ok(with_slashes(&String::from_utf8(output.stderr)?))
     }
 
     fn command(&self, folder: &str) -> Command {
-        let mut command = Command::new(self.0.path().join("bin/rpcnet"));
+        let mut command = Command::new(self.0.path().join(format!("bin/rpcnet{EXE_SUFFIX}")));
         command.args(["new", folder]);
         command
     }
+}
+
+/// Replaces the separators of Windows, which are doubled in TOML.
+fn with_slashes(text: &str) -> String {
+    text.replace(r"\\", "/").replace('\\', "/")
+}
+
+fn file_url(path: &str) -> String {
+    format!("file:///{}", path.trim_start_matches('/'))
 }
 
 /// Returns a temporary folder that contains empty crates, and its canonical path.
@@ -221,7 +231,7 @@ fn folder_with_crates(crates: &[impl AsRef<Path>]) -> io::Result<(TempDir, Strin
         fs::create_dir_all(&src)?;
         fs::write(src.join("lib.rs"), "")?;
     }
-    let path = fs::canonicalize(&folder)?.to_string_lossy().into_owned();
+    let path = with_slashes(&dunce::canonicalize(&folder)?.to_string_lossy());
     Ok((folder, path))
 }
 

@@ -2,7 +2,7 @@
 
 use rpcnet::{ClientConfig, Server, ServerConfig, Service};
 
-use crate::common::{TestResult, check, run};
+use crate::common::{TestResult, check, released, run};
 
 mod old {
     #[rpcnet::service]
@@ -60,7 +60,12 @@ async fn finds_changes_that_break_clients() -> TestResult {
 -    async fn greet(&self, name: String) -> Result<String, String>;
 +    async fn greet(&self, name: String, language: u8) -> Result<String, String>;
  }";
-    check(&["schema", "diff", &new, "--against", file, "--format", "text"], 0, diff)?;
+    check(&["schema", "diff", &new, "--against", file, "--format", "text"], 0, diff)
+}
+
+#[test]
+fn names_a_git_revision_that_does_not_exist() -> TestResult {
+    let file = &released("a0e7e6cb/schema.lock");
     check(
         &["schema", "check", file, "--against", "no-revision:schema.lock"],
         1,

@@ -132,5 +132,7 @@ impl EtcdServer {
 pub(crate) fn reserved_addr() -> SocketAddr {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    (Ipv4Addr::new(127, high | 0x80, middle, low), 7_900 + GIVEN.fetch_add(1, Ordering::Relaxed)).into()
+    // On Linux, all of 127.0.0.0/8 is the loopback interface. Elsewhere, only the port is reserved.
+    let ip = if cfg!(target_os = "linux") { Ipv4Addr::new(127, high | 0x80, middle, low) } else { Ipv4Addr::LOCALHOST };
+    (ip, 7_900 + GIVEN.fetch_add(1, Ordering::Relaxed)).into()
 }

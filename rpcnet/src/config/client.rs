@@ -361,9 +361,9 @@ impl ClientConfigBuilder {
 
         /// Sets the timeout for establishing a connection, including the handshake (default: 10 s).
         ///
-        /// Must be between 1 ms and 24 h. On Linux, an attempt fails immediately if the host reports that nothing
-        /// listens on the port (ICMP "port unreachable"). Other systems do not report this to the socket, and firewalls
-        /// may drop the ICMP packet.
+        /// Must be between 1 ms and 24 h. An attempt fails sooner if the host reports that nothing listens on the port
+        /// (ICMP "port unreachable"). Firewalls may drop that report, and outside of Linux, the client waits only
+        /// 100 ms for it.
         pub fn with_connect_timeout(timeout: Duration) => connect_timeout = timeout;
 
         /// Sets the interval of keep-alive packets on an idle connection (default: 10 s, or a third of the idle timeout

@@ -7,6 +7,7 @@ use std::{
 };
 
 use tokio::{
+    io::Interest,
     net::UdpSocket,
     time::{sleep, timeout},
 };
@@ -38,7 +39,9 @@ async fn connect(from: IpAddr, to: SocketAddr) -> io::Result<UdpSocket> {
 async fn probe(socket: &UdpSocket) -> io::Result<usize> {
     // Servers and nodes ignore empty datagrams.
     socket.send(&[]).await?;
-    timeout(RECHECK_INTERVAL, socket.recv(&mut [0])).await?
+    // `recv` would spin without yielding if the system reported the socket as closed, as Wine does.
+    timeout(RECHECK_INTERVAL, socket.ready(Interest::READABLE | Interest::ERROR)).await??;
+    socket.take_error()?.map_or_else(|| socket.try_recv(&mut [0]), Err)
 }
 
 /// Returns whether an error reports "port unreachable". Windows reports that as a reset.

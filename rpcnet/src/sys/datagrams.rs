@@ -22,8 +22,9 @@ pub(crate) const SENDS_ECN: bool = cfg!(linux);
 /// (`benches/peers`, 64 in flight). Other systems use jumbo frames, which fit into the default send buffer of macOS.
 pub(crate) const MTU_MAX_LOOPBACK: u16 = if cfg!(linux) { 16_000 } else { 9_000 };
 
-/// The size of the send buffer to request. On macOS, it must hold the largest packet with its control messages.
-const SEND_BUFFER_BYTES: usize = 256 * 1024;
+/// The size of the send buffer to request. On macOS, it must hold the largest packet with its control messages. The
+/// default of Linux is larger.
+const SEND_BUFFER_BYTES: usize = 128 * 1024;
 
 /// Requests a send buffer that is large enough for any packet.
 pub(crate) fn enlarge_send_buffer(socket: &UdpSocket) -> io::Result<()> {
@@ -56,7 +57,8 @@ pub(crate) fn send(socket: &UdpSocket, state: &UdpSocketState, packets: &Transmi
     state.try_send(socket.into(), packets)
 }
 
-/// Sends one packet with `IP_PKTINFO`, because macOS ignores the source address as quinn-udp 0.5 passes it.
+/// Sends one packet with `IP_PKTINFO`, because macOS ignores the source address as quinn-udp 0.5 passes it. Afterwards,
+/// the socket is bound to all addresses.
 #[cfg(macos)]
 fn send_from(source: std::net::Ipv4Addr, socket: &UdpSocket, packet: &Transmit<'_>) -> io::Result<()> {
     use std::os::fd::AsRawFd;
@@ -99,6 +101,6 @@ mod tests {
         let socket = socket();
         SockRef::from(&socket).set_send_buffer_size(DEFAULT_OF_MACOS).expect("a smaller buffer");
         enlarge_send_buffer(&socket).expect("a socket");
-        assert!(SockRef::from(&socket).send_buffer_size().expect("a size") > 2 * usize::from(u16::MAX));
+        assert!(SockRef::from(&socket).send_buffer_size().expect("a size") >= SEND_BUFFER_BYTES);
     }
 }

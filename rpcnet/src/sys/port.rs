@@ -56,7 +56,7 @@ pub(crate) fn identity(addr: SocketAddr) -> Option<String> {
     if cfg!(not(linux)) {
         return None;
     }
-    // A network namespace has each address once, and its number is unique until the next boot.
+    // A network namespace has each address once, and no other living one of this boot has its number.
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     let namespace = fs::read_link("/proc/thread-self/ns/net").ok()?;
     Some(format!("{boot} {} {addr}", namespace.display()))
@@ -146,6 +146,14 @@ mod tests {
         let one = SocketAddr::new(ANY_PORT.ip(), all[0].local_addr().expect("bound").port());
         let error = not_bound(one, bind(one, 1).expect_err("taken"));
         assert!(error.to_string().contains("the address is in use"), "{error}");
+    }
+
+    #[cfg(linux)]
+    #[test]
+    fn identity_is_the_same_on_each_thread_and_differs_by_port() {
+        let own = identity(ANY_PORT).expect("Linux identifies its network");
+        assert_eq!(std::thread::spawn(|| identity(ANY_PORT)).join().expect("no panic"), Some(own.clone()));
+        assert_ne!(identity(SocketAddr::new(ANY_PORT.ip(), 1)), Some(own));
     }
 
     #[test]

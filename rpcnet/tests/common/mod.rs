@@ -138,14 +138,14 @@ pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 pub const BULK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns an address that no other test uses, even while its server is stopped: the system does not assign its port,
-/// and its host is derived from the process id. macOS has only 127.0.0.1, so ports that are in use are skipped.
+/// and its host is derived from the process id. macOS and Wine have only 127.0.0.1, so there, used ports are skipped.
 pub fn own_addr() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(7_910);
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    let host = if cfg!(macos) { [127, 0, 0, 1] } else { [127, high | 0x80, middle, low] };
+    let host = if cfg!(linux) { [127, high | 0x80, middle, low] } else { [127, 0, 0, 1] };
     let mut addrs = std::iter::repeat_with(|| SocketAddr::from((host, PORT.fetch_add(1, Ordering::Relaxed))));
     let is_free = |addr: &SocketAddr| UdpSocket::bind(addr).is_ok() && TcpListener::bind(addr).is_ok();
-    addrs.find(|addr| cfg!(not(macos)) || is_free(addr)).expect("endless")
+    addrs.find(|addr| cfg!(linux) || is_free(addr)).expect("endless")
 }
 
 /// Returns whether this machine has the address. Some machines have no IPv6, and some have only one loopback address.

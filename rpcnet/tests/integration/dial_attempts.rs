@@ -22,8 +22,9 @@ async fn dialing_worker_starts_two_handshakes_in_three_seconds() {
     // Each handshake has a socket of its own.
     let mut senders = HashSet::new();
     let mut datagram = vec![0; u16::MAX.into()];
-    while let Ok((_, sender)) = director.recv_from(&mut datagram) {
-        senders.insert(sender);
+    while let Ok((bytes, sender)) = director.recv_from(&mut datagram) {
+        // An empty datagram only checks whether the port is closed.
+        senders.extend((bytes > 0).then_some(sender));
     }
     assert_eq!(senders.len(), 2);
 }

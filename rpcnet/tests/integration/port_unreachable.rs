@@ -1,4 +1,4 @@
-//! On Linux, clients detect closed ports through ICMP errors instead of timeouts.
+//! Clients detect closed ports through ICMP errors instead of timeouts.
 
 use std::{
     net::{Ipv6Addr, SocketAddr},

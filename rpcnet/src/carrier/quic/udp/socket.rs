@@ -146,6 +146,9 @@ impl RawSocket {
         {
             destination.set_scope_id(self.interface.load(Ordering::Relaxed));
         }
+        // A server that listens on all addresses must reply from the address to which the client sent its packet. Other
+        // sockets must not name their address: macOS would bind them to all addresses from then on.
+        let names_source = self.local_addr.ip().is_unspecified() && !local_ip.is_unspecified();
         let transmit = Transmit {
             destination,
             // On short paths, s2n-quic marks most packets after a pause as congested, to test the peer, which then
@@ -153,8 +156,7 @@ impl RawSocket {
             ecn: quinn_udp::EcnCodepoint::from_bits(batch.ecn as u8).filter(|_| SENDS_ECN),
             contents: bytes,
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
-            // A server that listens on all addresses must reply from the address to which the client sent its packet.
-            src_ip: (!local_ip.is_unspecified()).then_some(local_ip),
+            src_ip: names_source.then_some(local_ip),
         };
         let send = || datagrams::send(&self.system, &self.state, &transmit);
         let mut sent = send();
