@@ -23,6 +23,14 @@ TEST_TIMEOUT = 60
 needs_unix = pytest.mark.skipif(sys.platform == "win32", reason="Windows has no forks, Unix sockets or SIGTERM")
 
 
+def skip_unix_socket(*_):
+    pytest.skip("Windows has no Unix sockets in asyncio")
+
+
+if sys.platform == "win32":
+    asyncio.start_unix_server = asyncio.open_unix_connection = skip_unix_socket
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_pyfunc_call(pyfuncitem):
     if not inspect.iscoroutinefunction(pyfuncitem.obj):

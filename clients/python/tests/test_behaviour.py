@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
-from conftest import collect, failure_of
+from conftest import collect, failure_of, needs_unix
 
 import rpcnet
 from rpcnet import ErrorClass, ErrorKind, Executed, RpcError
@@ -216,6 +216,7 @@ async def test_closing_with_a_timeout_fails_calls_in_flight_and_later_ones(api, 
     await failure_of(client.echo(b""), ErrorKind.CANCELLED, Executed.NO)
 
 
+@needs_unix
 async def test_call_waits_for_a_server_only_if_asked_to(api, targets, tmp_path):
     target = f"unix:{tmp_path}/late"
     await failure_of(rpcnet.Client(target).__aenter__(), ErrorKind.CONNECTION, Executed.NO)

@@ -9,12 +9,12 @@ from contextlib import AsyncExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 
 import pytest
-from conftest import BINARIES, CHECKOUT, collect, failure_of, started
+from conftest import BINARIES, CHECKOUT, collect, failure_of, needs_unix, started
 
 import rpcnet
 from rpcnet import ErrorKind, Executed, codec
 
-CARRIERS = ["tcp", "wss", "unix"]
+CARRIERS = ["tcp", "wss", pytest.param("unix", marks=needs_unix)]
 CONFIG = rpcnet.Config(development=True, silence_timeout=20)
 SIZES = [65_000, 66_000, 3 << 20]
 METADATA = {"text": b"hello", "binary": b"\x00\xff", "empty": b""}

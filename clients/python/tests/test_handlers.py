@@ -276,7 +276,10 @@ async def test_no_cancel_generator_outlasts_its_connection():
     await has_ended.wait()
 
 
-@pytest.mark.parametrize(("carrier", "name"), [("tcp", "localhost"), ("unix", f"uid:{os.getuid()}")])
+UNIX_IDENTITY = [("unix", f"uid:{os.getuid()}")] if hasattr(os, "getuid") else []
+
+
+@pytest.mark.parametrize(("carrier", "name"), [("tcp", "localhost"), *UNIX_IDENTITY])
 async def test_allow_checks_the_verified_names_of_the_server(api, targets, config, carrier, name):
     async def call(allow, config):
         service = rpcnet.Service([(replace(api._Callback_shout, allow=allow), str.upper)])

@@ -10,7 +10,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import TEST_TIMEOUT, collect, until
+from conftest import TEST_TIMEOUT, collect, needs_unix, until
 
 import rpcnet
 from rpcnet import _tls
@@ -19,7 +19,7 @@ from rpcnet._target import Target
 PRELUDE = """
 import asyncio, multiprocessing, os, signal, sys, threading, time, types
 import languages as api, rpcnet
-target, forking = sys.argv[1], multiprocessing.get_context("fork")
+target, forking = sys.argv[1], multiprocessing.get_context("fork" if hasattr(os, "fork") else None)
 def blocking():
     return api.BehaviourBlockingClient(rpcnet.BlockingClient(target))
 """
@@ -39,6 +39,7 @@ def run(api, targets, directory):
     return run
 
 
+@needs_unix
 def test_clients_work_on_both_sides_of_a_fork(run):
     body = """
         used, unused, asynchronous = blocking(), blocking(), api.BehaviourClient(rpcnet.Client(target))
@@ -62,6 +63,7 @@ def test_clients_work_on_both_sides_of_a_fork(run):
     assert run(body) == ["a", "b", "c", "CONFIGURATION", "1", "2", "d", "e"]
 
 
+@needs_unix
 def test_child_does_not_keep_the_connection_of_its_parent_open(run):
     body = """
         client = blocking()
@@ -73,6 +75,7 @@ def test_child_does_not_keep_the_connection_of_its_parent_open(run):
     assert run(body) == ["False"]
 
 
+@needs_unix
 def test_terminating_a_child_ends_the_child_and_not_the_worker(run):
     body = """
         def shout(_):

@@ -7,6 +7,7 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
+from conftest import needs_unix
 
 import rpcnet
 
@@ -203,6 +204,7 @@ asyncio.run(rpcnet.Worker("signal", sys.argv[1], [languages.CallbackServer(Handl
 """
 
 
+@needs_unix
 async def test_sigterm_lets_the_calls_in_flight_finish(api, targets, directory, director):
     pipe = asyncio.subprocess.PIPE
     command = sys.executable, "-c", WORKER, targets["unix"]

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import TEST_TIMEOUT, until
+from conftest import TEST_TIMEOUT, needs_unix, until
 from test_handlers import CONTROL, ITEMS, TRANSFER, UNARY, directors
 
 import rpcnet
@@ -151,6 +151,7 @@ asyncio.run(with_cleanup() if end == "cleanup_after_signal" else worker.run(exit
 """
 
 
+@needs_unix
 async def test_stuck_worker_exits_after_sigterm_or_its_limit(
     api: Any, targets: dict[str, str], directory: Path
 ) -> None:

@@ -19,6 +19,7 @@ from rpcnet.codec import STR, Field, Fields
 METHOD = Method("Notes.add", 1, Fields(Field("text", "text", STR)), STR, STR)
 OTHER = replace(METHOD, name="Notes.list", id=2)
 ARGUMENTS = msgpack.packb({"text": ""})
+pytest.importorskip("pwd", reason="Windows has no Unix users")
 TRUSTED = {"trusted_directors": [f"uid:{os.getuid()}"]}
 UNTRUSTED = {"trusted_directors": ["director.example", "spiffe://example/directors/*"]}
 PUBLIC = {"public": ["Notes"]}
