@@ -63,7 +63,7 @@ struct Room {
 impl Room {
     /// Calls `send`. If that would block, calls it once more when the system reports room.
     ///
-    /// A batch that is refused again is lost, because it may never fit, and all later packets wait behind it. An error
+    /// A batch that is refused again is lost, because it may never fit, and would block all later packets. An error
     /// report also ends the wait. QUIC treats both losses as congestion, which a full buffer is.
     fn poll_send(&mut self, cx: &mut Context<'_>, socket: &UdpSocket, send: impl Fn() -> io::Result<()>) -> Poll<()> {
         if self.writable.is_none() && send().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
