@@ -1,8 +1,10 @@
 //! Sends and detects UDP packets, according to the rules of each system.
 
-use std::{io, net::UdpSocket};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr, UdpSocket},
+};
 
-use quinn_udp::{Transmit, UdpSocketState};
 use socket2::SockRef;
 
 /// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
@@ -47,20 +49,10 @@ pub(crate) fn has_packets(socket: &UdpSocket) -> bool {
     }
 }
 
-/// Sends packets without waiting.
-#[inline]
-pub(crate) fn send(socket: &UdpSocket, state: &UdpSocketState, packets: &Transmit<'_>) -> io::Result<()> {
-    #[cfg(macos)]
-    if let Some(std::net::IpAddr::V4(source)) = packets.src_ip.map(|source| source.to_canonical()) {
-        return send_from(source, socket, packets);
-    }
-    state.try_send(socket.into(), packets)
-}
-
-/// Sends one packet with `IP_PKTINFO`, because macOS ignores the source address as quinn-udp 0.5 passes it. Afterwards,
-/// the socket is bound to all addresses.
+/// Sends one packet with `IP_PKTINFO`, because macOS ignores an IPv4 source address as quinn-udp 0.5 passes it.
+/// Afterwards, the socket is bound to all addresses. Returns `None` if quinn-udp can send the packet.
 #[cfg(macos)]
-fn send_from(source: std::net::Ipv4Addr, socket: &UdpSocket, packet: &Transmit<'_>) -> io::Result<()> {
+pub(crate) fn send_from(source: IpAddr, socket: &UdpSocket, to: SocketAddr, packet: &[u8]) -> Option<io::Result<()>> {
     use std::os::fd::AsRawFd;
 
     use nix::{
@@ -68,13 +60,19 @@ fn send_from(source: std::net::Ipv4Addr, socket: &UdpSocket, packet: &Transmit<'
         sys::socket::{ControlMessage, MsgFlags, SockaddrStorage, sendmsg},
     };
 
+    let IpAddr::V4(source) = source.to_canonical() else { return None };
     let source = in_addr { s_addr: u32::from_ne_bytes(source.octets()) };
     let info = in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: source, ipi_addr: in_addr { s_addr: 0 } };
-    let contents = [io::IoSlice::new(packet.contents)];
-    let destination = SockaddrStorage::from(packet.destination);
     let control = [ControlMessage::Ipv4PacketInfo(&info)];
-    sendmsg(socket.as_raw_fd(), &contents, &control, MsgFlags::empty(), Some(&destination))?;
-    Ok(())
+    let to = SockaddrStorage::from(to);
+    let sent = sendmsg(socket.as_raw_fd(), &[io::IoSlice::new(packet)], &control, MsgFlags::empty(), Some(&to));
+    Some(sent.map(drop).map_err(io::Error::from))
+}
+
+#[cfg(not(macos))]
+#[inline]
+pub(crate) fn send_from(_: IpAddr, _: &UdpSocket, _: SocketAddr, _: &[u8]) -> Option<io::Result<()>> {
+    None
 }
 
 #[cfg(test)]

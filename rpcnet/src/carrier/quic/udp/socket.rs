@@ -158,7 +158,11 @@ impl RawSocket {
             segment_size: (batch.segments > 1).then_some(batch.segment_bytes),
             src_ip: names_source.then_some(local_ip),
         };
-        let send = || datagrams::send(&self.system, &self.state, &transmit);
+        let send = || {
+            let sent =
+                transmit.src_ip.and_then(|source| datagrams::send_from(source, &self.system, destination, bytes));
+            sent.unwrap_or_else(|| self.state.try_send((&*self.system).into(), &transmit))
+        };
         let mut sent = send();
         for _ in 0..ERRORS_BEFORE_MAX {
             match &sent {
