@@ -11,7 +11,7 @@ from . import _forks
 from ._carriers import Socket, WebSocket
 from ._config import Config
 from ._connection import Connection
-from ._errors import ErrorKind, Rejection, RpcError
+from ._errors import ErrorKind, Executed, Rejection, RpcError
 from ._identity import unix_names
 from ._mux import Mux
 from ._proxy import Proxy, proxy_for
