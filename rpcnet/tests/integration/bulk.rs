@@ -29,13 +29,13 @@ async fn echo(calls: usize, bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes half a minute"]
+#[ignore = "takes minutes"]
 async fn hundred_thousand_calls_do_not_stall() {
     echo(100_000, 16).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes half a minute"]
+#[ignore = "takes minutes"]
 async fn one_gigabyte_in_each_direction_does_not_stall() {
     echo(1000, 1_000_000).await;
 }
