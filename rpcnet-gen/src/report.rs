@@ -1,7 +1,7 @@
 //! Reports the result of a run.
 
 use std::fmt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Component, MAIN_SEPARATOR, Path, PathBuf};
 
 /// The result of a run. `Display` formats it for the terminal.
 #[derive(Clone, Debug, Default)]
@@ -97,7 +97,8 @@ impl Report {
         writeln!(f, "\n📝 Add the following to your code to use the generated {plural}:")?;
         for ServiceReport { module, folder, .. } in &self.services {
             let path = folder.join("mod.rs");
-            writeln!(f, "    #[path = \"{}\"]", below_src(&path).display())?;
+            let path = below_src(&path).to_string_lossy().replace(MAIN_SEPARATOR, "/");
+            writeln!(f, "    #[path = {path:?}]")?;
             writeln!(f, "    mod {module};")?;
             writeln!(f, "    use {module}::*;")?;
         }

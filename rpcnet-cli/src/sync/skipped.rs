@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    path::{Path, PathBuf},
+    path::{MAIN_SEPARATOR, Path, PathBuf},
 };
 
 use rpcnet::reflection::ServiceDescription;
@@ -40,7 +40,8 @@ pub(super) fn find(project: &Project, locked: &[ServiceDescription]) -> Vec<Skip
 
 fn remedy(project: &Project, lock: Option<&Path>) -> String {
     let wanted = project.schema_lock.strip_prefix(&project.folder).unwrap_or(&project.schema_lock);
-    let option = format!("`#[rpcnet::service(lock = \"{}\")]`", wanted.display());
+    let wanted = wanted.to_string_lossy().replace(MAIN_SEPARATOR, "/");
+    let option = format!("`#[rpcnet::service(lock = {wanted:?})]`");
     match lock {
         None => format!("it has no lock file: write {option}"),
         Some(lock) if lock.canonicalize().ok() != project.schema_lock.canonicalize().ok() => {

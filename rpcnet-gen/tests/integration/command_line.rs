@@ -1,7 +1,7 @@
 //! Tests the command line: its output and the files that it writes.
 
 use std::fs;
-use std::path::Path;
+use std::path::{MAIN_SEPARATOR, Path};
 use std::process::{Command, Output};
 
 use tempfile::TempDir;
@@ -60,14 +60,20 @@ impl Crate {
     }
 }
 
+/// Returns printed text, with the paths of generated files as Unix writes them.
+fn text(printed: &[u8]) -> String {
+    let folder = format!("src/generated{MAIN_SEPARATOR}greeting{MAIN_SEPARATOR}");
+    String::from_utf8_lossy(printed).replace(&folder, "src/generated/greeting/")
+}
+
 fn stdout(output: &Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    text(&output.stdout)
 }
 
 fn stderr(output: &Output) -> String {
     assert_eq!(output.status.code(), Some(1), "{}", String::from_utf8_lossy(&output.stdout));
-    String::from_utf8_lossy(&output.stderr).into_owned()
+    text(&output.stderr)
 }
 
 #[test]
@@ -135,7 +141,7 @@ fn check_prints_a_diff_of_outdated_files() {
     greeting.write("src/greeting.rpc.rs", &GREETING.replace("struct Request;", "struct Request(u8);"));
     let stale = greeting.generate(&["--check"]);
     assert_eq!(stale.status.code(), Some(1));
-    let output = String::from_utf8_lossy(&stale.stdout).into_owned();
+    let output = text(&stale.stdout);
     assert!(output.contains("--- src/generated/greeting/types.rs (committed)\n+++ src/generated/greeting/types.rs"));
     assert!(output.contains("-pub struct Request;\n+pub struct Request(u8);\n"), "{output}");
     assert!(output.contains("❌ 1 of 4 generated files are outdated"), "{output}");
@@ -154,7 +160,7 @@ fn refuses_to_overwrite_other_files() {
     assert_eq!(output, expected);
     assert_eq!(greeting.read("src/generated/greeting/types.rs"), "// mine\n");
     assert_eq!(greeting.files(), ["types.rs"]);
-    let checked = String::from_utf8_lossy(&greeting.generate(&["--check"]).stdout).into_owned();
+    let checked = text(&greeting.generate(&["--check"]).stdout);
     assert!(checked.contains("--- src/generated/greeting/types.rs (not written by rpcnet-gen)\n"), "{checked}");
 }
 
