@@ -5,8 +5,6 @@ use std::{
     net::{IpAddr, SocketAddr, UdpSocket},
 };
 
-use socket2::SockRef;
-
 /// Whether one system call can receive several packets. If not, a successful call does not tell whether there are more.
 pub(crate) const RECEIVES_BATCHES: bool = cfg!(linux);
 
@@ -23,20 +21,6 @@ pub(crate) const SENDS_ECN: bool = cfg!(linux);
 /// of 1 KiB were up to a sixth faster and calls of 16 KiB up to a seventh. An MTU of 32,000 bytes was no faster
 /// (`benches/peers`, 64 in flight). Other systems use jumbo frames, which fit into the default send buffer of macOS.
 pub(crate) const MTU_MAX_LOOPBACK: u16 = if cfg!(linux) { 16_000 } else { 9_000 };
-
-/// The size of the send buffer to request. On macOS, it must hold the largest packet with its control messages. The
-/// default of Linux is larger.
-const SEND_BUFFER_BYTES: usize = 128 * 1024;
-
-/// Requests a send buffer that is large enough for any packet.
-pub(crate) fn enlarge_send_buffer(socket: &UdpSocket) -> io::Result<()> {
-    let socket = SockRef::from(socket);
-    if socket.send_buffer_size()? < SEND_BUFFER_BYTES {
-        // If the system refuses, packets that do not fit are lost, and QUIC uses smaller ones.
-        let _ = socket.set_send_buffer_size(SEND_BUFFER_BYTES);
-    }
-    Ok(())
-}
 
 /// Returns whether packets are waiting. The system call for this takes less time than receiving a packet.
 pub(crate) fn has_packets(socket: &UdpSocket) -> bool {
@@ -91,14 +75,5 @@ mod tests {
         socket.set_nonblocking(true).expect("a socket");
         assert_eq!(socket.recv_from(&mut [0; 200]).expect("the packet").0, 100);
         assert!(!has_packets(&socket));
-    }
-
-    #[test]
-    fn send_buffer_holds_the_largest_packet() {
-        const DEFAULT_OF_MACOS: usize = 9216;
-        let socket = socket();
-        SockRef::from(&socket).set_send_buffer_size(DEFAULT_OF_MACOS).expect("a smaller buffer");
-        enlarge_send_buffer(&socket).expect("a socket");
-        assert!(SockRef::from(&socket).send_buffer_size().expect("a size") >= SEND_BUFFER_BYTES);
     }
 }

@@ -67,11 +67,23 @@ pub(crate) fn enlarge_receive_buffer(socket: &UdpSocket, bytes: usize) -> io::Re
     socket.recv_buffer_size()
 }
 
+/// Requests a send buffer that is large enough for any packet. If the system refuses, packets that do not fit are lost,
+/// and QUIC uses smaller ones.
+pub(crate) fn enlarge_send_buffer(socket: &UdpSocket) -> io::Result<()> {
+    let socket = SockRef::from(socket);
+    request_largest(socket.send_buffer_size()?, SEND_BUFFER_BYTES, |bytes| socket.set_send_buffer_size(bytes));
+    Ok(())
+}
+
 /// Halves a request until it succeeds. Linux reduces it to `net.core.rmem_max` itself, but the BSDs refuse it.
 fn request_largest(current: usize, wanted: usize, mut request: impl FnMut(usize) -> io::Result<()>) {
     let sizes = iter::successors(Some(wanted), |bytes| Some(bytes / 2));
     sizes.take_while(|bytes| *bytes > current).find(|bytes| request(*bytes).is_ok());
 }
+
+/// The size of the send buffer to request. On macOS, it must hold the largest packet with its control messages. The
+/// default of Linux is larger.
+const SEND_BUFFER_BYTES: usize = 128 * 1024;
 
 /// The number of connections that can wait until they are accepted.
 pub(super) const BACKLOG: i32 = 1024;
@@ -90,5 +102,14 @@ mod tests {
             size
         };
         assert_eq!([8192, 2000, 250].map(granted), [4096, 1024, 200]);
+    }
+
+    #[test]
+    fn send_buffer_holds_the_largest_packet() {
+        const DEFAULT_OF_MACOS: usize = 9216;
+        let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+        SockRef::from(&socket).set_send_buffer_size(DEFAULT_OF_MACOS).expect("a smaller buffer");
+        enlarge_send_buffer(&socket).expect("a socket");
+        assert!(SockRef::from(&socket).send_buffer_size().expect("a size") >= SEND_BUFFER_BYTES);
     }
 }

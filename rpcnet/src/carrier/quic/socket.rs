@@ -14,10 +14,7 @@ use super::{
     settings::RECEIVE_BUFFER_BYTES,
     udp::{self, ServerRole, SocketHandle},
 };
-use crate::{
-    config::ConnectionSettings,
-    sys::{datagrams, sockets},
-};
+use crate::{config::ConnectionSettings, sys::sockets};
 
 /// The socket of an endpoint.
 pub(crate) enum Socket {
@@ -58,7 +55,7 @@ impl Socket {
         match self {
             Self::System(socket, role) => {
                 let buffer_bytes = sockets::enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES)?;
-                datagrams::enlarge_send_buffer(&socket)?;
+                sockets::enlarge_send_buffer(&socket)?;
                 let (provider, handle) = udp::Provider::new(socket, role, settings)?;
                 Ok((Io::System(provider), handle, controllers(buffer_bytes)))
             }
