@@ -1,6 +1,7 @@
 """A link on loopback that the tests can pause, slow down and cut. It has its own thread, so a blocked test spares it."""
 
 import socket
+import sys
 import threading
 import time
 from contextlib import suppress
@@ -26,6 +27,9 @@ class Link:
         for end in self._sockets:
             with suppress(OSError):
                 end.shutdown(socket.SHUT_RDWR)
+            if sys.platform == "win32":
+                # There, only closing the socket ends a wait for data.
+                end.close()
         self.flows.set()
 
     def _run(self):
@@ -81,6 +85,9 @@ class Relay:
     def stop(self):
         with suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
+        if sys.platform != "linux":
+            # Elsewhere, only closing the socket ends a wait for connections.
+            self._listener.close()
         self._thread.join()
         self._listener.close()
         self.cut()
@@ -103,7 +110,7 @@ class Relay:
 
     def _bound(self, port):
         bound = socket.socket()
-        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR if sys.platform == "win32" else socket.SO_REUSEPORT, 1)
         bound.bind(("127.0.0.1", port))
         return bound
 

@@ -1,5 +1,6 @@
 """Blocking calls whose caller uses the socket itself."""
 
+import select
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,6 +9,8 @@ import pytest
 import rpcnet
 from rpcnet._background import Background
 from rpcnet._lane import Lane
+
+needs_poll = pytest.mark.skipif(not hasattr(select, "poll"), reason="On Windows, the loop makes all calls")
 
 
 @pytest.fixture(params=["tcp", "wss"])
@@ -21,6 +24,7 @@ def client(api, targets, config, monkeypatch, request):
         yield client
 
 
+@needs_poll
 def test_most_calls_of_a_single_thread_need_no_task(client, monkeypatch):
     tasks, run = [], Background.run
     monkeypatch.setattr(Background, "run", lambda *arguments: tasks.append(None) or run(*arguments))
@@ -40,6 +44,7 @@ def test_threads_and_the_loop_take_turns_at_the_socket(client, monkeypatch, wait
         assert list(threads.map(echo, sent)) == sent
 
 
+@needs_poll
 @pytest.mark.parametrize("step", ["send", "resolve"])
 def test_client_works_after_an_interruption_inside_the_protocol(client, monkeypatch, step):
     original = getattr(Lane, step)

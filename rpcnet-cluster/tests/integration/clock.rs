@@ -16,10 +16,10 @@ fn only_generations_and_snapshots_read_the_wall_clock() {
             if path.is_dir() {
                 folders.push(path);
             } else if fs::read_to_string(&path).expect("source text").contains("SystemTime") {
-                readers.push(path.strip_prefix(root).expect("it is in there").to_string_lossy().into_owned());
+                readers.push(path.strip_prefix(root).expect("it is in there").to_owned());
             }
         }
     }
     readers.sort_unstable();
-    assert_eq!(readers, READERS);
+    assert_eq!(readers, READERS.map(Path::new));
 }

@@ -1,6 +1,10 @@
 //! Runs a test on each carrier that the features provide.
 
-use std::{cell::Cell, sync::Arc, thread};
+use std::{
+    cell::Cell,
+    sync::{Arc, Mutex, PoisonError},
+    thread,
+};
 
 use futures::future::LocalBoxFuture;
 use rpcnet::{Carrier, Server, ServerConfigBuilder, Target};
@@ -37,6 +41,9 @@ pub fn in_both_directions<F: Future<Output = ()>>(test: impl Fn() -> F + Sync) {
 
 /// Is not generic, so that the threads and runtimes are compiled once instead of once for each test.
 fn run_on_each<'a>(is_reverse: bool, test: &(dyn Fn() -> LocalBoxFuture<'a, ()> + Sync)) {
+    // A run opens up to 100 files, and macOS permits a process 256.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = cfg!(macos).then(|| TURN.lock().unwrap_or_else(PoisonError::into_inner));
     for workers in [None, Some(2)] {
         thread::scope(|scope| {
             for &carrier in ALL {

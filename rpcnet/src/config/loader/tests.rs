@@ -124,7 +124,7 @@ fn an_error_names_the_line_or_variable_of_an_invalid_value() {
 #[test]
 fn paths_are_relative_to_the_file() {
     let error = client("[client]\nca_cert = ['ca.pem']", &[]).build().expect_err("no such file");
-    assert!(error.to_string().contains("`etc/ca.pem`"), "{error}");
+    assert!(error.to_string().contains(&format!("`{}`", Path::new("etc").join("ca.pem").display())), "{error}");
     let error = client("", &[("RPCNET_CLIENT_CA_CERT", "ca.pem")]).build().expect_err("no such file");
     assert!(error.to_string().contains("`ca.pem`"), "{error}");
 }
@@ -232,8 +232,8 @@ fn errors_and_debug_output_contain_no_private_key() {
     let lines: Vec<_> = pair.key.lines().collect();
     let body = &lines[1..lines.len() - 1];
     let as_numbers = format!("{:?}", &body[0].as_bytes()[..16]).replace(['[', ']'], "");
-    for key in [body.concat(), lines[1..].join("\n"), lines[..3].join(" "), pair.key.replacen("KEY-----\n", "KEY ", 1)]
-    {
+    let without_first_break = lines.join("\n").replacen("KEY-----\n", "KEY ", 1);
+    for key in [body.concat(), lines[1..].join("\n"), lines[..3].join(" "), without_first_break] {
         let input = input("", &[("RPCNET_SERVER_CERT", &pair.certificate), ("RPCNET_SERVER_KEY", &key)]);
         let builder = server::load(&input).expect("the key is read later");
         let error = builder.clone().build().expect_err("a damaged key");
