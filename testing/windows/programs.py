@@ -76,7 +76,7 @@ def check_examples() -> None:
 
 def create_project(project: Path) -> None:
     shutil.rmtree(project, ignore_errors=True)
-    run(windows("rpcnet", "new", project, "--python", "--web", "--cluster"), "created")
+    run(windows("rpcnet", "new", project, "--python", "--web", "--cluster"), "src/lib.rs")
     (project / "python/worker.py").write_text(WORKER)
     shutil.copy(FOLDER / "director.rs", project / "src/bin")
     shutil.copy(ROOT / "Cargo.lock", project)

@@ -9,7 +9,7 @@ from dataclasses import replace
 import msgpack
 import pytest
 import trustme
-from conftest import collect, failure_of
+from conftest import collect, failure_of, needs_unix
 
 import rpcnet
 from rpcnet import ErrorClass, ErrorKind, Executed, RpcError
@@ -31,6 +31,7 @@ async def test_certificate_must_be_trusted_and_have_the_name(targets, config, tm
         await failure_of(rpcnet.Client(targets["tcp"], replace(config, **settings)).__aenter__(), kind, Executed.NO)
 
 
+@needs_unix
 async def test_client_presents_its_certificate(api, targets, tmp_path):
     authority, context, names = trustme.CA(), ssl.create_default_context(ssl.Purpose.CLIENT_AUTH), []
     authority.issue_cert("server.example").configure_cert(context)

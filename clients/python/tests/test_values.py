@@ -110,7 +110,7 @@ def test_random_values_pass_the_gateway(modules, client, server):
 def test_random_values_pass_the_command(modules, client, server):
     def call(method, arguments):
         command = [BINARIES / "rpcnet", "call", server["unix"], f"Values.{method}", arguments, "--format", "json"]
-        return subprocess.run(command, capture_output=True, text=True, check=False)
+        return subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
 
     def trip(seed):
         sample = call("sample", json.dumps({"seed": seed}))
@@ -142,7 +142,8 @@ def test_native_values_can_be_sent_in_both_styles(m, values):
         "date: 2001-02-03, time: 04:05:06.000007 })"
     )
     job = values.show(m.SampleJob(m.Job(timedelta(seconds=1.5), datetime(1970, 1, 1, 0, 1, tzinfo=UTC))))
-    assert "timeout: 1.5s" in job and "tv_sec: 60" in job
+    # Windows counts intervals of 100 ns from 1601.
+    assert "timeout: 1.5s" in job and ("tv_sec: 60" in job or "intervals: 116444736600000000" in job)
     sets = values.show(m.SampleSets(m.Sets({"a"}, frozenset([2]), {ID}, {NOON: 1})))
     assert 'texts: {"a"}, bytes: {2}, ids: {00000000-0000-0000-0000-000000000001}' in sets
 
