@@ -97,6 +97,7 @@ fn the_reference_has_every_setting() -> io::Result<()> {
     let reference = fs::read_to_string(root().join("book/src/reference.md"))?;
     let builders = [
         "rpcnet/src/config/client.rs",
+        "rpcnet/src/config/client_transport.rs",
         "rpcnet/src/config/connection.rs",
         "rpcnet/src/config/server.rs",
         "rpcnet-cluster/src/client/builder.rs",

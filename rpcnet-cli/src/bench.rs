@@ -12,7 +12,10 @@ use std::{
 use bytes::Bytes;
 use hdrhistogram::{CreationError, Histogram};
 use parking_lot::Mutex;
-use rpcnet::{__internal, Channel, Client, Metadata, RpcError};
+use rpcnet::{
+    __internal::{self, channel::RawChannel},
+    Client, Metadata, RpcError,
+};
 use rpcnet_schema::{Value, walk};
 use serde::Serialize;
 use tokio::{
@@ -141,9 +144,9 @@ async fn call(
     let mut started = Instant::now();
     loop {
         // Each call has its own deadline.
-        let request = __internal::channel::UnaryCall::raw(&method, client.default_timeout(), false);
+        let request = __internal::channel::UnaryCall::raw(&method, client.properties().default_timeout(), false);
         let request = request.with_metadata(metadata.clone());
-        let response = client.unary(&request, __internal::channel::Raw(message.clone())).await;
+        let response = client.unary(&request, &mut __internal::channel::Raw(message.clone())).await;
         let result = response.and_then(__internal::channel::Response::into_result);
         let ended = Instant::now();
         if ended > until || latencies.len() == LATENCIES_MAX {

@@ -6,10 +6,10 @@ use std::{convert::Infallible, error::Error, time::Duration};
 use rpcnet::{
     __internal::{
         self,
-        channel::{Raw, UnaryCall},
+        channel::{Raw, RawChannel, UnaryCall},
         dynamic::{AdvanceRequest, CallOptions, DynamicClient, JsonPosition},
     },
-    CallError, Channel, Client, ErrorKind, RpcError,
+    CallError, Client, ErrorKind, RpcError,
     prelude::StreamExt,
     reflection::MethodDescription,
 };
@@ -44,7 +44,7 @@ pub(crate) async fn call(
         }
         return Ok(());
     }
-    let response = client.unary(&UnaryCall::raw(name, timeout, method.idempotent), Raw(message.into())).await;
+    let response = client.unary(&UnaryCall::raw(name, timeout, method.idempotent), &mut Raw(message.into())).await;
     let response = response.and_then(|response| response.into_result());
     print_response(&response.map_err(|error| explain(error.in_call(name.to_owned())))?)
 }

@@ -17,6 +17,6 @@ pub use connections::{Busy, BusyGuard, ConnectionLimit};
 pub use descriptions::Source;
 pub use drain::{Drain, DrainPhase, InFlight, LAST_WRITES};
 pub use listener::{Accepted, Listener, Protocol};
-pub use rpcnet::__internal::{channel::LocalServer, gateway::BrowserPolicy};
+pub use rpcnet::__internal::gateway::{BrowserPolicy, LocalServer};
 pub use security::{Encryption, Security};
 pub use stalled::{StalledStreams, UNREAD_MIN};

@@ -18,7 +18,10 @@ use connectrpc::{
 };
 use http_body_util::Full;
 use hyper::{HeaderMap, Method, Request, Response, body::Body, header::CONTENT_TYPE, http::request::Parts};
-use rpcnet::{__internal::channel::HttpRequest, Channel, Executed, RemoteCaller};
+use rpcnet::{
+    __internal::channel::{Behalf, HttpRequest},
+    Channel, Executed, RemoteCaller,
+};
 use rpcnet_gateway::{Account, DrainPhase, LocalServer};
 use tokio::time::Instant;
 use tower_service::Service;
@@ -103,7 +106,7 @@ impl<C: Channel> GrpcService<C> {
         let transcoded = caller.clone().with_transcoded_messages(self.state.settings.transcoded_bytes_max());
         CallerService {
             state: Arc::clone(&self.state),
-            channel: self.channel.for_caller(&transcoded),
+            channel: self.channel.on_behalf(Behalf::Caller(&transcoded)),
             protocols: self.protocols.clone(),
             memory: self.state.memory.account(caller),
             activity: Arc::default(),
@@ -218,8 +221,8 @@ impl<C: Channel> CallerService<C> {
             return Ok(self.channel.clone());
         }
         let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        let channel =
-            self.channel.clone().for_request(HttpRequest::new(lines, head.uri.query(), head.method.is_safe()));
+        let request = HttpRequest::new(lines, head.uri.query(), head.method.is_safe());
+        let channel = self.channel.on_behalf(Behalf::Request(&request));
         if head.uri.path().contains("grpc.reflection.") {
             Box::pin(LocalServer::permit_reflection(&channel)).await.map_err(|error| of_channel(&error))?;
         }

@@ -6,7 +6,10 @@ use connectrpc::{CodecFormat, ConnectError, EncodedStream, Router};
 use connectrpc_health::{Checker, HEALTH_SERVICE_NAME, HealthExt, HealthService, Status, StatusStream};
 use connectrpc_reflection::{Reflector, SERVER_REFLECTION_SERVICE_NAME, SERVER_REFLECTION_V1ALPHA_SERVICE_NAME};
 use futures::{StreamExt, stream};
-use rpcnet::{__internal::channel::StreamingCall, Channel};
+use rpcnet::{
+    __internal::channel::{Availability, StreamingCall},
+    Channel,
+};
 use rpcnet_gateway::{Drain, DrainPhase, InFlight};
 use rpcnet_protobuf::{BoundMethod, Proto};
 use tokio::time::timeout;
@@ -91,7 +94,8 @@ struct Probe<C> {
 
 impl<C: Channel> Probe<C> {
     fn status(&self) -> Status {
-        let is_serving = self.drain.phase() == DrainPhase::Serving && self.channel.is_available(&self.call);
+        let is_serving =
+            self.drain.phase() == DrainPhase::Serving && self.channel.availability(&self.call) == Availability::Now;
         if is_serving { Status::Serving } else { Status::NotServing }
     }
 

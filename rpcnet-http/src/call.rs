@@ -6,6 +6,7 @@ use futures::StreamExt;
 use hyper::{Response, StatusCode, http::request::Parts};
 use rpcnet::__internal::channel::HttpRequest;
 use rpcnet::{
+    __internal::channel::Behalf,
     Channel, ErrorKind, Executed, JsonClient, JsonStream, RemoteCaller,
     reflection::{MethodDescription, ServiceDescription},
 };
@@ -131,14 +132,14 @@ async fn forward<C: Channel>(
 fn default_timeout<C: Channel>(state: &State<C>, method: &str) -> Duration {
     state.settings.default_timeout.unwrap_or_else(|| {
         let of_workers = LocalServer::of(&state.channel).and_then(|server| server.timeout_of_workers(method));
-        state.channel.default_timeout().max(of_workers.unwrap_or_default())
+        state.channel.properties().default_timeout().max(of_workers.unwrap_or_default())
     })
 }
 
 /// Returns all items as one JSON array, which may be as large as the response of a unary call.
 async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<Response<Body>, Problem> {
     let mut array = Text { text: "[".to_owned(), memory: Charge::empty(&state.response_memory) };
-    let bytes_max = state.channel.response_bytes_max();
+    let bytes_max = state.channel.properties().response_bytes_max;
     while let Some(item) = items.next().await {
         let item = item?;
         if array.text.len() + item.len() >= bytes_max {
@@ -161,10 +162,12 @@ async fn collect<C: Channel>(state: &State<C>, mut items: JsonStream) -> Result<
 /// Returns a client for the caller of a request, which sends the forwarded headers as metadata.
 pub(crate) fn client<C: Channel>(state: &State<C>, head: &Parts) -> Result<JsonClient<C>, Problem> {
     let metadata = headers::metadata(&state.settings.headers, &head.headers)?;
-    let mut channel = state.channel.for_caller(head.extensions.get().unwrap_or(&RemoteCaller::default()));
+    let anonymous = RemoteCaller::default();
+    let mut channel = state.channel.on_behalf(Behalf::Caller(head.extensions.get().unwrap_or(&anonymous)));
     if LocalServer::of(&channel).is_some_and(|server| server.requires_login()) {
         let lines = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
-        channel = channel.for_request(HttpRequest::new(lines, head.uri.query(), head.method.is_safe()));
+        let request = HttpRequest::new(lines, head.uri.query(), head.method.is_safe());
+        channel = channel.on_behalf(Behalf::Request(&request));
     }
     Ok(JsonClient::new(channel).with_raw_errors().with_metadata(metadata))
 }

@@ -4,11 +4,14 @@
 pub mod channel {
     pub use crate::{
         call::{
-            Encode, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
-            UnaryCall, Verdict,
+            AnyRequest, ErrorMessage, FailedAttempts, HttpRequest, Phase, Raw, Response, StreamingCall, Timeline,
+            UnaryCall, Verdict, race,
             visits::{FAR_APART, Fate, PastVisit},
         },
-        channel::{LocalServer, RequestSink, ResponseReceiver, StreamObserver, sealed::Sealed},
+        channel::{
+            Availability, Behalf, Halves, Pending, Properties, RawChannel, RequestSink, ResponseReceiver,
+            StreamObserver,
+        },
         error::ABANDONED,
         proto::Outlook,
     };
@@ -89,7 +92,7 @@ pub mod timing {
         limits::RateLimiter,
         sys::{
             Latch,
-            any_executor::{timeout, timeout_at},
+            runtime::{timeout, timeout_at},
         },
         timing::{
             backoff::{Backoff, Pause},

@@ -24,9 +24,9 @@ pub use crate::{
     __blocking_client as blocking_client, __blocking_connect as blocking_connect, __classify as classify,
     __client as client, __connect as connect, __declared as declared, __describe as describe, __forward as forward,
     __lock as lock, __methods as methods, __register_errors as register_errors, __server as server, BlockingCallResult,
-    BlockingRequests, BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata,
-    Method, MethodResult, PlainBlockingResponses, PlainResponseStream, Requests, ResponseStream, RpcError,
-    ServerConfig, ServiceDescriptor, StreamingCallResult, Target,
+    BlockingResponses, CallError, CallResult, CapturedMetadata, Client, ClientConfig, Metadata, Method, MethodResult,
+    PlainBlockingResponses, PlainResponseStream, Requests, ResponseStream, RpcError, ServiceDescriptor,
+    StreamingCallResult, Target,
     call::{
         error_traits::{Implemented, NotImplemented, RegisterErrors, register as register_error},
         returned::{Classified, Classify, Declared, DeclaredError, NoError, NotResult, Plain, ReturnType},
@@ -34,7 +34,6 @@ pub use crate::{
     },
     channel::{
         Caller, Channel,
-        blocking::Blocking,
         plain::received,
         resume::{ResumeCursor, ResumePosition},
     },
@@ -43,20 +42,5 @@ pub use crate::{
     reflection::internal::{Described, LockError, check_lock},
     service::{EncodedCall, Reply, Service, Serving},
 };
-
-/// Serves one service until the server stops, or until another process has taken over its port and the calls in flight
-/// have ended.
-pub async fn serve<S: Service>(service: S, config: ServerConfig) -> Result<(), RpcError> {
-    let timeout_max = config.settings().limits.timeout_max;
-    let server = crate::Server::builder(config).service(service).start().await?;
-    tracing::info!(addr = %server.local_addr(), service = S::DESCRIPTOR.name(), "serving");
-    tokio::select! {
-        () = server.stopped() => {}
-        () = server.port_handed_over() => {
-            // A call can last for `timeout_max`. The additional seconds are needed because some calls begin only after
-            // this moment, and because the shutdown cancels calls shortly before its timeout.
-            server.shutdown(timeout_max + Duration::from_secs(5)).await;
-        }
-    }
-    Ok(())
-}
+#[cfg(not(browser))]
+pub use crate::{BlockingRequests, ServerConfig, channel::blocking::Blocking, server::serve};

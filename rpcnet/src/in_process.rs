@@ -1,13 +1,13 @@
 //! A channel to a service in the same process.
 
-use std::{sync::Arc, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
 use crate::{
     PeerIdentity, RpcError, Service,
-    call::{ConnectionData, Encode, Origin, Raw, Response, StreamingCall, UnaryCall, User, debug_fields},
-    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed},
+    call::{AnyRequest, ConnectionData, Origin, Raw, Response, StreamingCall, UnaryCall, User},
+    channel::{Availability, Channel, Halves, Pending, Properties, RawChannel},
     dispatch::{LocalSession, Router},
     proto::Outlook,
 };
@@ -46,7 +46,7 @@ use crate::{
 #[derive(Clone)]
 pub struct InProcess {
     router: Arc<Router>,
-    timeout: Option<Duration>,
+    properties: Properties,
     identity: Option<PeerIdentity>,
     user: Option<User>,
     data: Arc<ConnectionData>,
@@ -59,13 +59,14 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        Self { router: Arc::new(router), timeout: None, identity: None, user: None, data: ConnectionData::new() }
+        let properties = Properties::new(usize::MAX);
+        Self { router: Arc::new(router), properties, identity: None, user: None, data: ConnectionData::new() }
     }
 
     /// Sets the default timeout of calls (default: 30 s). The maximum is 30 days.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
+        self.properties.timeout = Some(timeout);
         self
     }
 
@@ -143,43 +144,39 @@ impl InProcess {
     /// Dropping the future cancels the call.
     pub async fn call(&self, name: &str, message: impl Into<Bytes>) -> Result<Bytes, RpcError> {
         let response = async {
-            let call = UnaryCall::raw(name, self.default_timeout(), false);
-            self.unary(&call, Raw(message.into())).await?.into_result()
+            let call = UnaryCall::raw(name, self.properties.default_timeout(), false);
+            self.unary(&call, &mut Raw(message.into())).await?.into_result()
         };
         response.await.map_err(|error| error.in_call(name.to_owned()))
     }
 }
 
-impl Sealed for InProcess {}
+impl Channel for InProcess {}
 
-impl Channel for InProcess {
-    async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        self.session().unary(call, None, request).await
+impl RawChannel for InProcess {
+    fn properties(&self) -> &Properties {
+        &self.properties
     }
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        self.session().streaming(call, None, first).await
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(async move { self.session().unary(call, None, request).await })
     }
 
-    fn is_available(&self, _: &StreamingCall) -> bool {
-        true
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        Box::pin(async move { self.session().streaming(call, None, first).await })
+    }
+
+    fn availability(&self, _: &StreamingCall) -> Availability {
+        Availability::Now
     }
 
     fn outlook(&self, method_id: u64, _: u64) -> Outlook {
         self.router.outlook(method_id)
     }
-
-    fn configured_timeout(&self) -> Option<Duration> {
-        self.timeout
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        usize::MAX
-    }
 }
 
-debug_fields!(InProcess { timeout });
+impl fmt::Debug for InProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("InProcess").field("timeout", &self.properties.timeout).finish_non_exhaustive()
+    }
+}

@@ -55,41 +55,62 @@
 //! - **Logins and expensive handlers:** [`ServerBuilder::authenticate`], [`ServerBuilder::slots`] and [`Batcher`].
 //! - **Operations:** [`health`] and [`ServerMonitor`]. The modules `metrics` and `reflection` require the features with
 //!   the same names.
+//! - **Web pages:** on `wasm32-unknown-unknown`, the crate has only the client, which uses the browser's WebSocket.
 //! - **Other crates:** `rpcnet-cluster` balances calls among servers, `rpcnet-http` and `rpcnet-grpc` serve other
 //!   clients, and `rpcnet-admin` provides a dashboard.
 
+#![cfg_attr(
+    browser,
+    allow(
+        dead_code,
+        unused_imports,
+        unreachable_pub,
+        irrefutable_let_patterns,
+        reason = "there is no server, and one carrier"
+    )
+)]
+
+#[cfg(not(browser))]
 #[doc(hidden)]
 pub mod __internal;
-#[cfg(feature = "config")]
+#[cfg(all(feature = "config", not(browser)))]
 #[doc(hidden)]
 pub use config::loader as __config;
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(all(any(test, feature = "fuzzing"), not(browser)))]
 #[doc(hidden)]
 #[path = "fuzzing.rs"]
 pub mod __fuzzing;
 #[doc(hidden)]
 pub mod __private;
+#[cfg(not(browser))]
 mod batcher;
 mod call;
 mod carrier;
+#[cfg(not(browser))]
 mod certificates;
 mod channel;
 mod client;
 mod codec;
 mod config;
+#[cfg(not(browser))]
 mod deprecated;
+#[cfg(not(browser))]
 mod dispatch;
 mod error;
 mod forward;
-#[cfg(feature = "reflection")]
+#[cfg(all(feature = "reflection", not(browser)))]
 mod gateway;
 mod generated;
+#[cfg(not(browser))]
 pub mod health;
+#[cfg(not(browser))]
 mod in_process;
 mod input;
 pub mod interceptors;
 mod lifecycle;
+#[cfg(not(browser))]
 mod limits;
+#[cfg(not(browser))]
 mod login;
 #[cfg(feature = "metrics")]
 pub mod metrics;
@@ -103,7 +124,9 @@ mod reflection {
     pub(crate) mod internal;
 }
 pub mod returned;
+#[cfg(not(browser))]
 pub mod runtime;
+#[cfg(not(browser))]
 mod server;
 mod service;
 mod session;
@@ -113,6 +136,7 @@ mod target;
 mod tensor;
 mod timing;
 
+#[cfg(not(browser))]
 pub use batcher::{BatchError, Batcher};
 pub use call::error_traits::ClassifiedError;
 pub use call::{
@@ -120,8 +144,11 @@ pub use call::{
     MethodKind, MethodResult, PeerIdentity, Requests, ScopedFuture, ServiceDescriptor, Streaming, User,
     fallible_requests,
 };
+#[cfg(not(browser))]
 pub use certificates::{Identity, Pem};
-pub use channel::blocking::{BlockingCallResult, BlockingRequests, BlockingResponses};
+#[cfg(not(browser))]
+pub use channel::blocking::BlockingRequests;
+pub use channel::blocking::{BlockingCallResult, BlockingResponses};
 pub use channel::plain::{PlainBlockingResponses, PlainResponseStream};
 pub use channel::{
     AnyChannel, Channel, InterceptedAttempts, InterceptedChannel, RawResponseStream, RemoteCaller, ResponseStream,
@@ -136,13 +163,15 @@ pub use codec::Wire;
 pub use codec::advice::{
     ApplicationError, CallMetadata, ChannelEnd, ContextArgument, ForeignType, HandlerState, RemoteObject, Wrapper,
 };
-pub use config::{
-    CipherSuite, ClientConfig, ClientConfigBuilder, CongestionController, IpAndPort, ServerConfig, ServerConfigBuilder,
-};
+#[cfg(not(browser))]
+pub use config::{CipherSuite, CongestionController, IpAndPort, ServerConfig, ServerConfigBuilder};
+pub use config::{ClientConfig, ClientConfigBuilder};
+#[cfg(not(browser))]
 #[doc(hidden)]
 pub use deprecated::*;
 pub use error::{ConfigError, ErrorKind, Executed, InvalidArgument, RpcError};
 pub use forward::RoutedCall;
+#[cfg(not(browser))]
 pub use in_process::InProcess;
 pub use proto::ErrorClass;
 /// Generates a service from a trait at compile time: a typed client, a handler trait and a dispatch table.
@@ -271,10 +300,11 @@ pub use proto::ErrorClass;
 /// # }
 /// ```
 pub use rpcnet_macros::service;
+#[cfg(not(browser))]
 pub use server::{
     ConnectionLoad, NotReady, Peer, Server, ServerBuilder, ServerChannel, ServerLoad, ServerMonitor, ShutdownOutcome,
 };
-#[cfg(feature = "websocket")]
+#[cfg(websocket)]
 pub use server::{UpgradeHook, UpgradeRequest, WebSocketService};
 pub use service::{EncodedCall, InterceptedService, Reply, Service};
 pub use slots::Slot;

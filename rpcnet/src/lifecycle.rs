@@ -9,10 +9,9 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::sync::{Notify, watch};
+
+use crate::sys::runtime::Instant;
 
 /// The phase of a server. A server never returns to an earlier phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

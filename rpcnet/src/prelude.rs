@@ -3,6 +3,7 @@
 pub use futures::{Stream, StreamExt};
 
 pub use crate::{
-    CallError, Client, ClientConfig, Context, ErrorKind, Executed, InProcess, ResponseStream, RpcError, Server,
-    ServerConfig, Streaming, service,
+    CallError, Client, ClientConfig, Context, ErrorKind, Executed, ResponseStream, RpcError, Streaming, service,
 };
+#[cfg(not(browser))]
+pub use crate::{InProcess, Server, ServerConfig};

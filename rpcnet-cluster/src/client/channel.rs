@@ -1,12 +1,13 @@
 //! The channel that connects a generated client to the workers of a cluster.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
 use rpcnet::{
     __internal::{
         channel::{
-            Encode, Outlook, Raw, RequestSink, Response, ResponseReceiver, Sealed, StreamingCall, UnaryCall, Verdict,
+            AnyRequest, Availability, Halves, Outlook, Pending, Properties, Raw, RawChannel, Response, StreamingCall,
+            UnaryCall, Verdict,
         },
         queue::Permit,
     },
@@ -169,8 +170,8 @@ impl ClusterChannel {
 
     async fn call_encoded(&self, name: &str, message: Bytes, idempotent: bool) -> Result<Bytes, RpcError> {
         let answer = async {
-            let call = UnaryCall::raw(name, self.default_timeout(), idempotent);
-            let answer = self.dispatch(name, &call, Raw(message)).await;
+            let call = UnaryCall::raw(name, self.properties().default_timeout(), idempotent);
+            let answer = self.dispatch(name, &call, &mut Raw(message)).await;
             answer.map_err(|error| call.timeline().explain(error, None))?.into_result()
         };
         answer.await.map_err(|error| error.in_call(name.to_owned()))
@@ -232,25 +233,29 @@ impl ClusterChannel {
     }
 }
 
-impl Sealed for ClusterChannel {}
+impl Channel for ClusterChannel {}
 
-impl Channel for ClusterChannel {
-    async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        let answer = self.dispatch(call.method(), call, request).await;
-        // If the call was sent, its error already contains the worker's address.
-        answer.map_err(|error| call.timeline().explain(error, None))
+impl RawChannel for ClusterChannel {
+    fn properties(&self) -> &Properties {
+        &self.shared().properties
     }
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        let started = match call.ticket() {
-            Some(_) => Box::pin(self.dispatch_resumption(call, first)).await,
-            None => self.dispatch_stream(call, first).await,
-        };
-        started.map_err(|error| call.timeline().explain(error, None))
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(async move {
+            let answer = self.dispatch(call.method(), call, request).await;
+            // If the call was sent, its error already contains the worker's address.
+            answer.map_err(|error| call.timeline().explain(error, None))
+        })
+    }
+
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        Box::pin(async move {
+            let started = match call.ticket() {
+                Some(_) => Box::pin(self.dispatch_resumption(call, first)).await,
+                None => self.dispatch_stream(call, first).await,
+            };
+            started.map_err(|error| call.timeline().explain(error, None))
+        })
     }
 
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
@@ -261,26 +266,18 @@ impl Channel for ClusterChannel {
         }
     }
 
-    fn is_closed(&self) -> bool {
-        self.group().map_or(true, |group| group.snapshot().unconnected.is_closed)
-    }
-
-    fn is_available(&self, call: &StreamingCall) -> bool {
+    fn availability(&self, call: &StreamingCall) -> Availability {
+        if self.group().map_or(true, |group| group.snapshot().unconnected.is_closed) {
+            return Availability::Never;
+        }
         // A call starts on only one worker beside a silent one.
         let has_attempts = call.silent_attempts() <= 1 && call.attempt_count() < self.shared().settings.attempts_max;
-        has_attempts && self.outlook(call.method_id(), call.version_id()) == Outlook::Served
+        let is_served = self.outlook(call.method_id(), call.version_id()) == Outlook::Served;
+        if has_attempts && is_served { Availability::Now } else { Availability::Later }
     }
 
     fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
         self.group().map_or(Outlook::Stalled, |group| group.snapshot().outlook(method_id, version_id))
-    }
-
-    fn configured_timeout(&self) -> Option<Duration> {
-        self.shared().config.configured_timeout()
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        self.shared().config.message_bytes_max()
     }
 }
 

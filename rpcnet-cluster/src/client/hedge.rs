@@ -6,7 +6,7 @@ use std::{pin::pin, time::Duration};
 use futures::future::{Either, select};
 use rpcnet::{
     __internal::{
-        channel::{Encode, Response, UnaryCall},
+        channel::{AnyRequest, Response, UnaryCall, race},
         connection::ResponseFuture,
         queue::{Permit, Waiter},
         timing::timeout,
@@ -53,7 +53,7 @@ pub(super) async fn call<'a>(
     channel: &'a ClusterChannel,
     attempts: &mut Attempts<'a>,
     call: &UnaryCall,
-    request: &mut (impl Encode + Send),
+    request: AnyRequest<'_>,
     first: (&Picked, Attempt<'_>, ResponseFuture<'_>),
     hedge: Option<(&Hedging, HedgeTimer)>,
 ) -> (Option<Picked>, Decision) {
@@ -113,8 +113,8 @@ pub(super) async fn call<'a>(
                     continue;
                 }
             };
-            let (is_first, decision) = race(attempts, (first, attempt, sent), begun).await;
-            return (if is_first { None } else { Some(second) }, decision);
+            let (side, decision) = first_decision(attempts, (first, attempt, sent), begun).await;
+            return ((side == Side::Second).then_some(second), decision);
         }
         // Other workers may have capacity later, while the first attempt is still in progress.
         attempts.state.reset_skipped_except(&first.worker);
@@ -154,30 +154,34 @@ async fn unless_ready<T, F: Future + Unpin>(work: impl Future<Output = T>, first
     }
 }
 
-/// Waits until one of two attempts ends the call, or both have failed. Returns how the call continues, and whether this
-/// is based on the first attempt.
-async fn race(
+/// One of two attempts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    First,
+    Second,
+}
+
+/// Waits until one of two attempts ends the call, or both have failed. Returns how the call continues, and on which
+/// attempt this is based.
+async fn first_decision(
     attempts: &mut Attempts<'_>,
     (first, attempt, sent): (&Picked, Attempt<'_>, ResponseFuture<'_>),
     (second, other, other_sent): (&Picked, Attempt<'_>, ResponseFuture<'_>),
-) -> (bool, Decision) {
-    match select(sent, other_sent).await {
-        Either::Left((answer, other_sent)) => match is_over(attempts, first, attempt.finish(answer, IDEMPOTENT)) {
-            Some(decision) => (true, decision),
-            None => (false, other.finish(other_sent.await, IDEMPOTENT)),
-        },
-        Either::Right((answer, sent)) => match is_over(attempts, second, other.finish(answer, IDEMPOTENT)) {
-            Some(decision) => (false, decision),
-            None => (true, attempt.finish(sent.await, IDEMPOTENT)),
-        },
-    }
+) -> (Side, Decision) {
+    let of_first = async { (Side::First, attempt.finish(sent.await, IDEMPOTENT)) };
+    let of_second = async { (Side::Second, other.finish(other_sent.await, IDEMPOTENT)) };
+    let settle = |(side, decision)| {
+        let picked = if side == Side::First { first } else { second };
+        Some((side, is_over(attempts, picked, decision)?))
+    };
+    race(of_first, of_second, settle).await
 }
 
 /// Sends the second attempt, unless the connection is closed, overloaded or at its concurrency limit.
 async fn begin<'a, 'p>(
     attempts: &mut Attempts<'a>,
     call: &'p UnaryCall,
-    request: &mut (impl Encode + Send),
+    request: AnyRequest<'_>,
     picked: &'p Picked,
     admitted: Option<Permit>,
 ) -> Result<(Attempt<'p>, ResponseFuture<'p>), RpcError>

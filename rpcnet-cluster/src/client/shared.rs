@@ -6,6 +6,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use rpcnet::{
     __internal::{
+        channel::Properties,
         connection::HedgePermits,
         queue::Queue,
         timing::{Latch, timeout},
@@ -35,6 +36,7 @@ pub(super) struct Handle {
 /// The state that the tasks of a client share with its [`Handle`].
 pub(super) struct Shared {
     pub(super) config: ClientConfig,
+    pub(super) properties: Properties,
     pub(super) settings: Settings,
     /// The hedging state of each method, or `None` if hedging is disabled.
     pub(super) hedging: Option<HedgingByMethod>,
@@ -79,6 +81,7 @@ impl Shared {
             hedging: settings.hedging.then(|| HedgingByMethod::new(settings.hedge_share)),
             queue: Queue::of(&config),
             hedge_permits: HedgePermits::default(),
+            properties: Properties::of(&config),
             config,
             settings,
             clock: Clock { started: Instant::now() },

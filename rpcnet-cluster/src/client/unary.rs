@@ -1,11 +1,11 @@
 //! Unary calls and their attempts.
 //!
-//! If a call succeeds at the first attempt, this module boxes and locks nothing for it. The connection encodes the
+//! If a call succeeds at the first attempt, this module allocates and locks nothing for it. The connection encodes the
 //! arguments, once for each attempt.
 
 use rpcnet::{
     __internal::{
-        channel::{Encode, Phase, Response, UnaryCall, Verdict},
+        channel::{AnyRequest, Phase, Response, UnaryCall, Verdict},
         connection::silent_error,
         queue::{CallPermit, Permit, Waiter},
     },
@@ -29,7 +29,7 @@ impl ClusterChannel {
         &self,
         method: &str,
         call: &UnaryCall,
-        mut request: impl Encode + Send,
+        request: AnyRequest<'_>,
     ) -> Result<Response, RpcError> {
         let method = (method, call.method_id(), call.version_id());
         let mut attempts = Attempts::new(self, method, call.is_idempotent(), call.started_at())?;
@@ -56,7 +56,7 @@ impl ClusterChannel {
             }
             let Some(permit) = picked.permit(call, admitted.as_mut()) else {
                 call.timeline().enter(Phase::Permit);
-                let request = &mut request;
+                let request = &mut *request;
                 let size = &mut move || request.size();
                 Box::pin(self.find_permit(picked, &mut attempts, Waiter::unary(call), size)).await?;
                 continue;
@@ -66,7 +66,7 @@ impl ClusterChannel {
             let now = attempts.instant;
             let hedge = hedging.as_deref().map(|hedging| (hedging, HedgeTimer::new(hedging, call, now)));
             let nudge = hedge.map(|(_, timer)| timer.until);
-            let mut sent = match picked.connection.send(permit, call, &mut request, now, nudge).await {
+            let mut sent = match picked.connection.send(permit, call, request, now, nudge).await {
                 Ok(sent) => sent,
                 Err(error) => {
                     attempts.withdraw(attempt);
@@ -91,7 +91,7 @@ impl ClusterChannel {
                 None => {
                     let first = (&picked, attempt, sent);
                     // This future is boxed, because few calls are late, and it is large.
-                    Box::pin(hedge::call(self, &mut attempts, call, &mut request, first, hedge)).await
+                    Box::pin(hedge::call(self, &mut attempts, call, request, first, hedge)).await
                 }
             };
             if let (Some((hedging, _)), Decision::Done(Ok(_))) = (hedge, &decision) {

@@ -23,14 +23,18 @@ fn client(context: &Context<'_>, name: &Ident, style: Style) -> TokenStream {
     let definition = context.definition(name, &documentation(context, style));
     let path = Names::path_of(name);
     let can_connect = service.methods.iter().all(|method| method.ident().unraw() != CONNECT);
-    let connect = can_connect.then(|| quote!(#private::#connect! { #(#allows)* impl #path {} }));
+    // A web page cannot block.
+    let target = (style == Style::Blocking).then(|| quote!(#[cfg(not(target_family = "wasm"))]));
+    let connect = can_connect.then(|| quote!(#target #private::#connect! { #(#allows)* impl #path {} }));
     let channel = &names.channel;
     let methods = service.methods.iter().map(|method| call::expand(context, method, style));
     quote! {
+        #target
         #private::#define! { #definition }
 
         #connect
 
+        #target
         #(#allows)*
         impl<#channel: #private::Channel> #path<#channel> {
             #(#methods)*

@@ -20,10 +20,17 @@ use std::{
 use bytes::Bytes;
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::{ClientMemory, ConnectionData, HttpRequest, Metadata, PeerIdentity, User, debug_fields};
-use crate::{RpcError, lifecycle::Lifecycle, slots::WeakSlot, sys::Latch};
+use crate::{
+    RpcError,
+    lifecycle::Lifecycle,
+    slots::WeakSlot,
+    sys::{
+        Latch,
+        runtime::{Instant, SystemInstant, system_instant},
+    },
+};
 
 /// The call that the current handler serves: its deadline, its metadata, its caller's address, and whether it was
 /// cancelled.
@@ -192,8 +199,8 @@ impl Context {
     /// `no_cancel` method continues, but its response is not needed any more.
     ///
     /// For calls over the network, this is slightly before the caller's deadline, so that the response arrives in time.
-    pub fn deadline(&self) -> Option<std::time::Instant> {
-        self.inner.deadline.map(Instant::into_std)
+    pub fn deadline(&self) -> Option<SystemInstant> {
+        self.inner.deadline.map(system_instant)
     }
 
     /// Returns the time until the [deadline](Self::deadline): zero if it has passed, and `None` if there is none.

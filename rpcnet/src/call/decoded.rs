@@ -13,6 +13,9 @@ pub(crate) trait ClientMemory: Send + Sync {
     /// Creates an empty reservation for a decoded request.
     fn reserve(self: Arc<Self>) -> Box<dyn ByteBudget>;
 
+    /// Creates an empty reservation for a response that the client sends.
+    fn reserve_response(self: Arc<Self>) -> Box<dyn ByteBudget>;
+
     /// Lets the client use further `bytes` until the guard is dropped, because another limit covers them.
     fn credit(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync>;
 
@@ -32,27 +35,43 @@ pub(crate) type ReservedMemory = Option<Box<dyn ByteBudget>>;
 /// `message_bytes` exceed the whole budget.
 pub(crate) fn decode_counted<T>(
     client: Option<&Weak<dyn ClientMemory>>,
-    message_bytes: impl FnOnce() -> usize,
+    message_bytes: impl Fn() -> usize,
     decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>,
 ) -> Result<(T, ReservedMemory), RpcError> {
-    let client = || client.cloned().or_else(Context::client_memory).and_then(|client| client.upgrade());
-    let reserved = RefCell::new(None);
-    let refused_bytes = Cell::new(0);
-    let resize = |bytes| {
-        let mut reserved = reserved.borrow_mut();
+    let reservation = Reservation { client, reserved: RefCell::new(None), refused_bytes: Cell::new(0) };
+    let decoded = decode(&ValueMemory::new(&|bytes| reservation.resize(bytes)));
+    if reservation.refused_bytes.get() > 0 {
+        reservation.refuse(&message_bytes)?;
+    }
+    Ok((decoded?, reservation.reserved.into_inner()))
+}
+
+/// The memory of a request while it is decoded.
+struct Reservation<'a> {
+    client: Option<&'a Weak<dyn ClientMemory>>,
+    reserved: RefCell<ReservedMemory>,
+    /// The size of the last resizing, if there was no room for it.
+    refused_bytes: Cell<usize>,
+}
+
+impl Reservation<'_> {
+    fn client(&self) -> Option<Arc<dyn ClientMemory>> {
+        self.client.cloned().or_else(Context::client_memory)?.upgrade()
+    }
+
+    fn resize(&self, bytes: usize) -> bool {
+        let mut reserved = self.reserved.borrow_mut();
         if reserved.is_none() {
-            *reserved = client().map(|client| client.reserve());
+            *reserved = self.client().map(|client| client.reserve());
         }
         let has_room = reserved.as_mut().is_none_or(|reserved| reserved.resize(bytes));
-        refused_bytes.set(if has_room { 0 } else { bytes });
+        self.refused_bytes.set(if has_room { 0 } else { bytes });
         has_room
-    };
-    let decoded = decode(&ValueMemory::new(&resize));
-    // The reservation keeps the client's state alive.
-    if refused_bytes.get() > 0
-        && let Some(client) = client()
-    {
-        return Err(client.refuse(refused_bytes.get() + message_bytes()));
     }
-    Ok((decoded?, reserved.into_inner()))
+
+    /// Returns the error of a request without room. The reservation keeps the client's state alive.
+    #[cold]
+    fn refuse(&self, message_bytes: &dyn Fn() -> usize) -> Result<(), RpcError> {
+        self.client().map_or(Ok(()), |client| Err(client.refuse(self.refused_bytes.get() + message_bytes())))
+    }
 }

@@ -3,12 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::{
     CapturedMetadata, Context, CountedMessages, FailedAttempts, Metadata, Method, Verdict, method_id,
     owner::{StreamOwner, needs_login},
-    signature::Signature,
     ticket::ticket_in,
     timeline::Timeline,
     visits::{Fate, PastVisit},
@@ -19,6 +17,7 @@ use crate::{
     interceptors::AttemptInterceptors,
     proto::{Encoding, LANE_MESSAGE_BYTES_MAX},
     reflection::internal::CalledSchema,
+    sys::runtime::Instant,
 };
 
 /// A call with one request and one response.
@@ -88,7 +87,7 @@ pub struct StreamingCall {
 /// The method that a call is made to, and the encoding of its messages.
 pub(crate) struct Callee {
     method_id: u64,
-    method: Option<&'static Method>,
+    pub(crate) method: Option<&'static Method>,
     schema: CalledSchema,
     encoding: Encoding,
 }
@@ -99,10 +98,10 @@ impl Callee {
         Self { method_id: method_id(name), method: None, schema: CalledSchema::default(), encoding }
     }
 
-    /// Describes the method with the index `METHOD` of a service.
-    pub(crate) fn typed<S: Signature<METHOD>, const METHOD: usize>() -> Self {
-        let method = S::DESCRIPTOR;
-        Self { method_id: method.id(), method: Some(method), schema: CalledSchema::of::<S>(), encoding: Encoding::Rows }
+    /// Describes a method of a generated client.
+    #[inline]
+    pub(crate) fn typed(method: &'static Method, schema: CalledSchema) -> Self {
+        Self { method_id: method.id(), method: Some(method), schema, encoding: Encoding::Rows }
     }
 }
 
@@ -129,15 +128,8 @@ pub trait Encode {
     }
 }
 
-impl<E: Encode + ?Sized> Encode for &mut E {
-    fn encode(&self, encoding: Encoding, out: &mut Vec<u8>) -> Result<(), RpcError> {
-        E::encode(self, encoding, out)
-    }
-
-    fn large(&self) -> Option<Bytes> {
-        E::large(self)
-    }
-}
+/// A request of any type. It is not changed, but a shared reference would be `Send` only if the request were `Sync`.
+pub type AnyRequest<'a> = &'a mut (dyn Encode + Send);
 
 /// A request of a raw call.
 #[doc(hidden)]

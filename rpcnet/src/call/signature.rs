@@ -13,7 +13,7 @@
 use std::any::TypeId;
 
 use super::{
-    CallError, CallResult, MethodResult, Reply, Response, Streaming,
+    MethodResult, Reply, Streaming,
     error_traits::{self, RegisterErrors},
     returned::{Declared, NoError},
 };
@@ -161,9 +161,6 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
     /// Encodes the result of a handler.
     fn into_reply(self, encoding: Encoding) -> Reply;
 
-    /// Decodes a response into the result of the call.
-    fn from_response(response: Response, message_bytes_max: usize) -> Result<CallResult<Self>, RpcError>;
-
     /// Returns the function that encodes the items of a handler's stream.
     fn item_encoder<D: Declared<Result = Self>>(encoding: Encoding) -> EncodeItem<D::Returned>;
 
@@ -194,18 +191,6 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
         match self {
             Ok(value) => Reply::encode(Status::Ok, &value, encoding),
             Err(error) => Self::error_reply(error, encoding),
-        }
-    }
-
-    fn from_response(response: Response, message_bytes_max: usize) -> Result<CallResult<Self>, RpcError> {
-        match response.status {
-            Status::Ok => {
-                Self::decode_value((&response.message).into(), &mut ReceivedLists::default(), message_bytes_max).map(Ok)
-            }
-            Status::Application(_) if !Self::is_infallible() => {
-                codec::decode(&response.message).map(|error| Err(CallError::Application(error)))
-            }
-            status => Err(RpcError::from_status(status, response.message.into_bytes())),
         }
     }
 

@@ -12,10 +12,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::time::{Instant, Sleep};
 
 use super::{Context, StreamingCall, Timeline, UnaryCall};
-use crate::{ErrorKind, RpcError, sys::any_executor::sleep_until};
+use crate::{
+    ErrorKind, RpcError,
+    sys::runtime::{Instant, Sleep, sleep_until},
+};
 
 /// Drops a handler that was started at `started_at`, and returns a report on how it has spent its time. `queued` is the
 /// time for which the call had waited for the handler to start.

@@ -9,10 +9,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::time_spent::Seconds;
-use crate::{ErrorKind, RpcError};
+use crate::{ErrorKind, RpcError, sys::runtime::Instant};
 
 /// A phase of a call, in which the call waits. The phases are in the order in which a call passes through them.
 #[doc(hidden)]

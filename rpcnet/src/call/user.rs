@@ -2,9 +2,8 @@
 
 use std::{any::Any, sync::Arc, time::Duration};
 
-use tokio::time::Instant;
-
 use super::debug_fields;
+use crate::sys::runtime::Instant;
 
 /// The result of a [login](crate::ServerBuilder::authenticate): an id, a value of the application, and how long they
 /// are valid.

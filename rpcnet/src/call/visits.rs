@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use crate::sys::runtime::Instant;
 
 /// The current state of the connection on which a worker has received a stream.
 #[doc(hidden)]

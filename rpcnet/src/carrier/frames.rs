@@ -5,7 +5,6 @@
 use std::{future::poll_fn, mem};
 
 use bytes::Bytes;
-use tokio::task::yield_now;
 
 use super::{ReceiveStream, SendStream};
 use crate::{
@@ -15,6 +14,7 @@ use crate::{
         FRAGMENT_BYTES, Frame, FrameKind, FrameReader, HEAD_BYTES_MAX, HEADER_BYTES, Piece, ProtocolError, StreamKind,
         frame_header,
     },
+    sys::runtime::yield_now,
 };
 
 /// Reads frames from a stream. If it is dropped before the end of the stream, the peer is asked to stop sending.

@@ -8,15 +8,16 @@
 //! | Is the peer alive? | [`Path::heard`] changes after [`Connection::ping`] |
 //!
 //! Each type is an enum with a variant for each carrier, so that a call passes no virtual function. Programs use
-//! `quic`, or `qmux` on a socket of `tcp`, and unit tests use `memory`. No other module uses s2n-quic, and only
-//! `certificates` also uses rustls.
+//! `quic`, or `qmux` on a socket of `tcp` or `browser`, and unit tests use `memory`. No other module uses s2n-quic, and
+//! only `certificates` also uses rustls.
 
 /// Evaluates `$body` with `$inner` bound to the value of the enum's carrier.
 macro_rules! by_carrier {
     ($value:expr, $inner:ident => $body:expr) => {
         match $value {
+            #[cfg(not(browser))]
             Self::Quic($inner) => $body,
-            #[cfg(feature = "tcp")]
+            #[cfg(qmux)]
             Self::QMux($inner) => $body,
             #[cfg(test)]
             Self::Memory($inner) => $body,
@@ -24,35 +25,49 @@ macro_rules! by_carrier {
     };
 }
 
+#[cfg(browser)]
+pub(crate) mod browser;
+#[cfg(qmux)]
+mod byte_stream;
 mod counter;
 mod errors;
 pub(crate) mod frames;
 #[cfg(test)]
 pub(crate) mod memory;
 pub(crate) mod path;
+#[cfg(not(browser))]
 mod ports;
 pub(crate) mod probing;
-#[cfg(feature = "tcp")]
+#[cfg(qmux)]
 pub(crate) mod qmux;
+#[cfg(not(browser))]
 pub(crate) mod quic;
+#[cfg(not(browser))]
+mod quic_only;
 mod stream;
-#[cfg(feature = "tcp")]
+#[cfg(tcp)]
 pub(crate) mod tcp;
+#[cfg(not(browser))]
 pub(crate) mod tls;
+#[cfg(not(browser))]
 mod watchdog;
 mod windows;
 
-use std::{any::Any, future::pending, net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 pub(crate) use frames::FrameReceiver;
 pub(crate) use path::Path;
+#[cfg(not(browser))]
 pub(crate) use ports::{ListeningSocket, Ports};
 pub(crate) use stream::{ReceiveStream, SendStream};
+#[cfg(tcp)]
+pub(crate) use tcp::connect_stream;
+pub(crate) use windows::streams_withheld;
 
 use crate::{
     Carrier, RpcError,
-    limits::{Link, PeerKey},
     proto::CloseCode,
+    target::{Link, PeerKey},
 };
 
 /// The two halves of a bidirectional stream.
@@ -63,8 +78,9 @@ pub(crate) type Connected = (Arc<Connection>, Acceptor);
 
 /// A connection to a peer. It does not tell which end has opened it.
 pub(crate) enum Connection {
+    #[cfg(not(browser))]
     Quic(quic::Connection),
-    #[cfg(feature = "tcp")]
+    #[cfg(qmux)]
     QMux(qmux::Connection),
     #[cfg(test)]
     Memory(memory::Connection),
@@ -72,32 +88,19 @@ pub(crate) enum Connection {
 
 /// Accepts the streams that the peer opens.
 pub(crate) enum Acceptor {
+    #[cfg(not(browser))]
     Quic(quic::Acceptor),
-    #[cfg(feature = "tcp")]
+    #[cfg(qmux)]
     QMux(qmux::Acceptor),
     #[cfg(test)]
     Memory(memory::Acceptor),
-}
-
-/// Connects to the server at `addr` over the byte stream of `route`.
-///
-/// The future is `Sync`, like that of `Client::connect`, although the streams of programs need not be.
-#[cfg(feature = "tcp")]
-pub(crate) fn connect_stream(
-    route: &crate::target::TargetRoute,
-    addr: SocketAddr,
-    server_name: &str,
-    config: &crate::ClientConfig,
-) -> impl Future<Output = Result<Connected, RpcError>> + Send + Sync {
-    let mut connect = parking_lot::Mutex::new(Box::pin(tcp::connect(route, addr, server_name, config)));
-    std::future::poll_fn(move |cx| connect.get_mut().as_mut().poll(cx))
 }
 
 impl Connection {
     /// Runs `send`, and then passes the data that it has sent to the socket at once, if the carrier can do so.
     #[inline]
     pub(crate) fn send_together<T>(&self, send: impl FnOnce() -> T) -> T {
-        #[cfg(feature = "tcp")]
+        #[cfg(qmux)]
         let _cork = if let Self::QMux(connection) = self { Some(connection.cork()) } else { None };
         send()
     }
@@ -154,45 +157,6 @@ impl Connection {
     }
 }
 
-/// The operations that only QUIC needs. Below a byte stream, the system orders data and reports the end of a process.
-impl Connection {
-    fn quic(&self) -> Option<&quic::Connection> {
-        match self {
-            Self::Quic(connection) => Some(connection),
-            #[cfg(any(test, feature = "tcp"))]
-            _ => None,
-        }
-    }
-
-    /// Waits until the system reports that the peer's process has ended, and returns the error for its calls.
-    pub(crate) async fn peer_gone(&self) -> RpcError {
-        let Some(quic) = self.quic() else { return pending().await };
-        quic.peer_gone().await
-    }
-
-    /// Waits until the carrier cannot keep the connection for much longer, so that the peer should open another one.
-    pub(crate) async fn worn_out(&self) {
-        let Some(quic) = self.quic() else { return pending().await };
-        quic.worn_out().await;
-    }
-
-    /// Returns whether the reader of a stream waits for missing data, and has read less than `progress_min` bytes
-    /// during the last `checks` calls of this function.
-    pub(crate) fn has_old_gap(&self, progress_min: usize, checks: u32) -> bool {
-        self.quic().is_some_and(|quic| quic.has_old_gap(progress_min, checks))
-    }
-
-    /// Returns the time since the last call for which the carrier kept trying to send without success.
-    pub(crate) fn take_wasted_time(&self) -> Duration {
-        self.quic().map_or(Duration::ZERO, quic::Connection::take_wasted_time)
-    }
-
-    /// Returns a guard that keeps a fixed local port open for the next connection.
-    pub(crate) fn local_port(&self) -> Option<Arc<dyn Any + Send + Sync>> {
-        self.quic()?.local_port.clone()
-    }
-}
-
 impl Link for Connection {
     fn peer_addr(&self) -> SocketAddr {
         by_carrier!(self, connection => connection.peer_addr)
@@ -219,8 +183,9 @@ impl Acceptor {
     /// Returns an acceptor for another task. From then on, this one must not accept bidirectional streams.
     pub(crate) fn split_off(&mut self) -> Self {
         match self {
+            #[cfg(not(browser))]
             Self::Quic(acceptor) => Self::Quic(acceptor.split_off()),
-            #[cfg(feature = "tcp")]
+            #[cfg(qmux)]
             Self::QMux(acceptor) => Self::QMux(acceptor.clone()),
             #[cfg(test)]
             Self::Memory(acceptor) => Self::Memory(acceptor.clone()),
@@ -237,3 +202,10 @@ impl Acceptor {
         by_carrier!(self, acceptor => acceptor.accept_receive().await)
     }
 }
+
+/// The time in which an endpoint sends a close frame, or closes its socket once its connections are gone. s2n-quic
+/// reports neither.
+pub(crate) const CLOSE_GRACE: Duration = Duration::from_millis(10);
+
+/// The time in which an endpoint that is no longer needed has told its peers and released its port.
+pub(crate) const CLOSING_TIME: Duration = Duration::from_secs(1);

@@ -41,7 +41,7 @@ pub(crate) struct Path {
     pub(crate) is_byte_stream: bool,
 }
 
-#[cfg(feature = "tcp")]
+#[cfg(qmux)]
 impl Path {
     pub(crate) fn of_byte_stream() -> Self {
         Self { is_byte_stream: true, ..Self::default() }

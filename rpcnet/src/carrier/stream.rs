@@ -13,16 +13,16 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use super::quic;
 use crate::{
     RpcError,
-    sys::any_executor::{spawn, timeout},
+    sys::runtime::{spawn, timeout},
 };
 
 /// The receiving half of a stream. Dropping it asks the peer to stop sending.
 pub(crate) enum ReceiveStream {
-    Quic(quic::ReceiveStream),
-    #[cfg(feature = "tcp")]
+    #[cfg(not(browser))]
+    Quic(super::quic::ReceiveStream),
+    #[cfg(qmux)]
     QMux(super::qmux::ReceiveStream),
     #[cfg(test)]
     Memory(super::memory::ReceiveStream),
@@ -31,8 +31,9 @@ pub(crate) enum ReceiveStream {
 /// The sending half of a stream. If it is dropped before it is finished, the stream is reset, so that the peer does not
 /// treat the data as complete.
 pub(crate) enum SendStream {
-    Quic(quic::SendStream),
-    #[cfg(feature = "tcp")]
+    #[cfg(not(browser))]
+    Quic(super::quic::SendStream),
+    #[cfg(qmux)]
     QMux(super::qmux::SendStream),
     #[cfg(test)]
     Memory(super::memory::SendStream),
@@ -76,7 +77,7 @@ impl SendStream {
     /// Like [`SendStream::poll_send`], but writes to the socket from this thread if the carrier can do so.
     #[inline]
     pub(crate) fn poll_send_now(&mut self, chunk: &mut Bytes, cx: &mut Context<'_>) -> Poll<Result<(), RpcError>> {
-        #[cfg(feature = "tcp")]
+        #[cfg(qmux)]
         if let Self::QMux(stream) = self {
             return stream.poll_send_now(chunk, cx);
         }
@@ -110,10 +111,10 @@ impl SendStream {
     /// Waits until the acknowledged data has reached the peer's process, or the stream has failed. On a byte stream,
     /// such data has only reached the socket.
     pub(crate) fn confirm_delivery(&self) -> impl Future<Output = ()> + Send + use<> {
-        #[cfg(feature = "tcp")]
+        #[cfg(qmux)]
         let delivered = if let Self::QMux(stream) = self { Some(stream.delivered()) } else { None };
         async move {
-            #[cfg(feature = "tcp")]
+            #[cfg(qmux)]
             if let Some(delivered) = delivered {
                 delivered.await;
             }

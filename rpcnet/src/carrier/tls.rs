@@ -82,7 +82,7 @@ pub(crate) fn client_tls_with(
     versions: Versions,
 ) -> Result<(Arc<rustls::ClientConfig>, VerificationLog), ConfigError> {
     let settings = config.settings();
-    if settings.is_without_tls {
+    if settings.transport.is_without_tls {
         return Err(ConfigError::certificate(
             "this target needs TLS, but the client is `without_tls`: use `ClientConfig::builder()` and `with_ca_cert`",
         ));
@@ -95,7 +95,7 @@ pub(crate) fn client_tls_with(
         .map_err(refused)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_cert_resolver(Arc::new(CurrentIdentity(Arc::clone(&settings.certificates))));
+        .with_client_cert_resolver(Arc::new(CurrentIdentity(Arc::clone(&settings.transport.certificates))));
     tls.alpn_protocols = vec![protocol.to_vec()];
     tls.max_fragment_size = None;
     tls.resumption = rustls::client::Resumption::disabled();

@@ -24,6 +24,11 @@ pub(super) fn response_streams_of_client(is_duplex: bool, streams_max: u64) -> u
     if is_duplex { streams_max.min(RESPONSE_STREAMS_MAX) } else { 0 }
 }
 
+/// Returns how many of `streams_max` streams must have ended before s2n-quic permits new ones.
+pub(crate) fn streams_withheld(streams_max: usize) -> usize {
+    streams_max / 10
+}
+
 /// The maximum number of streams that a server may have open for large responses.
 ///
 /// s2n-quic also permits this many new streams per round trip.

@@ -5,10 +5,9 @@ use std::{convert::Infallible, time::Duration};
 use bytes::Bytes;
 
 use super::{
-    Channel, ResponseStream,
-    intercepted::{intercept_response, intercept_responses},
+    AnyChannel, Channel, ResponseStream, encoded,
     responses::DecodeResponse,
-    resume::{Position, Resumer},
+    resume::{NextRequest, Position, Resume, Resumer},
     streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
 };
 use crate::{
@@ -70,7 +69,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         let timeout = timeout.unwrap_or_else(|| self.default_timeout());
         let mut call = UnaryCall::new(Callee::named(self.name, self.encoding), timeout, metadata.clone());
         call.idempotent = *is_idempotent;
-        let response = self.channel.unary(&call, Raw(arguments.into())).await.and_then(|response| {
+        let response = self.channel.unary(&call, &mut Raw(arguments.into())).await.and_then(|response| {
             CapturedMetadata::store(response_metadata, response.metadata.as_deref());
             response.into_result()
         });
@@ -95,9 +94,9 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
     ) -> Result<ResponseStream<T, E>, CallError<E>> {
         let call = self.streaming_call();
         let name = || self.name.to_owned().into();
-        let resumer = position.map(|at| Box::new(Resumer::new(self.channel.clone(), name(), call.clone(), at)));
-        let start = |call| server_streaming(self.channel, name(), call, arguments);
-        let items = intercept_responses(self.channel, call, start).await;
+        let resumer = || Resumer::new(AnyChannel::new(self.channel.clone()), name(), call.clone());
+        let resumer = position.map(|position| Resume::new(resumer(), position));
+        let items = server_streaming(self.channel, name(), call, arguments).await;
         let items = ResponseStream::new(items, decoders.item, 0, decoders.error)?;
         Ok(match resumer {
             Some(resumer) => items.with_resume(resumer),
@@ -111,8 +110,8 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         arguments: Vec<u8>,
         requests: impl Requests<R>,
     ) -> Result<Bytes, RpcError> {
-        let start = |call| client_streaming(self.channel, call, Some(arguments), requests, put_bytes);
-        let response = intercept_response(self.channel, self.streaming_call(), start).await;
+        let requests = encoded(requests, put_bytes);
+        let response = client_streaming(self.channel, self.streaming_call(), Some(arguments), requests).await;
         response.map_err(|error| error.in_call(self.name.to_owned()))
     }
 
@@ -132,8 +131,8 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         decoders: Decoders<T, E>,
     ) -> Result<ResponseStream<T, E>, CallError<E>> {
         let name = self.name.to_owned().into();
-        let start = |call| bidirectional(self.channel, name, call, Some(arguments), requests, put_bytes);
-        let items = intercept_responses(self.channel, self.streaming_call(), start).await;
+        let requests = encoded(requests, put_bytes);
+        let items = bidirectional(self.channel, name, self.streaming_call(), Some(arguments), requests).await;
         ResponseStream::new(items, decoders.item, 0, decoders.error)
     }
 
@@ -148,7 +147,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
     }
 
     fn default_timeout(&self) -> Duration {
-        self.options.default_timeout.unwrap_or_else(|| self.channel.default_timeout())
+        self.options.default_timeout.unwrap_or_else(|| self.channel.properties().default_timeout())
     }
 }
 
@@ -163,7 +162,9 @@ impl Position<Vec<u8>> for EncodedPosition {
         self.request = request;
         true
     }
+}
 
+impl NextRequest for EncodedPosition {
     fn request(&self) -> Result<Vec<u8>, RpcError> {
         Ok(self.request.clone())
     }

@@ -8,34 +8,36 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
     task::{Poll, ready},
-    time::Duration,
 };
 
 use bytes::Bytes;
 
-use super::{Channel, LocalServer, RawResponseStream, RemoteCaller, RequestSink, ResponseReceiver, sealed::Sealed};
+use super::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel, RawResponseStream};
 use crate::{
     Executed, RpcError,
-    call::{
-        Encode, HttpRequest, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor,
-    },
+    call::{AnyRequest, Phase, Response, StreamingCall, UnaryCall, Verdict, debug_fields, expired_in_interceptor},
     error::executed_by,
     interceptors::{Call, Interception, Interceptor, Next, Success},
     proto::Outlook,
-    sys::any_executor::{ensure_runtime, sleep_until, timeout_at},
+    sys::runtime::{ensure_runtime, sleep_until, timeout_at},
 };
 
 /// A channel whose calls pass through an interceptor. Created by [`Channel::with_interceptor`].
 pub struct InterceptedChannel<C, I> {
-    pub(super) channel: C,
-    pub(super) interceptor: Arc<I>,
+    channel: C,
+    interceptor: Arc<I>,
+    properties: Arc<Properties>,
 }
 
-impl<C, I> Sealed for InterceptedChannel<C, I> {}
+impl<C: Channel, I: Interceptor> InterceptedChannel<C, I> {
+    pub(super) fn new(channel: C, interceptor: Arc<I>) -> Self {
+        let mut properties = channel.properties().clone();
+        properties.interceptors.prepend(Arc::clone(&interceptor));
+        Self { channel, interceptor, properties: Arc::new(properties) }
+    }
 
-impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
-    async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        let mut seen = Call::unary(call).with_server_address(self.server_address());
+    async fn intercept_unary(&self, call: &UnaryCall, request: AnyRequest<'_>) -> Result<Response, RpcError> {
+        let mut seen = Call::unary(call).with_server_address(self.properties.server_address.as_ref());
         let mut end = UnaryEnd { executed: Executed::No, metadata: None };
         let progress = CallProgress::default();
         let changed = OnceLock::new();
@@ -65,71 +67,51 @@ impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
         };
         Response::from_intercepted(result, call.encoding, end.metadata).map_err(|error| error.at_least(end.executed))
     }
+}
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        // This is a single attempt. The interceptors run around the whole call: see `Channel::intercept_stream`.
-        self.channel.streaming(call, first).await
+impl<C: Channel, I: Interceptor> Channel for InterceptedChannel<C, I> {
+    fn on_behalf(&self, behalf: Behalf<'_>) -> Self {
+        self.around(self.channel.on_behalf(behalf))
+    }
+}
+
+impl<C: Channel, I: Interceptor> RawChannel for InterceptedChannel<C, I> {
+    fn properties(&self) -> &Properties {
+        &self.properties
+    }
+
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(self.intercept_unary(call, request))
+    }
+
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        // This is a single attempt. The interceptors of the properties run around the whole call.
+        self.channel.streaming(call, first)
     }
 
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
         self.channel.may_repeat(call, error, verdict)
     }
 
-    fn is_closed(&self) -> bool {
-        self.channel.is_closed()
-    }
-
-    fn is_available(&self, call: &StreamingCall) -> bool {
-        self.channel.is_available(call)
+    fn availability(&self, call: &StreamingCall) -> Availability {
+        self.channel.availability(call)
     }
 
     fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
         self.channel.outlook(method_id, version_id)
     }
+}
 
-    fn configured_timeout(&self) -> Option<Duration> {
-        self.channel.configured_timeout()
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        self.channel.response_bytes_max()
-    }
-
-    fn server_address(&self) -> Option<&Arc<str>> {
-        self.channel.server_address()
-    }
-
-    fn for_caller(&self, caller: &RemoteCaller) -> Self {
-        Self { channel: self.channel.for_caller(caller), interceptor: Arc::clone(&self.interceptor) }
-    }
-
-    fn for_request(self, request: Arc<HttpRequest>) -> Self {
-        Self { channel: self.channel.for_request(request), ..self }
-    }
-
-    fn local_server(&self) -> Option<LocalServer> {
-        self.channel.local_server()
-    }
-
-    fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
-        self.interceptor.intercept(call, Inner { channel: &self.channel, next })
-    }
-
-    fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception> {
-        let channel = self.clone();
-        let deadline = call.deadline;
-        let mut call = Call::streaming(call).with_server_address(self.server_address());
-        Some(Interception::new(deadline, |next| async move { channel.intercept(&mut call, next).await }))
+impl<C, I> InterceptedChannel<C, I> {
+    /// Returns the same interceptor around a channel with the same properties.
+    fn around(&self, channel: C) -> Self {
+        Self { channel, interceptor: Arc::clone(&self.interceptor), properties: Arc::clone(&self.properties) }
     }
 }
 
 impl<C: Clone, I> Clone for InterceptedChannel<C, I> {
     fn clone(&self) -> Self {
-        Self { channel: self.channel.clone(), interceptor: Arc::clone(&self.interceptor) }
+        self.around(self.channel.clone())
     }
 }
 
@@ -196,16 +178,10 @@ impl<F> Drop for Unary<'_, F> {
     }
 }
 
-/// Passes the call to the interceptors of the inner channel.
-struct Inner<'a, C, N> {
-    channel: &'a C,
-    next: N,
-}
-
-impl<C: Channel, N: Next> Next for Inner<'_, C, N> {
-    fn run(self, call: &mut Call) -> impl Future<Output = Result<Success, RpcError>> + Send {
-        self.channel.intercept(call, self.next)
-    }
+/// Returns the interceptors of `channel` for a streaming call, or `None` if there are none.
+fn interception(channel: &dyn RawChannel, call: &StreamingCall) -> Option<Interception> {
+    let Properties { interceptors, server_address, .. } = channel.properties();
+    interceptors.start(call.deadline, || Call::streaming(call).with_server_address(server_address.as_ref()))
 }
 
 /// Runs the interceptors of a streaming call until the call can be made, and applies their changes to its metadata.
@@ -225,15 +201,15 @@ async fn start_in_time(
 }
 
 /// Starts a call with a stream of responses, and passes it through the interceptors of `channel`.
-pub(super) async fn intercept_responses<C: Channel, F>(
-    channel: &C,
+pub(super) async fn intercept_responses<F>(
+    channel: &dyn RawChannel,
     mut call: StreamingCall,
     start: impl FnOnce(StreamingCall) -> F,
 ) -> Result<RawResponseStream, RpcError>
 where
     F: Future<Output = Result<RawResponseStream, RpcError>>,
 {
-    let Some(mut interception) = channel.intercept_stream(&call) else {
+    let Some(mut interception) = interception(channel, &call) else {
         return start(call).await;
     };
     let method = call.method();
@@ -250,15 +226,15 @@ where
 }
 
 /// Makes a call with a single response, and passes it through the interceptors of `channel`.
-pub(super) async fn intercept_response<C: Channel, F>(
-    channel: &C,
+pub(super) async fn intercept_response<F>(
+    channel: &dyn RawChannel,
     mut call: StreamingCall,
     start: impl FnOnce(StreamingCall) -> F,
 ) -> Result<Bytes, RpcError>
 where
     F: Future<Output = Result<Bytes, RpcError>>,
 {
-    let Some(mut interception) = channel.intercept_stream(&call) else {
+    let Some(mut interception) = interception(channel, &call) else {
         return start(call).await;
     };
     let encoding = call.encoding;

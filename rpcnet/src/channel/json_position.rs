@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::resume::Position;
+use super::resume::{NextRequest, Position};
 use crate::{ErrorKind, Executed, RpcError};
 
 /// The source of the value with which a stream continues after an item.
@@ -80,7 +80,9 @@ impl Position<String> for JsonArguments {
         self.values.insert(self.name.clone(), value);
         true
     }
+}
 
+impl NextRequest for JsonArguments {
     fn request(&self) -> Result<Vec<u8>, RpcError> {
         serde_json::to_vec(&self.values)
             .map_err(|error| RpcError::new(ErrorKind::Serialization, Executed::No, error.to_string()))

@@ -4,12 +4,12 @@ use std::task::{self, Poll};
 
 use bytes::Bytes;
 
-use crate::{RpcError, call::StreamingHandler, limits::MemoryReservation};
+use crate::{RpcError, call::StreamingHandler};
 
 /// Applies a server's limits and statistics to the messages of a [`LocalStream`].
 pub(crate) trait StreamMeter: Send + Sync {
     /// Admits a request of `bytes`, and reserves memory for it and for the `queued` bytes before it.
-    fn admit_request(&self, bytes: usize, queued: usize) -> Result<MemoryReservation, RpcError>;
+    fn admit_request(&self, bytes: usize, queued: usize) -> Result<Box<dyn Send>, RpcError>;
 
     fn count_responses(&self, bytes: usize);
 }

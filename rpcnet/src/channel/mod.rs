@@ -5,6 +5,7 @@
 
 mod any;
 mod attempts;
+#[cfg_attr(browser, path = "without_blocking.rs")]
 pub(crate) mod blocking;
 mod caller;
 mod dynamic;
@@ -13,19 +14,20 @@ mod intercepted;
 mod json;
 #[cfg(feature = "json")]
 mod json_position;
-mod local_server;
 mod local_stream;
 mod outbox;
 pub(crate) mod plain;
 mod pump;
+mod raw;
 mod receiver;
 mod remote_caller;
 mod responses;
 pub(crate) mod resume;
+mod settings;
 mod sink;
 pub(crate) mod streaming;
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::sync::Arc;
 
 pub use any::AnyChannel;
 pub use attempts::InterceptedAttempts;
@@ -36,125 +38,30 @@ pub use intercepted::InterceptedChannel;
 pub use json::{JsonClient, JsonStream};
 #[cfg(feature = "json")]
 pub use json_position::JsonPosition;
-pub use local_server::LocalServer;
-pub(crate) use local_server::ServerState;
 pub(crate) use local_stream::{LocalStream, StreamMeter};
-use pump::{RequestError, pump};
+pub(crate) use pump::encoded;
+use pump::{AnyRequests, RequestError, pump};
+pub use raw::{Availability, Behalf, Halves, Pending, Properties, RawChannel};
 pub use receiver::{ResponseReceiver, StreamObserver};
 pub(crate) use receiver::{ResponseSource, StreamConnection, StreamHealth};
 pub use remote_caller::RemoteCaller;
 pub use responses::{RawResponseStream, ResponseStream, StreamingCallResult};
 pub use sink::RequestSink;
 
-use crate::{
-    RpcError,
-    call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, Verdict},
-    interceptors::{AttemptInterceptors, Call, Interception, Interceptor, Next, Success},
-    proto::Outlook,
-};
+use crate::interceptors::{AttemptInterceptors, Interceptor};
 
 /// The destination of a typed client's calls.
 ///
 /// A [`Client`](crate::Client) is a channel to one server, and an [`InProcess`](crate::InProcess) is one to a service
-/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates can implement it.
-pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
-    /// Sends one request and waits for the response.
-    #[doc(hidden)]
-    fn unary(
-        &self,
-        call: &UnaryCall,
-        request: impl Encode + Send,
-    ) -> impl Future<Output = Result<Response, RpcError>> + Send;
-
-    /// Starts a streaming call. `first` is its first message, if it has one.
-    #[doc(hidden)]
-    fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> impl Future<Output = Result<(RequestSink, ResponseReceiver), RpcError>> + Send;
-
-    /// Returns whether the channel can follow `verdict` for a streaming call that has failed with `error` before its
-    /// response started.
-    #[doc(hidden)]
-    fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
-        let _ = (call, error, verdict);
-        false
-    }
-
-    /// Returns whether all further calls will fail.
-    #[doc(hidden)]
-    fn is_closed(&self) -> bool {
-        false
-    }
-
-    /// Returns whether a server would accept the call now, without a wait for a connection.
-    #[doc(hidden)]
-    fn is_available(&self, call: &StreamingCall) -> bool {
-        let _ = call;
-        false
-    }
-
-    /// Returns whether calls of a method would reach a worker now. See [`UnaryCall::version_id`] for `version_id`.
-    #[doc(hidden)]
-    fn outlook(&self, method_id: u64, version_id: u64) -> Outlook {
-        let _ = (method_id, version_id);
-        Outlook::Served
-    }
-
-    /// Returns the timeout of calls that do not set one.
-    #[doc(hidden)]
-    fn default_timeout(&self) -> Duration {
-        self.configured_timeout().unwrap_or(crate::config::DEFAULT_TIMEOUT)
-    }
-
-    /// Returns the default timeout if the user has set one.
-    #[doc(hidden)]
-    fn configured_timeout(&self) -> Option<Duration>;
-
-    /// Returns the size of the largest response that the channel accepts.
-    #[doc(hidden)]
-    fn response_bytes_max(&self) -> usize;
-
-    /// Returns the host name or address of the server, if the channel has only one.
-    #[doc(hidden)]
-    fn server_address(&self) -> Option<&Arc<str>> {
-        None
-    }
-
-    /// Returns the channel on which a gateway makes the calls of one client.
+/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates can
+/// implement it.
+pub trait Channel: RawChannel + Clone {
+    /// Returns the channel on which a gateway makes the calls of a client or of a request.
     #[doc(hidden)]
     #[must_use]
-    fn for_caller(&self, caller: &RemoteCaller) -> Self {
-        let _ = caller;
+    fn on_behalf(&self, behalf: Behalf<'_>) -> Self {
+        let _ = behalf;
         self.clone()
-    }
-
-    /// Returns the channel for one request of that client, which a server's login sees.
-    #[doc(hidden)]
-    #[must_use]
-    fn for_request(self, request: Arc<HttpRequest>) -> Self {
-        let _ = request;
-        self
-    }
-
-    /// Returns the server of the `ServerChannel` that this channel is or wraps.
-    #[doc(hidden)]
-    fn local_server(&self) -> Option<LocalServer> {
-        None
-    }
-
-    /// Passes a call through the channel's interceptors, and then to `next`.
-    #[doc(hidden)]
-    fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
-        next.run(call)
-    }
-
-    /// Returns the channel's interceptors for a streaming call, or `None` if there are none.
-    #[doc(hidden)]
-    fn intercept_stream(&self, call: &StreamingCall) -> Option<Interception> {
-        let _ = call;
-        None
     }
 
     /// Returns a channel whose calls pass through `interceptor`, and then through earlier interceptors.
@@ -182,7 +89,7 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     /// # }
     /// ```
     fn with_interceptor<I: Interceptor>(self, interceptor: I) -> InterceptedChannel<Self, I> {
-        InterceptedChannel { channel: self, interceptor: Arc::new(interceptor) }
+        InterceptedChannel::new(self, Arc::new(interceptor))
     }
 
     /// Returns a channel that runs an interceptor for each attempt of a call, including retries and hedged attempts in
@@ -194,9 +101,4 @@ pub trait Channel: sealed::Sealed + Clone + Send + Sync + 'static {
     fn with_attempt_interceptor<I: Interceptor>(self, interceptor: I) -> InterceptedAttempts<Self> {
         InterceptedAttempts { channel: self, interceptors: Arc::new(AttemptInterceptors::new(interceptor)) }
     }
-}
-
-pub(crate) mod sealed {
-    /// Restricts implementations of [`Channel`](super::Channel) to rpcnet's own crates.
-    pub trait Sealed {}
 }

@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use crate::{
     call::Closed,
     carrier::SendStream,
-    sys::{any_executor::spawn, release_woken_task},
+    sys::{release_woken_task, runtime::spawn},
 };
 
 /// Frames and their stream. Another task can send the frames while the owner computes the next request.

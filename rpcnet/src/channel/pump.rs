@@ -7,7 +7,7 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use super::{RequestSink, streaming::EncodeRequest};
+use super::RequestSink;
 use crate::{
     Requests, RpcError,
     call::{
@@ -21,6 +21,41 @@ use crate::{
 /// The error of a caller's stream of requests. Shared with the receiver, which returns it to the caller.
 pub(super) type RequestError = Arc<OnceLock<RpcError>>;
 
+/// Appends an encoded request to a buffer.
+pub(crate) type EncodeRequest<T> = fn(&T, &mut SentLists, &mut Vec<u8>) -> Result<(), RpcError>;
+
+/// A caller's stream of requests of any type.
+pub(crate) type AnyRequests<'a> = Pin<Box<dyn PushRequests + 'a>>;
+
+pub(crate) trait PushRequests: Send {
+    /// Appends the next request to `sink`. Returns `None` after the last one.
+    fn poll_push(self: Pin<&mut Self>, cx: &mut Context<'_>, sink: &mut RequestSink) -> Poll<Option<Pushed>>;
+}
+
+type Pushed = Result<(), RpcError>;
+
+/// Hides the type of `requests`, which are encoded with `encode`.
+pub(crate) fn encoded<'a, T: 'a>(requests: impl Requests<T>, encode: EncodeRequest<T>) -> AnyRequests<'a> {
+    Box::pin(Encoded { requests, encode })
+}
+
+pin_project_lite::pin_project! {
+    struct Encoded<R, T> {
+        #[pin]
+        requests: R,
+        encode: EncodeRequest<T>,
+    }
+}
+
+impl<R: Requests<T>, T> PushRequests for Encoded<R, T> {
+    fn poll_push(self: Pin<&mut Self>, cx: &mut Context<'_>, sink: &mut RequestSink) -> Poll<Option<Pushed>> {
+        let this = self.project();
+        let Some(request) = ready!(this.requests.poll_request(cx)) else { return Poll::Ready(None) };
+        let encode = *this.encode;
+        Poll::Ready(Some(sink.push(&|lists, out| encode(request.as_ref().map_err(RpcError::clone)?, lists, out))))
+    }
+}
+
 /// Sends all requests. No request waits for a later one: see [`pace`](crate::call::pace).
 ///
 /// `messages` counts the requests. Returns early if the server accepts no more requests. Its response contains the
@@ -30,14 +65,11 @@ pub(super) type RequestError = Arc<OnceLock<RpcError>>;
 ///
 /// Returns an error if the stream of requests has failed, or if a request can't be sent. The caller must then cancel
 /// the call.
-pub(super) async fn pump<T, R: Requests<T>>(
+pub(super) async fn pump(
     sink: &mut RequestSink,
-    requests: R,
-    encode: EncodeRequest<T>,
+    mut requests: AnyRequests<'_>,
     messages: &CountedMessages,
 ) -> Result<(), RpcError> {
-    let mut requests = std::pin::pin!(requests);
-    let mut lists = SentLists::new(sink.encoding);
     let mut pace = Pace::Busy;
     let mut ended = false;
     poll_fn(|cx| {
@@ -49,9 +81,9 @@ pub(super) async fn pump<T, R: Requests<T>>(
             if ready!(sink.poll_hand_over(cx)).is_err() {
                 return Poll::Ready(Ok(()));
             }
-            match Pin::as_mut(&mut requests).poll_request(cx) {
-                Poll::Ready(Some(request)) => {
-                    sink.push(|out| encode(&request?, &mut lists, out))?;
+            match requests.as_mut().poll_push(cx, sink) {
+                Poll::Ready(Some(pushed)) => {
+                    pushed?;
                     messages.count_sent();
                     if turn.ends_with_item(&mut pace) {
                         yield_task(cx);

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::{PeerIdentity, limits::PeerKey};
+use crate::{PeerIdentity, target::PeerKey};
 
 /// The client for which a gateway calls a [`ServerChannel`](crate::ServerChannel).
 ///

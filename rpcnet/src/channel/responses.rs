@@ -11,10 +11,6 @@ use std::{
 use bytes::Bytes;
 use futures::Stream;
 use parking_lot::Mutex;
-use tokio::{
-    task::JoinHandle,
-    time::{Instant, Sleep},
-};
 
 use super::{
     RequestError, RequestSink, ResponseReceiver,
@@ -29,7 +25,7 @@ use crate::{
     error::executed_by,
     interceptors::{Interception, Success},
     proto::Status,
-    sys::any_executor::sleep_until,
+    sys::runtime::{Instant, JoinHandle, Sleep, sleep_until},
 };
 
 /// The result of a typed call whose handler streams items of type `R`.
@@ -315,7 +311,7 @@ pub struct ResponseStream<T, E> {
     message_bytes_max: usize,
     decode_error: fn(RpcError) -> CallError<E>,
     /// `None` if the stream is not resumable, or has ended. The mutex is never locked, and makes the stream `Sync`.
-    resume: Option<Mutex<Box<dyn Resume<T>>>>,
+    resume: Option<Mutex<Box<Resume<T>>>>,
     resumptions: u32,
 }
 
@@ -341,7 +337,7 @@ impl<T, E> ResponseStream<T, E> {
         })
     }
 
-    pub(super) fn with_resume(self, resume: Box<dyn Resume<T>>) -> Self {
+    pub(super) fn with_resume(self, resume: Box<Resume<T>>) -> Self {
         Self { resume: Some(Mutex::new(resume)), ..self }
     }
 

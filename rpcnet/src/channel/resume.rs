@@ -11,20 +11,18 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tokio::time::Instant;
 
 use super::{
-    Channel, RawResponseStream,
-    intercepted::intercept_responses,
+    AnyChannel, Availability, RawChannel, RawResponseStream,
     responses::{Active, PolledItem},
-    streaming::{AVAILABILITY_CHECK_INTERVAL, server_streaming},
+    streaming::{AVAILABILITY_CHECK_INTERVAL, prepared_server_streaming},
 };
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{StreamingCall, deadline_exceeded, retry::resumes, visits::StreamProgress},
     codec::Arguments,
     proto::Encoding,
-    sys::any_executor::{sleep, sleep_until},
+    sys::runtime::{Instant, sleep, sleep_until},
     timing::backoff::Backoff,
 };
 
@@ -81,10 +79,13 @@ impl<F: Clone> ResumeCursor<F> for Option<F> {
 }
 
 /// The arguments of a resumable stream with items of the type `T`.
-pub(super) trait Position<T>: Send {
+pub(super) trait Position<T>: NextRequest {
     /// Records that the caller has received `item`. Returns `false` if the arguments cannot express the next position.
     fn advance(&mut self, item: &T) -> bool;
+}
 
+/// The part of a [`Position`] that does not depend on the type of the items.
+pub(super) trait NextRequest: Send {
     /// Returns the request with which the stream continues.
     fn request(&self) -> Result<Vec<u8>, RpcError>;
 }
@@ -100,7 +101,9 @@ impl<A: Arguments, T> Position<T> for TypedPosition<A, T> {
     fn advance(&mut self, item: &T) -> bool {
         (self.advance)(&mut self.arguments, item)
     }
+}
 
+impl<A: Arguments, T> NextRequest for TypedPosition<A, T> {
     fn request(&self) -> Result<Vec<u8>, RpcError> {
         let mut request = Vec::new();
         self.arguments.encode(self.names, Encoding::MessagePack, &mut request)?;
@@ -108,28 +111,42 @@ impl<A: Arguments, T> Position<T> for TypedPosition<A, T> {
     }
 }
 
-/// A [`Resumer`] for items of the type `T`.
-pub(super) trait Resume<T>: Send {
+/// The state of a resumable stream with items of the type `T`.
+pub(super) struct Resume<T> {
+    /// `None` if the arguments cannot express the position.
+    position: Option<Box<dyn Position<T>>>,
+    resumer: Resumer,
+}
+
+impl<T> Resume<T> {
+    pub(super) fn new(resumer: Resumer, position: impl Position<T> + 'static) -> Box<Self> {
+        Box::new(Self { position: Some(Box::new(position)), resumer })
+    }
+
     /// Records that the caller has received `item`.
-    fn advance(&mut self, item: &T);
+    pub(super) fn advance(&mut self, item: &T) {
+        self.position.take_if(|position| !position.advance(item));
+        self.resumer.on_item();
+    }
 
     /// Returns the next item of `stream`, which it replaces if necessary. Calls `on_resumed` in that case.
-    fn poll_item(
+    pub(super) fn poll_item(
         &mut self,
         stream: &mut RawResponseStream,
         cx: &mut task::Context<'_>,
         on_resumed: &mut dyn FnMut(),
-    ) -> PolledItem;
+    ) -> PolledItem {
+        let position = self.position.as_deref().map(|position| position as &dyn NextRequest);
+        self.resumer.poll_item(stream, position, cx, on_resumed)
+    }
 }
 
 /// The state for making the next call of a stream.
-pub(super) struct Resumer<C, P> {
-    channel: C,
+pub(super) struct Resumer {
+    channel: AnyChannel,
     method: Cow<'static, str>,
     /// The first call, before interceptors have seen it.
     call: StreamingCall,
-    /// `None` if the arguments cannot express the position.
-    position: Option<P>,
     backoff: Backoff,
     /// When the response of the latest call has started.
     started_at: Instant,
@@ -148,14 +165,13 @@ enum Step {
     Starting(BoxFuture<'static, Result<RawResponseStream, RpcError>>, Option<Box<Active>>),
 }
 
-impl<C: Channel, P> Resumer<C, P> {
-    pub(super) fn new(channel: C, method: Cow<'static, str>, call: StreamingCall, position: P) -> Self {
+impl Resumer {
+    pub(super) fn new(channel: AnyChannel, method: Cow<'static, str>, call: StreamingCall) -> Self {
         let backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         Self {
             channel,
             method,
             call,
-            position: Some(position),
             backoff,
             started_at: Instant::now(),
             progress: StreamProgress::NoItem,
@@ -168,15 +184,19 @@ impl<C: Channel, P> Resumer<C, P> {
         Self { is_forwarded, ..self }
     }
 
-    /// Makes the next call after `error`, or returns the error with which the stream ends.
-    fn resume<T>(&mut self, stream: &mut RawResponseStream, error: RpcError, may_resume: bool) -> Result<(), RpcError>
-    where
-        P: Position<T>,
-    {
+    /// Makes the next call after `error`, or returns the error with which the stream ends. Without a `position`, it
+    /// ends.
+    fn resume(
+        &mut self,
+        stream: &mut RawResponseStream,
+        error: RpcError,
+        position: Option<&dyn NextRequest>,
+    ) -> Result<(), RpcError> {
         let error = error.with_executed(Executed::Yes);
         // A director must not take the slot back from the next director of its client.
-        let may_resume = may_resume && !(self.is_forwarded && error.is_superseded());
-        let Some(request) = self.request().filter(|_| may_resume && !self.channel.is_closed()) else {
+        let position = position.filter(|_| !(self.is_forwarded && error.is_superseded()));
+        let is_open = || self.channel.availability(&self.call) != Availability::Never;
+        let Some(request) = next_request(position).filter(|_| is_open()) else {
             return Err(error);
         };
         if self.call.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
@@ -191,13 +211,6 @@ impl<C: Channel, P> Resumer<C, P> {
         Ok(())
     }
 
-    fn request<T>(&self) -> Option<Vec<u8>>
-    where
-        P: Position<T>,
-    {
-        self.position.as_ref()?.request().ok()
-    }
-
     fn start(&mut self, stream: &mut RawResponseStream, request: Vec<u8>, pause: Duration) {
         let after_pause = Instant::now() + pause;
         let call_at = self.call.deadline.map_or(after_pause, |deadline| deadline.min(after_pause));
@@ -208,13 +221,13 @@ impl<C: Channel, P> Resumer<C, P> {
             if !pause.is_zero() {
                 sleep_until(call_at).await;
             }
-            let start = |mut call: StreamingCall| async {
+            let prepare = |call: &mut StreamingCall| {
                 // Interceptors may have replaced the metadata.
                 call.owner.add_to(&mut call.metadata)?;
                 call.owner.set_ticket_of(&mut call.metadata);
-                server_streaming(&channel, method, call, request).await
+                Ok(())
             };
-            intercept_responses(&channel, first_call.again(), start).await
+            prepared_server_streaming(&channel, method, first_call.again(), request, prepare).await
         };
         self.step = Step::Starting(Box::pin(start), stream.active.take().map(Box::new));
     }
@@ -234,18 +247,15 @@ impl<C: Channel, P> Resumer<C, P> {
                     () = health.until_closed() => {}
                     () = health.until_overdue() => {}
                 }
-                if channel.is_available(&call) {
+                if channel.availability(&call) == Availability::Now {
                     return;
                 }
                 sleep(AVAILABILITY_CHECK_INTERVAL).await;
             }
         }));
     }
-}
 
-impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
-    fn advance(&mut self, item: &T) {
-        self.position.take_if(|position| !position.advance(item));
+    fn on_item(&mut self) {
         self.backoff.reset();
         if self.progress.on_item() {
             self.call.owner.visits.lock().on_progress();
@@ -255,6 +265,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
     fn poll_item(
         &mut self,
         stream: &mut RawResponseStream,
+        position: Option<&dyn NextRequest>,
         cx: &mut task::Context<'_>,
         on_resumed: &mut dyn FnMut(),
     ) -> PolledItem {
@@ -275,7 +286,7 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                     (Err(error), _) => {
                         // A call that has not started in time is repeated, until the deadline of the stream.
                         let may_resume = resumes(&error) || error.kind() == ErrorKind::DeadlineExceeded;
-                        self.resume(stream, error, may_resume)?;
+                        self.resume(stream, error, position.filter(|_| may_resume))?;
                         continue;
                     }
                 }
@@ -284,13 +295,13 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
                 (Poll::Ready(Some(Err(error))), _) => {
                     let may_resume = resumes(&error);
                     self.backoff.on_lost(self.started_at.elapsed());
-                    self.resume(stream, error, may_resume)?;
+                    self.resume(stream, error, position.filter(|_| may_resume))?;
                 }
                 // The call has ended, and its interceptors have not finished.
                 (Poll::Pending, _) if stream.active.is_none() => return Poll::Pending,
                 (Poll::Pending, Step::Watching(leaving)) => {
                     ready!(leaving.as_mut().poll(cx));
-                    match self.request() {
+                    match next_request(position) {
                         Some(request) => self.start(stream, request, Duration::ZERO),
                         None => self.step = Step::Watching(Box::pin(pending())),
                     }
@@ -305,6 +316,10 @@ impl<C: Channel, P: Position<T>, T> Resume<T> for Resumer<C, P> {
             }
         }
     }
+}
+
+fn next_request(position: Option<&dyn NextRequest>) -> Option<Vec<u8>> {
+    position?.request().ok()
 }
 
 /// The range of the pauses between calls that fail. The first new call has no pause.

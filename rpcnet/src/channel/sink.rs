@@ -12,6 +12,7 @@ use crate::{
     Executed, RpcError,
     call::{Closed, call_cancelled, debug_fields},
     carrier::SendStream,
+    codec::SentLists,
     proto::{Encoding, begin_message, end_message, put_end},
     sys::release_woken_task,
 };
@@ -20,10 +21,13 @@ use crate::{
 #[doc(hidden)]
 pub struct RequestSink {
     target: SinkTarget,
-    /// The encoding that the request head has selected.
-    pub(super) encoding: Encoding,
+    /// The field names that were sent, in the encoding that the request head has selected.
+    lists: SentLists,
     message_bytes_max: usize,
 }
+
+/// Appends one encoded request to a buffer.
+type WriteRequest<'a> = &'a dyn Fn(&mut SentLists, &mut Vec<u8>) -> Result<(), RpcError>;
 
 enum SinkTarget {
     Stream {
@@ -47,13 +51,13 @@ impl RequestSink {
         undelivered: Arc<Semaphore>,
     ) -> Self {
         let target = SinkTarget::Stream { outbox: Outbox::new(send, head), frame: Vec::new(), undelivered };
-        Self { target, encoding, message_bytes_max }
+        Self { target, lists: SentLists::new(encoding), message_bytes_max }
     }
 
     pub(crate) fn in_process(stream: Arc<LocalStream>, encoding: Encoding) -> Self {
         // The handler's new task waits for this thread, like a reader that was just woken.
         let target = SinkTarget::InProcess(LocalHandler { stream, was_waiting: true, is_finished: false });
-        Self { target, encoding, message_bytes_max: usize::MAX }
+        Self { target, lists: SentLists::new(encoding), message_bytes_max: usize::MAX }
     }
 
     /// Waits until the server has received all requests, or the stream has failed.
@@ -69,7 +73,7 @@ impl RequestSink {
     ///
     /// Returns an error if the request can't be encoded, or is larger than the server accepts. No part of the request
     /// is sent then, and the call must be cancelled.
-    pub(super) fn push(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Result<(), RpcError> {
+    pub(super) fn push(&mut self, encode: WriteRequest<'_>) -> Result<(), RpcError> {
         self.append(encode).map_err(|error| {
             let has_sent = match &mut self.target {
                 SinkTarget::Stream { outbox, .. } => outbox.abandon(),
@@ -79,12 +83,12 @@ impl RequestSink {
         })
     }
 
-    fn append(&mut self, encode: impl FnOnce(&mut Vec<u8>) -> Result<(), RpcError>) -> Result<(), RpcError> {
+    fn append(&mut self, encode: WriteRequest<'_>) -> Result<(), RpcError> {
         match &mut self.target {
             SinkTarget::Stream { outbox, frame, .. } => {
                 let start = begin_message(frame);
-                let encoded =
-                    encode(frame).and_then(|()| check_size(frame.len() - start.message(), self.message_bytes_max));
+                let encoded = encode(&mut self.lists, frame)
+                    .and_then(|()| check_size(frame.len() - start.message(), self.message_bytes_max));
                 match encoded {
                     Ok(()) => end_message(frame, start),
                     Err(_) => frame.clear(),
@@ -94,7 +98,7 @@ impl RequestSink {
             }
             SinkTarget::InProcess(LocalHandler { stream, was_waiting, .. }) => {
                 let mut message = Vec::new();
-                encode(&mut message)?;
+                encode(&mut self.lists, &mut message)?;
                 *was_waiting = stream.handler.requests.has_waiting_reader();
                 stream.push_request(message.into())
             }

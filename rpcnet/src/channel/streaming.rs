@@ -9,22 +9,20 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use tokio::time::Instant;
 
 use super::{
-    Channel, RawResponseStream, RequestError, RequestSink, ResponseReceiver, StreamHealth, pump,
+    AnyRequests, Availability, Pending, RawChannel, RawResponseStream, RequestError, RequestSink, ResponseReceiver,
+    StreamHealth,
+    intercepted::{intercept_response, intercept_responses},
+    pump,
     responses::{PumpTask, RequestState, collect_response},
 };
 use crate::{
-    Executed, Requests, RpcError,
-    call::{Phase, StreamingCall, Verdict, deadline_exceeded},
+    Executed, RpcError,
+    call::{Phase, StreamingCall, Verdict, deadline_exceeded, race},
     codec::SentLists,
-    sys::any_executor::{sleep, spawn, timeout_at},
+    sys::runtime::{Instant, sleep, spawn, timeout_at},
 };
-
-/// Appends an encoded request to a buffer.
-pub(crate) type EncodeRequest<T> = fn(&T, &mut SentLists, &mut Vec<u8>) -> Result<(), RpcError>;
 
 /// Appends a request that is already encoded.
 pub(crate) fn put_bytes(message: &impl AsRef<[u8]>, _: &mut SentLists, out: &mut Vec<u8>) -> Result<(), RpcError> {
@@ -32,20 +30,37 @@ pub(crate) fn put_bytes(message: &impl AsRef<[u8]>, _: &mut SentLists, out: &mut
     Ok(())
 }
 
+/// Changes a call after the interceptors have seen it.
+pub(super) type Prepare = fn(&mut StreamingCall) -> Result<(), RpcError>;
+
 /// Makes a call with one request and a stream of responses.
-pub(crate) async fn server_streaming<C: Channel>(
-    channel: &C,
+pub(crate) fn server_streaming<'a>(
+    channel: &'a dyn RawChannel,
     method: Cow<'static, str>,
-    mut call: StreamingCall,
+    call: StreamingCall,
     request: Vec<u8>,
-) -> Result<RawResponseStream, RpcError> {
-    call.keeps_request = true;
-    start_with_retries(channel, &method, call, &request).await.map_err(|error| error.in_call(method))
+) -> Pending<'a, RawResponseStream> {
+    prepared_server_streaming(channel, method, call, request, |_| Ok(()))
+}
+
+/// Like [`server_streaming`], for a call that `prepare` changes before it is sent.
+pub(super) fn prepared_server_streaming<'a>(
+    channel: &'a dyn RawChannel,
+    method: Cow<'static, str>,
+    call: StreamingCall,
+    request: Vec<u8>,
+    prepare: Prepare,
+) -> Pending<'a, RawResponseStream> {
+    Box::pin(intercept_responses(channel, call, move |mut call| async move {
+        prepare(&mut call)?;
+        call.keeps_request = true;
+        start_with_retries(channel, &method, call, &request).await.map_err(|error| error.in_call(method))
+    }))
 }
 
 #[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
-async fn start_with_retries<C: Channel>(
-    channel: &C,
+async fn start_with_retries(
+    channel: &dyn RawChannel,
     method: &Cow<'static, str>,
     mut call: StreamingCall,
     request: &[u8],
@@ -83,18 +98,18 @@ async fn start_with_retries<C: Channel>(
 }
 
 #[expect(clippy::ptr_arg, reason = "the name is cloned, which does not allocate if it is borrowed")]
-fn start_boxed<'a, C: Channel>(
-    channel: &'a C,
+fn start_boxed<'a>(
+    channel: &'a dyn RawChannel,
     method: &'a Cow<'static, str>,
     call: StreamingCall,
     request: &'a [u8],
-) -> BoxFuture<'a, Result<RawResponseStream, RpcError>> {
+) -> Pending<'a, RawResponseStream> {
     Box::pin(start_with_retries(channel, method, call, request))
 }
 
 /// Waits until the server of an attempt is overdue while another one is available, and returns the call for that one.
-async fn second_attempt_due<C: Channel>(
-    channel: &C,
+async fn second_attempt_due(
+    channel: &dyn RawChannel,
     call: &StreamingCall,
     health: Option<Arc<dyn StreamHealth>>,
 ) -> Box<StreamingCall> {
@@ -102,7 +117,7 @@ async fn second_attempt_due<C: Channel>(
     loop {
         health.until_overdue().await;
         let Some(second) = call.beside().map(Box::new) else { return pending().await };
-        if channel.is_available(&second) {
+        if channel.availability(&second) == Availability::Now {
             return second;
         }
         sleep(AVAILABILITY_CHECK_INTERVAL).await;
@@ -115,18 +130,12 @@ pub(crate) async fn first_response<T>(
     first: impl Future<Output = Result<T, RpcError>>,
     second: impl Future<Output = Result<T, RpcError>>,
 ) -> Result<T, RpcError> {
-    let mut first = pin!(first);
-    let mut second = pin!(second);
     let is_final = |result: &Result<T, RpcError>| match result {
         Ok(_) => true,
         Err(error) if error.is_abandoned() => true,
         Err(error) => error.executed() == Executed::Yes && Verdict::of(error, true) == Verdict::Fail,
     };
-    let result = tokio::select! {
-        biased;
-        result = &mut first => if is_final(&result) { result } else { second.await },
-        result = &mut second => if is_final(&result) { result } else { first.await },
-    };
+    let result = race(first, second, |result| Some(result).filter(is_final)).await;
     result.map_err(|error| error.at_least(Executed::Maybe))
 }
 
@@ -146,16 +155,24 @@ async fn start_server_streaming(
 }
 
 /// Makes a call with a stream of requests and one response. The returned future sends the requests.
-pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(
-    channel: &C,
+pub(crate) fn client_streaming<'a>(
+    channel: &'a dyn RawChannel,
+    call: StreamingCall,
+    first: Option<Vec<u8>>,
+    requests: AnyRequests<'a>,
+) -> Pending<'a, Bytes> {
+    Box::pin(intercept_response(channel, call, move |call| upload(channel, call, first, requests)))
+}
+
+async fn upload(
+    channel: &dyn RawChannel,
     mut call: StreamingCall,
     first: Option<Vec<u8>>,
-    requests: R,
-    encode: EncodeRequest<T>,
+    requests: AnyRequests<'_>,
 ) -> Result<Bytes, RpcError> {
     call.has_single_response = true;
     let (mut sink, mut receiver) = channel.streaming(&mut call, first.as_deref()).await?;
-    let response = exchange(&mut sink, &mut receiver, &call, requests, encode);
+    let response = exchange(&mut sink, &mut receiver, &call, requests);
     let response = match call.deadline {
         Some(deadline) => within(deadline, response).await,
         None => response.await,
@@ -171,13 +188,22 @@ pub(crate) async fn client_streaming<C: Channel, T, R: Requests<T>>(
 /// Makes a call with a stream of requests and a stream of responses.
 ///
 /// A task sends the requests, so that they do not depend on the responses being read.
-pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
-    channel: &C,
+pub(crate) fn bidirectional<'a>(
+    channel: &'a dyn RawChannel,
+    method: Cow<'static, str>,
+    call: StreamingCall,
+    first: Option<Vec<u8>>,
+    requests: AnyRequests<'static>,
+) -> Pending<'a, RawResponseStream> {
+    Box::pin(intercept_responses(channel, call, move |call| start_both(channel, method, call, first, requests)))
+}
+
+async fn start_both(
+    channel: &dyn RawChannel,
     method: Cow<'static, str>,
     mut call: StreamingCall,
     first: Option<Vec<u8>>,
-    requests: R,
-    encode: EncodeRequest<T>,
+    requests: AnyRequests<'static>,
 ) -> Result<RawResponseStream, RpcError> {
     let started = async {
         let (mut sink, receiver) = channel.streaming(&mut call, first.as_deref()).await?;
@@ -185,7 +211,7 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
         let shared_error = Arc::clone(&request_error);
         let messages = call.messages.clone();
         let task = spawn(async move {
-            let Err(error) = pump(&mut sink, requests, encode, &messages).await else {
+            let Err(error) = pump(&mut sink, requests, &messages).await else {
                 return Some(sink);
             };
             // The error must be set before the sink is dropped, because the receiver may notice the drop immediately.
@@ -202,12 +228,11 @@ pub(crate) async fn bidirectional<C: Channel, T: 'static, R: Requests<T>>(
     started.map_err(|error| error.in_call(method))
 }
 
-async fn exchange<T, R: Requests<T>>(
+async fn exchange(
     sink: &mut RequestSink,
     receiver: &mut ResponseReceiver,
     call: &StreamingCall,
-    requests: R,
-    encode: EncodeRequest<T>,
+    requests: AnyRequests<'_>,
 ) -> Result<Bytes, RpcError> {
     let mut response = pin!(collect_response(receiver, &call.response_metadata));
     call.timeline.enter(Phase::Requests);
@@ -215,7 +240,7 @@ async fn exchange<T, R: Requests<T>>(
         biased;
         // The handler may return before it has read all requests.
         response = &mut response => return response,
-        sent = pump(sink, requests, encode, &call.messages) => sent?,
+        sent = pump(sink, requests, &call.messages) => sent?,
     }
     tokio::select! {
         biased;

@@ -1,85 +1,52 @@
 //! Sends the calls of a [`Client`], and repeats them on its next connection.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use tokio::time::Instant;
 
 use super::{Client, Status};
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{
-        Encode, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict,
+        AnyRequest, FailedAttempts, Phase, Response, StreamingCall, UnaryCall, Verdict,
         owner::{CallOwner, needs_login},
     },
-    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::first_response},
+    channel::{Availability, Channel, Halves, Pending, Properties, RawChannel, streaming::first_response},
     proto::{self, Outlook},
     session::calling::{Connection, ResponseFuture, Waiter},
+    sys::runtime::Instant,
 };
 
-impl Sealed for Client {}
+impl Channel for Client {}
 
-impl Channel for Client {
-    fn unary(
-        &self,
-        call: &UnaryCall,
-        request: impl Encode + Send,
-    ) -> impl Future<Output = Result<Response, RpcError>> + Send {
-        self.send_unary(call, request, FailedAttempts::default(), None)
+impl RawChannel for Client {
+    fn properties(&self) -> &Properties {
+        &self.shared.properties
     }
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        loop {
-            let connection =
-                self.connection_of_stream(call).await.map_err(|error| call.timeline.explain(error, None))?;
-            let started = async {
-                if call.ticket().is_some() && Box::pin(connection.has_slot_of(call)).await {
-                    return Box::pin(connection.start_in_own_slot(call, first)).await;
-                }
-                if connection.has_slots_for(call.method_id) {
-                    call.timeline.enter(Phase::Permit);
-                    let size = &mut || first.map_or(0, <[u8]>::len);
-                    let permit = Box::pin(connection.admit(Waiter::streaming(call), size)).await?;
-                    let permit = permit.into_stream_permit().ok_or_else(|| connection.rejection_error())?;
-                    return connection.start_streaming(permit, call, first).await;
-                }
-                let permit = match connection.try_acquire_stream() {
-                    Some(permit) => permit,
-                    None => {
-                        call.timeline.enter(Phase::Permit);
-                        connection.acquire_stream(call.start_deadline).await?
-                    }
-                };
-                connection.start_streaming(permit, call, first).await
-            };
-            match started.await {
-                // No request has been read yet, so this applies to any kind of call.
-                Err(error) if !connection.is_open() && call.attempts.permit(Verdict::of(&error, false)) => {}
-                started => {
-                    return started.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
-                }
-            }
-        }
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(self.send_unary(call, request, FailedAttempts::default(), None))
+    }
+
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        Box::pin(self.start_stream(call, first))
     }
 
     fn may_repeat(&self, call: &mut StreamingCall, error: &RpcError, verdict: Verdict) -> bool {
         (ends_connection(error) || is_lost_worker(error)) && call.attempts.permit(verdict)
     }
 
-    fn is_closed(&self) -> bool {
-        matches!(self.shared.managed.status(), Status::Closed(_))
-    }
-
-    fn is_available(&self, call: &StreamingCall) -> bool {
-        let Some(connection) = self.shared.managed.current() else {
-            self.shared.managed.request();
-            return false;
-        };
-        connection.health().outlook(call.method_id) == Outlook::Served
+    fn availability(&self, call: &StreamingCall) -> Availability {
+        let managed = &self.shared.managed;
+        match managed.current() {
+            Some(connection) if connection.health().outlook(call.method_id) == Outlook::Served => Availability::Now,
+            Some(_) => Availability::Later,
+            None if matches!(managed.status(), Status::Closed(_)) => Availability::Never,
+            None => {
+                managed.request();
+                Availability::Later
+            }
+        }
     }
 
     fn outlook(&self, method_id: u64, _: u64) -> Outlook {
@@ -93,21 +60,24 @@ impl Channel for Client {
             Status::Down(_) | Status::Closed(_) => Outlook::Stalled,
         }
     }
-
-    fn configured_timeout(&self) -> Option<Duration> {
-        self.shared.timeout
-    }
-
-    fn server_address(&self) -> Option<&Arc<str>> {
-        Some(&self.shared.server_address)
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        self.shared.message_bytes_max
-    }
 }
 
 impl Client {
+    /// Starts a streaming call, on further connections if one closes meanwhile.
+    async fn start_stream(&self, call: &mut StreamingCall, first: Option<&[u8]>) -> Result<Halves, RpcError> {
+        loop {
+            let connection =
+                self.connection_of_stream(call).await.map_err(|error| call.timeline.explain(error, None))?;
+            match start_on(&connection, call, first).await {
+                // No request has been read yet, so this applies to any kind of call.
+                Err(error) if !connection.is_open() && call.attempts.permit(Verdict::of(&error, false)) => {}
+                started => {
+                    return started.map_err(|error| call.timeline.explain(error, Some(connection.remote_addr())));
+                }
+            }
+        }
+    }
+
     /// Waits for a connection of the stream's owner.
     async fn connection_of_stream(&self, call: &StreamingCall) -> Result<Arc<Connection>, RpcError> {
         let managed = &self.shared.managed;
@@ -128,7 +98,7 @@ impl Client {
     async fn send_unary(
         &self,
         call: &UnaryCall,
-        mut request: impl Encode + Send,
+        request: AnyRequest<'_>,
         mut attempts: FailedAttempts,
         mut owner: Option<CallOwner>,
     ) -> Result<Response, RpcError> {
@@ -145,11 +115,11 @@ impl Client {
                     next.map_err(|error| call.timeline.explain(attempts.final_error(error), None))?
                 }
             };
-            let result = match send(&connection, call, &mut request, now.take()).await {
+            let result = match send(&connection, call, request, now.take()).await {
                 Ok(mut sent) if call.idempotent => {
                     match sent.unless_late(connection.health(), call.method_id, None).await {
                         Some(result) => result,
-                        None => match self.race(call, &mut request, &connection, sent, attempts).await {
+                        None => match self.race(call, request, &connection, sent, attempts).await {
                             Race::NotNeeded(result) => result,
                             Race::Ended(result) => return result,
                         },
@@ -195,7 +165,7 @@ impl Client {
     fn race<'a>(
         &'a self,
         call: &'a UnaryCall,
-        request: &'a mut (dyn Encode + Send),
+        request: AnyRequest<'a>,
         connection: &'a Connection,
         mut first: ResponseFuture<'a>,
         mut attempts: FailedAttempts,
@@ -242,11 +212,34 @@ enum Race {
     Ended(Result<Response, RpcError>),
 }
 
+/// Starts one attempt of a streaming call on `connection`.
+async fn start_on(
+    connection: &Arc<Connection>,
+    call: &mut StreamingCall,
+    first: Option<&[u8]>,
+) -> Result<Halves, RpcError> {
+    if call.ticket().is_some() && Box::pin(connection.has_slot_of(call)).await {
+        return Box::pin(connection.start_in_own_slot(call, first)).await;
+    }
+    let permit = if connection.has_slots_for(call.method_id) {
+        call.timeline.enter(Phase::Permit);
+        let size = &mut || first.map_or(0, <[u8]>::len);
+        let admitted = Box::pin(connection.admit(Waiter::streaming(call), size)).await?;
+        admitted.into_stream_permit().ok_or_else(|| connection.rejection_error())?
+    } else if let Some(permit) = connection.try_acquire_stream() {
+        permit
+    } else {
+        call.timeline.enter(Phase::Permit);
+        connection.acquire_stream(call.start_deadline).await?
+    };
+    connection.start_streaming(permit, call, first).await
+}
+
 /// Sends one attempt of a call over `connection`.
 async fn send<'a>(
     connection: &'a Arc<Connection>,
     call: &'a UnaryCall,
-    request: &mut (impl Encode + Send),
+    request: AnyRequest<'_>,
     now: Option<Instant>,
 ) -> Result<ResponseFuture<'a>, RpcError> {
     let mut admitted = None;
@@ -259,6 +252,7 @@ async fn send<'a>(
     } else if let Some(permit) = connection.try_acquire() {
         (permit, now)
     } else {
+        // A `Queue` would let the methods take turns. Programs rely on the order of their calls.
         call.timeline.enter(Phase::Permit);
         (connection.acquire(call.deadline).await?, None)
     };

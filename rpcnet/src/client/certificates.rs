@@ -25,7 +25,7 @@ pub(super) fn watch_certificates(
 ) -> impl Future<Output = RpcError> + use<> {
     let ages = settings.connection.age_max.zip(settings.connection.replacement_age(rand::random()));
     let server = ages.and_then(|_| ServerCertificate::new(settings, server_name, chain));
-    let own = Arc::clone(&settings.certificates);
+    let own = Arc::clone(&settings.transport.certificates);
     async move {
         let untrusted = async {
             let (age_max, replaced_at) = ages?;

@@ -2,22 +2,21 @@
 
 use std::{convert::Infallible, sync::Arc};
 
-use super::{Client, ManagedConnection, Shared, Status, Upkeep};
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{Client, ManagedConnection, Shared, Status, Upkeep, offer::Offer};
 use crate::{
-    ClientConfig, Context, ErrorKind, Executed, RpcError,
-    call::{CallerHandle, CallsBack},
+    Context, ErrorKind, Executed, RpcError,
+    call::CallerHandle,
     carrier,
+    channel::Properties,
     dispatch::Host,
-    limits::Link,
     session::{
         calling::{Connection, ConnectionHealth, LateListener, LoadListener},
         serving::{Duplex, Session},
     },
+    target::Link,
 };
-
-impl CallsBack for Context {
-    type Client = Shared;
-}
 
 impl Context {
     /// Returns a client for calls to the caller, or `None` if the caller does not serve.
@@ -36,28 +35,18 @@ impl Context {
     }
 }
 
-/// The services that a client offers on its connections.
-#[derive(Clone)]
-pub(super) struct Services {
-    pub(super) host: Arc<Host>,
-    pub(super) client: CallerHandle,
-}
-
-impl Services {
-    /// Returns the settings for the next connection. Services that are shutting down are not offered.
-    pub(super) fn config(host: Option<&Host>, config: &ClientConfig) -> ClientConfig {
-        if host.is_some_and(|host| !host.accounts.life.is_draining()) { config.for_duplex() } else { config.clone() }
+impl Offer for Host {
+    fn is_withdrawn(&self) -> bool {
+        self.accounts.life.is_draining()
     }
 
-    /// Starts the serving half of a connection, if the server has accepted the offer.
-    pub(super) fn serve(&self, connection: &Arc<Connection>) {
+    fn serve(self: Arc<Self>, connection: &Arc<Connection>, client: CallerHandle) {
         let Some(((carrier, acceptor), identity)) = connection.take_incoming() else { return };
-        let Self { host, client } = self.clone();
         let drained = connection.drained();
         let release = connection.release();
         tokio::spawn(async move {
-            let _counted = host.accounts.life.open_connection();
-            let session = Session::new(&host, &carrier, identity, None, Some(Duplex::new(client, true)));
+            let _counted = self.accounts.life.open_connection();
+            let session = Session::new(&self, &carrier, identity, None, Some(Duplex::new(client, true)));
             let ended = async {
                 tokio::select! {
                     never = session.go_away_after(drained) => match never {},
@@ -68,10 +57,8 @@ impl Services {
         });
     }
 
-    /// Waits until the server of the services stops, and returns the error of later calls.
-    pub(super) async fn stopped(&self) -> RpcError {
-        self.host.accounts.life.stopped().await;
-        Client::server_stopped()
+    fn stopped(&self) -> BoxFuture<'_, RpcError> {
+        Box::pin(self.accounts.life.stopped().map(|()| Client::server_stopped()))
     }
 }
 
@@ -84,9 +71,9 @@ impl Client {
     /// Creates a client for the peer that has opened `carrier`. Its calls wait for [`Client::use_reverse`].
     pub(crate) fn reverse(carrier: &carrier::Connection, message_bytes_max: usize, load: Arc<LateListener>) -> Self {
         let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), false));
-        let server_address = carrier.peer_addr().ip().to_string().into();
-        let upkeep = Upkeep::Reverse(load);
-        let shared = Shared { managed, timeout: None, message_bytes_max, server_address, upkeep };
+        let server_address = Some(carrier.peer_addr().ip().to_string().into());
+        let properties = Properties { server_address, ..Properties::new(message_bytes_max) };
+        let shared = Shared { managed, properties, upkeep: Upkeep::Reverse(load) };
         Self { shared: Arc::new(shared) }
     }
 

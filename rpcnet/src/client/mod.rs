@@ -1,9 +1,12 @@
 //! The client: makes calls over a connection, and replaces the connection when it is lost.
 
 mod calls;
+#[cfg(not(browser))]
 mod certificates;
 mod connect;
+#[cfg(not(browser))]
 mod duplex;
+mod offer;
 mod raw_streaming;
 mod reconnect;
 
@@ -18,22 +21,17 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use tokio::{
-    task::AbortHandle,
-    time::{Instant, timeout},
-};
 
 use crate::{
-    Carrier, ClientConfig, ErrorKind, Executed, RpcError, Target,
-    call::{Raw, UnaryCall},
-    channel::Channel,
-    dispatch::Host,
+    Carrier, ClientConfig, Context, ErrorKind, Executed, RpcError, Target,
+    call::{CallsBack, Raw, UnaryCall},
+    channel::{Properties, RawChannel},
     session::calling::{Connection, LateListener, LoadReports, tasks_dropped},
-    sys::any_executor::spawn,
+    sys::runtime::{AbortHandle, Instant, spawn, timeout},
 };
+use connect::{ATTEMPTS, Preferred, connect, is_permanent, timed_out};
 pub use connect::{Attempts, HedgePermits};
-use connect::{Preferred, connect, is_permanent, timed_out};
-use duplex::Services;
+use offer::{Offer, Services};
 pub(crate) use reconnect::FirstConnection;
 pub use reconnect::{
     Change, ConnectionState, ConnectionWatch, Established, History, Owner, State, StateMachine, keep_connected,
@@ -88,6 +86,8 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 /// A call's timers and interceptors use the caller's tokio runtime, and so does the task that sends the requests of a
 /// bidirectional call. Callers without one share a runtime with one thread, which starts at the first such call.
 ///
+/// In a web page, everything runs on the browser's event loop, and a client must stay on its thread.
+///
 /// # Panics
 ///
 /// A call can panic if the caller's tokio runtime was built without timers, or if the caller has no runtime and the
@@ -99,11 +99,12 @@ pub struct Client {
 
 pub(crate) struct Shared {
     managed: Arc<ManagedConnection>,
-    timeout: Option<Duration>,
-    message_bytes_max: usize,
-    /// The host name or address of the target.
-    server_address: Arc<str>,
+    properties: Properties,
     upkeep: Upkeep,
+}
+
+impl CallsBack for Context {
+    type Client = Shared;
 }
 
 /// The origin of a client's connections.
@@ -177,7 +178,7 @@ impl Client {
     pub fn connect_lazy(target: impl Into<Target>, config: ClientConfig) -> Result<Self, RpcError> {
         let target = target.into();
         target.check()?;
-        Ok(Self::start(target, config, None, Attempts::Many, FirstConnection::OnDemand))
+        Ok(Self::start(target, config, None, ATTEMPTS, FirstConnection::OnDemand))
     }
 
     /// Boxes the future, so that it is compiled once in this crate, and not in each crate that connects.
@@ -189,16 +190,20 @@ impl Client {
     }
 
     /// Connects to a server, and offers it the services of `host`.
-    pub(crate) async fn open(target: Target, config: ClientConfig, host: Option<Arc<Host>>) -> Result<Self, RpcError> {
+    pub(crate) async fn open(
+        target: Target,
+        config: ClientConfig,
+        host: Option<Arc<dyn Offer>>,
+    ) -> Result<Self, RpcError> {
         if !config.wait_for_ready() {
             let offered = Services::config(host.as_deref(), &config);
             let first = connect(&target, &offered, &LoadReports::default(), Preferred::Quic.into()).await?;
-            return Ok(Self::start(target, config, host, Attempts::Many, FirstConnection::Open(first)));
+            return Ok(Self::start(target, config, host, ATTEMPTS, FirstConnection::Open(first)));
         }
         // The server may not have started yet.
         let limit = config.settings().connect_timeout;
         let mut last_error = timed_out(&target, limit);
-        let client = Self::start(target, config, host, Attempts::Many, FirstConnection::AtOnce);
+        let client = Self::start(target, config, host, ATTEMPTS, FirstConnection::AtOnce);
         let on_failure = |error: &RpcError| {
             last_error = error.clone();
             if is_permanent(error) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -212,7 +217,7 @@ impl Client {
     pub(crate) fn start(
         target: Target,
         config: ClientConfig,
-        host: Option<Arc<Host>>,
+        host: Option<Arc<dyn Offer>>,
         attempts: Attempts,
         first: FirstConnection,
     ) -> Self {
@@ -227,13 +232,12 @@ impl Client {
             }
         }
         let shared = Arc::new_cyclic(|client: &Weak<Shared>| {
-            let timeout = config.configured_timeout();
-            let message_bytes_max = config.message_bytes_max();
-            let server_address = target.server_name().into();
+            let properties =
+                Properties { server_address: Some(target.server_name().into()), ..Properties::of(&config) };
             let services = host.map(|host| Services { host, client: Weak::<Shared>::clone(client) });
             let task = ReconnectTask::new(Arc::clone(&managed), target, config, services, attempts);
             let upkeep = Upkeep::Reconnect(spawn(task.run(first)).abort_handle());
-            Shared { managed, timeout, message_bytes_max, server_address, upkeep }
+            Shared { managed, properties, upkeep }
         });
         Self { shared }
     }
@@ -290,7 +294,7 @@ impl Client {
     ) -> Result<Bytes, RpcError> {
         let response = async {
             let call = UnaryCall::raw(name, timeout, false);
-            self.unary(&call, Raw(message.into())).await?.into_result()
+            self.unary(&call, &mut Raw(message.into())).await?.into_result()
         };
         response.await.map_err(|error| error.in_call(name.to_owned()))
     }
@@ -363,6 +367,10 @@ impl Client {
             Status::Closed(reason) => Some(reason),
             Status::Connecting(_) | Status::Ready(_) | Status::Silent(..) | Status::Down(_) => None,
         }
+    }
+
+    fn default_timeout(&self) -> Duration {
+        self.shared.properties.default_timeout()
     }
 
     /// Returns the reason why the client has no connection at the moment, or `None` if it has one.

@@ -7,7 +7,7 @@ use crate::{
     RawResponseStream, Requests, RpcError,
     call::StreamingCall,
     channel::{
-        Channel,
+        encoded,
         streaming::{bidirectional, client_streaming, put_bytes, server_streaming},
     },
 };
@@ -49,7 +49,7 @@ impl Client {
     /// Dropping the future cancels the call on the server. The handler can distinguish this from the normal end of the
     /// requests.
     pub async fn call_client_streaming(&self, name: &str, requests: impl Requests<Bytes>) -> Result<Bytes, RpcError> {
-        let response = client_streaming(self, self.describe_streaming(name), None, requests, put_bytes).await;
+        let response = client_streaming(self, self.describe_streaming(name), None, encoded(requests, put_bytes)).await;
         response.map_err(|error| error.in_call(name.to_owned()))
     }
 
@@ -83,7 +83,7 @@ impl Client {
         requests: impl Requests<Bytes>,
     ) -> Result<RawResponseStream, RpcError> {
         let call = self.describe_streaming(name);
-        bidirectional(self, name.to_owned().into(), call, None, requests, put_bytes).await
+        bidirectional(self, name.to_owned().into(), call, None, encoded(requests, put_bytes)).await
     }
 
     fn describe_streaming(&self, name: &str) -> StreamingCall {

@@ -9,6 +9,7 @@ mod binary;
 mod error;
 mod lists;
 mod path;
+mod scalar;
 mod skip;
 
 pub(crate) use error::DecodeError;
@@ -25,6 +26,7 @@ use self::{
     access::{Elements, RowValues, Variant},
     binary::ByteSequence,
     lists::Row,
+    scalar::Scalar,
 };
 use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 
@@ -65,6 +67,25 @@ enum Buffered {
     SomeNil,
     /// Decodes `Some(None)` as `None`, like `null` in JSON.
     AsNil,
+}
+
+/// A whole value, or the start of a container.
+enum Start<'de> {
+    /// A map or a row with this marker.
+    Map(u8),
+    Sequence(u32),
+    Text(Cow<'de, str>),
+    InvalidText(Cow<'de, [u8]>),
+    Binary(Cow<'de, [u8]>),
+    Scalar(Scalar),
+}
+
+#[inline]
+fn visit_bytes<'de, V: Visitor<'de>>(bytes: Cow<'de, [u8]>, visitor: V) -> Result<V::Value, DecodeError> {
+    match bytes {
+        Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
+        Cow::Owned(bytes) => visitor.visit_byte_buf(bytes),
+    }
 }
 
 /// The deserializer for one message.
@@ -117,33 +138,39 @@ impl<'de> Decoder<'de> {
     /// Decodes a value of any type. With `bytes_as_sequence`, binary data is decoded as a sequence of numbers.
     #[inline(never)]
     fn value<V: Visitor<'de>>(&mut self, visitor: V, bytes_as_sequence: bool) -> Result<V::Value, DecodeError> {
-        let marker = self.cursor.byte()?;
-        match marker {
-            0x80..=0x8f | MAP_16 | MAP_32 | ROW => self.map(marker, &[], visitor),
-            0x90..=0x9f => self.sequence(u32::from(marker & 0x0f), visitor),
-            ARRAY_16 | ARRAY_32 => {
-                let length = self.cursor.length(marker - ARRAY_16 + 1)?;
-                self.sequence(length, visitor)
+        match self.start()? {
+            Start::Map(marker) => self.map(marker, &[], visitor),
+            Start::Sequence(length) => self.sequence(length, visitor),
+            Start::Text(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
+            Start::Text(Cow::Owned(text)) => visitor.visit_string(text),
+            // This may be binary data, because early versions of MessagePack had no type for it and used strings.
+            Start::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
+            Start::Binary(bytes) if bytes_as_sequence => {
+                visitor.visit_seq(ByteSequence::new(&bytes, DEPTH_MAX - self.depth, self.memory))
             }
-            0xa0..=0xbf => self.string(u32::from(marker & 0x1f), visitor),
+            Start::Binary(bytes) => visit_bytes(bytes, visitor),
+            Start::Scalar(scalar) => scalar.visit(visitor),
+        }
+    }
+
+    /// Reads a value up to its first element. This part of [`Decoder::value`] is not compiled for each visitor.
+    fn start(&mut self) -> Result<Start<'de>, DecodeError> {
+        let marker = self.cursor.byte()?;
+        Ok(match marker {
+            0x80..=0x8f | MAP_16 | MAP_32 | ROW => Start::Map(marker),
+            0x90..=0x9f => Start::Sequence(u32::from(marker & 0x0f)),
+            ARRAY_16 | ARRAY_32 => Start::Sequence(self.cursor.length(marker - ARRAY_16 + 1)?),
+            0xa0..=0xbf => self.string(u32::from(marker & 0x1f))?,
             STR_8..=STR_32 => {
                 let length = self.cursor.length(marker - STR_8)?;
-                self.string(length, visitor)
+                self.string(length)?
             }
             BIN_8..=BIN_32 => {
                 let length = self.cursor.length(marker - BIN_8)?;
-                let bytes = self.take(length)?;
-                match bytes {
-                    _ if bytes_as_sequence => {
-                        visitor.visit_seq(ByteSequence::new(&bytes, DEPTH_MAX - self.depth, self.memory))
-                    }
-                    Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
-                    Cow::Owned(bytes) => visitor.visit_byte_buf(bytes),
-                }
+                Start::Binary(self.take(length)?)
             }
-            FIX_EXT_16 => self.wide(visitor),
-            _ => self.scalar(marker, visitor),
-        }
+            _ => Start::Scalar(self.any_scalar(marker)?),
+        })
     }
 
     /// Decodes a value that is probably an integer without a sign.
@@ -195,18 +222,17 @@ impl<'de> Decoder<'de> {
     }
 
     #[inline]
-    fn string<V: Visitor<'de>>(&mut self, length: u32, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.take(length)? {
+    fn string(&mut self, length: u32) -> Result<Start<'de>, DecodeError> {
+        Ok(match self.take(length)? {
             Cow::Borrowed(bytes) => match str::from_utf8(bytes) {
-                Ok(text) => visitor.visit_borrowed_str(text),
-                // This may be binary data, because early versions of MessagePack had no type for it and used strings.
-                Err(_) => visitor.visit_borrowed_bytes(bytes).map_err(|_: DecodeError| DecodeError::NotUtf8),
+                Ok(text) => Start::Text(text.into()),
+                Err(_) => Start::InvalidText(bytes.into()),
             },
             Cow::Owned(bytes) => match String::from_utf8(bytes) {
-                Ok(text) => visitor.visit_string(text),
-                Err(bytes) => visitor.visit_byte_buf(bytes.into_bytes()).map_err(|_: DecodeError| DecodeError::NotUtf8),
+                Ok(text) => Start::Text(text.into()),
+                Err(bytes) => Start::InvalidText(bytes.into_bytes().into()),
             },
-        }
+        })
     }
 
     #[inline]
@@ -281,16 +307,6 @@ impl<'de> Decoder<'de> {
             return visit(visitor, self.cursor.array()?);
         }
         self.value(visitor, false)
-    }
-
-    /// Decodes a 128-bit number whose marker has already been read.
-    #[cold]
-    fn wide<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, DecodeError> {
-        match [FIX_EXT_16, self.cursor.byte()?] {
-            U128 => visitor.visit_u128(u128::from_be_bytes(self.cursor.array()?)),
-            I128 => visitor.visit_i128(i128::from_be_bytes(self.cursor.array()?)),
-            _ => Err(DecodeError::Marker(FIX_EXT_16)),
-        }
     }
 
     #[inline(always)]

@@ -1,20 +1,16 @@
 //! The configuration of clients.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::DEFAULT_TIMEOUT;
-use super::bind::{IpAndPort, is_loopback};
+use super::client_transport::{TransportDraft, TransportSettings};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
-use super::fixed_port::FixedPort;
 use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::places::Places;
 use crate::ConfigError;
-use crate::certificates::{
-    CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, TrustSources, check_server_name, spiffe,
-};
+use crate::proto::MESSAGE_BYTES_DEFAULT;
 use crate::timing::backoff::Backoff;
 
 /// A validated client configuration.
@@ -27,32 +23,18 @@ pub struct ClientConfig(Arc<ClientSettings>);
 /// The settings of a [`ClientConfig`].
 #[derive(Clone, Debug)]
 pub(crate) struct ClientSettings {
-    pub(crate) certificates: Arc<CurrentCertificates>,
-    /// The name that the server's certificate must have, or `None` for the target's name or address.
-    pub(crate) server_name: Option<String>,
-    /// The SPIFFE ID that the server's certificate must have instead of a name.
-    pub(crate) server_spiffe_id: Option<String>,
-    /// The local address, or `None` for any free port of the target's address family.
-    pub(crate) bind_addr: Option<SocketAddr>,
-    timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     pub(crate) connect_timeout: Duration,
     pub(crate) message_bytes_max: usize,
     /// The minimum and maximum delay between attempts to connect.
     pub(crate) reconnect_backoff: (Duration, Duration),
     pub(crate) wait_for_ready: bool,
     pub(crate) queue: QueueLimits,
-    #[cfg(feature = "tcp")]
-    pub(crate) has_tcp_fallback: bool,
-    #[cfg(feature = "websocket")]
-    pub(crate) web: super::web_client::WebClientSettings,
-    /// Whether the client trusts no certificate, and only connects to targets without TLS.
-    pub(crate) is_without_tls: bool,
     /// The number of lanes (QUIC streams that carry small calls), or `None` to choose it based on the round-trip time.
     pub(crate) lanes: Option<usize>,
     pub(crate) probing: Probing,
     pub(crate) connection: ConnectionSettings,
-    /// The socket that connections share if the bind address has a fixed port.
-    pub(crate) fixed_port: Arc<FixedPort>,
+    pub(crate) transport: TransportSettings,
 }
 
 /// How a connection probes its peer.
@@ -75,7 +57,7 @@ pub(crate) struct QueueLimits {
 }
 
 impl ClientConfig {
-    /// Returns a builder. Only [`with_ca_cert`](ClientConfigBuilder::with_ca_cert) is required.
+    /// Returns a builder. Only [`with_ca_cert`](ClientConfigBuilder::with_ca_cert) is required, except in a web page.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), rpcnet::ConfigError> {
@@ -91,60 +73,19 @@ impl ClientConfig {
     /// ```
     pub fn builder() -> ClientConfigBuilder {
         ClientConfigBuilder {
-            identity: None,
-            trusted: TrustSources::default(),
-            #[cfg(feature = "development")]
-            trust_any_on_loopback: false,
-            server_name: None,
-            bind_addr: None,
             timeout: None,
             connect_timeout: Duration::from_secs(10),
-            message_bytes_max: limits::MESSAGE_BYTES_DEFAULT,
+            message_bytes_max: MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
             queued_calls_max: None,
             queued_bytes_max: None,
-            #[cfg(feature = "tcp")]
-            has_tcp_fallback: true,
-            #[cfg(feature = "websocket")]
-            web: Default::default(),
-            is_without_tls: false,
+            transport: TransportDraft::default(),
             probe_interval: None,
             lanes: None,
             connection: ConnectionDraft::default(),
             places: Places::default(),
         }
-    }
-
-    /// Returns a builder for a client that trusts the certificates of `identity`.
-    ///
-    /// This is meant for self-signed servers whose identity is available, as in tests.
-    pub fn trusting(identity: &Identity) -> ClientConfigBuilder {
-        Self::builder().with_ca_cert(identity.certificate_pem())
-    }
-
-    /// Returns a builder for experiments on one machine. The client trusts any certificate, and only connects to
-    /// loopback addresses.
-    ///
-    /// Requires the feature `development`, which is enabled by default.
-    ///
-    /// ```
-    /// # fn main() -> Result<(), rpcnet::ConfigError> {
-    /// let config = rpcnet::ClientConfig::development().build()?;
-    /// # let _ = config; Ok(()) }
-    /// ```
-    #[cfg(feature = "development")]
-    pub fn development() -> ClientConfigBuilder {
-        ClientConfigBuilder { trust_any_on_loopback: true, ..Self::builder() }
-    }
-
-    /// Returns a builder for a client that trusts no certificate, for `unix:` and `ws://` targets and for
-    /// [`Target::from_streams`](crate::Target::from_streams). Other configurations work with these targets, too.
-    ///
-    /// Requires the feature `tcp`.
-    #[cfg(feature = "tcp")]
-    pub fn without_tls() -> ClientConfigBuilder {
-        ClientConfigBuilder { is_without_tls: true, ..Self::builder() }
     }
 
     /// Returns the [default timeout](ClientConfigBuilder::with_timeout) of calls.
@@ -176,33 +117,6 @@ impl ClientConfig {
         self.0.wait_for_ready
     }
 
-    /// Returns the client's current identity, or `None` if it has no certificate.
-    pub fn identity(&self) -> Option<Identity> {
-        self.0.certificates.load().identity.clone()
-    }
-
-    /// Reads all certificate and key files again, and uses them for new connections. Returns whether they have changed.
-    ///
-    /// See [`ServerConfig::reload_certificates`](crate::ServerConfig::reload_certificates).
-    ///
-    /// # Errors
-    ///
-    /// Returns a [`ConfigError`] if any of the files is invalid. All previous certificates then stay in use.
-    pub fn reload_certificates(&self) -> Result<bool, ConfigError> {
-        self.0.certificates.reload()
-    }
-
-    /// Uses the identity and the trusted certificates of `new` for new connections. All other settings stay the same.
-    ///
-    /// See [`ServerConfig::replace_certificates`](crate::ServerConfig::replace_certificates).
-    ///
-    /// # Errors
-    ///
-    /// Returns an error if only one of the two configurations verifies the server's certificate.
-    pub fn replace_certificates(&self, new: &Self) -> Result<(), ConfigError> {
-        self.0.certificates.replace(&new.0.certificates)
-    }
-
     pub(crate) fn settings(&self) -> &ClientSettings {
         &self.0
     }
@@ -211,18 +125,6 @@ impl ClientConfig {
     pub(crate) fn for_duplex(&self) -> Self {
         let connection = ConnectionSettings { is_duplex: true, ..self.0.connection.clone() };
         Self(Arc::new(ClientSettings { connection, ..ClientSettings::clone(&self.0) }))
-    }
-
-    /// Returns an error if this configuration must not connect to `addr`. Call it for every resolved address.
-    #[doc(hidden)]
-    pub fn check_target(&self, addr: SocketAddr) -> Result<(), ConfigError> {
-        if self.0.certificates.load().trust.is_for_loopback() && !is_loopback(addr.ip()) {
-            return Err(ConfigError::certificate(format!(
-                "`ClientConfig::development()` trusts any certificate and only connects to this machine, not to {addr}: \
-                 use `ClientConfig::builder()` and `with_ca_cert`"
-            )));
-        }
-        Ok(())
     }
 }
 
@@ -247,12 +149,6 @@ impl ClientConfig {
 #[derive(Debug, Clone)]
 #[must_use = "nothing is configured until `build()` is called"]
 pub struct ClientConfigBuilder {
-    identity: Option<IdentitySource>,
-    pub(super) trusted: TrustSources,
-    #[cfg(feature = "development")]
-    trust_any_on_loopback: bool,
-    server_name: Option<String>,
-    bind_addr: Option<IpAndPort>,
     timeout: Option<Duration>,
     connect_timeout: Duration,
     message_bytes_max: usize,
@@ -260,94 +156,16 @@ pub struct ClientConfigBuilder {
     wait_for_ready: bool,
     queued_calls_max: Option<usize>,
     queued_bytes_max: Option<usize>,
-    #[cfg(feature = "tcp")]
-    has_tcp_fallback: bool,
-    #[cfg(feature = "websocket")]
-    pub(super) web: super::web_client::WebClientDraft,
-    is_without_tls: bool,
     /// `None` unless the program has set it.
     probe_interval: Option<Option<Duration>>,
     pub(crate) lanes: Option<usize>,
-    connection: ConnectionDraft,
+    pub(super) connection: ConnectionDraft,
+    pub(super) transport: TransportDraft,
     pub(super) places: Places,
 }
 
 impl ClientConfigBuilder {
-    /// Trusts the certificates in `certificates`, and all certificates that were issued by one of them.
-    ///
-    /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the authority
-    /// (CA) that issued the server's certificate. For a self-signed server, it is the server's own certificate. To
-    /// replace an authority, trust the old and the new one for a while: a file may contain several certificates, and
-    /// this method may be called several times. The system's authorities are trusted only on request
-    /// (`with_system_roots`).
-    #[doc(alias = "with_server_cert")]
-    pub fn with_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {
-        self.places.override_list("ca_cert", &mut self.trusted.general);
-        self.trusted.general.push(certificates.into());
-        self
-    }
-
-    /// Trusts the authorities in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else.
-    ///
-    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/ledger`. No other authority can then issue an
-    /// ID of this domain. Pass the server's ID to [`with_server_name`](Self::with_server_name).
-    pub fn with_trust_domain(mut self, domain: impl Into<String>, certificates: impl Into<Pem>) -> Self {
-        self.places.override_list("trust_domains", &mut self.trusted.domains);
-        self.trusted.domains.push((domain.into(), certificates.into()));
-        self
-    }
-
     setters! {
-        /// Sets whether the authorities of the operating system are trusted as well (default: `false`).
-        ///
-        /// Enable it for servers with a certificate of a public authority. The variables `SSL_CERT_FILE` and
-        /// `SSL_CERT_DIR` replace the system's authorities. Requires the feature `system-roots`.
-        #[cfg(feature = "system-roots")]
-        pub fn with_system_roots(trusted: bool) => trusted.system_roots = trusted;
-
-        /// Sets the certificate chain and private key with which the client authenticates itself, each as a PEM file or
-        /// PEM text (see [`Pem`]).
-        ///
-        /// Servers require this if they are configured using
-        /// [`with_client_ca_cert`](crate::ServerConfigBuilder::with_client_ca_cert). [`build`](Self::build) reads and
-        /// validates both like [`Identity::from_pem`].
-        ///
-        /// ```no_run
-        /// # fn main() -> Result<(), rpcnet::ConfigError> {
-        /// let config = rpcnet::ClientConfig::builder()
-        ///     .with_ca_cert("certs/ca.pem")
-        ///     .with_cert_and_key("certs/billing.pem", "certs/billing-key.pem")
-        ///     .build()?;
-        /// # let _ = config; Ok(()) }
-        /// ```
-        pub fn with_cert_and_key(certificate: impl Into<Pem>, key: impl Into<Pem>)
-            => identity = Some(IdentitySource::Pem(certificate.into(), key.into()));
-
-        /// Sets the identity with which the client authenticates itself.
-        pub fn with_identity(identity: Identity) => identity = Some(IdentitySource::Loaded(identity));
-
-        /// Sets the DNS name, IP address or SPIFFE ID that the server's certificate must have (default: the name or
-        /// address to which the client connects).
-        ///
-        /// Use this to connect to an address that the certificate does not contain. `spiffe://prod/*` accepts all IDs
-        /// below a path.
-        pub fn with_server_name(name: impl Into<String>) => server_name = Some(name.into());
-
-        /// Sets whether the client also tries TCP if a target has no scheme (default: `true`).
-        ///
-        /// QUIC starts first. TCP follows on the same port number after a short delay, or when QUIC has failed, and is
-        /// used unless QUIC connects about as fast. Each reconnection starts with QUIC again. The server needs
-        /// [`with_tcp_fallback`](crate::ServerConfigBuilder::with_tcp_fallback). Requires the feature `tcp`.
-        #[cfg(feature = "tcp")]
-        pub fn with_tcp_fallback(enabled: bool) => has_tcp_fallback = enabled;
-
-        /// Sets the local address (default: any address and a free port).
-        ///
-        /// With port 0, each connection has its own port. With another port, all connections of this configuration and
-        /// its clones share one socket, which is closed with the last connection. One task processes the packets of all
-        /// connections on a shared socket. TCP connections use the IP address with a free port.
-        pub fn with_bind_addr(addr: impl Into<IpAndPort>) => bind_addr = Some(addr.into());
-
         /// Sets the default timeout of calls (default: 30 s). The timeout of a method or a call takes precedence.
         ///
         /// Must be between 1 ms and 30 days. For a call with a stream of responses, it only limits the time until the
@@ -457,12 +275,7 @@ impl ClientConfigBuilder {
         self.validate().map_err(|error| places.locate(error))
     }
 
-    fn validate(mut self) -> Result<ClientConfig, ConfigError> {
-        let server_spiffe_id = self.server_name.take_if(|name| spiffe::is_id(name));
-        if let Some(name) = &self.server_name {
-            check_server_name(name)?;
-        }
-        let bind_addr = self.bind_addr.as_ref().map(IpAndPort::check).transpose()?;
+    fn validate(self) -> Result<ClientConfig, ConfigError> {
         in_range("with_timeout", self.timeout.unwrap_or(DEFAULT_TIMEOUT), limits::CALL_TIMEOUT)?;
         in_range("with_connect_timeout", self.connect_timeout, limits::TIMEOUT)?;
         let (min, max) = self.reconnect_backoff;
@@ -472,11 +285,6 @@ impl ClientConfigBuilder {
         optional_in_range("with_max_queued_calls", self.queued_calls_max, 1..=u32::MAX as usize)?;
         optional_in_range("with_unary_stream_count", self.lanes, limits::LANES)?;
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
-        let peer = self.peer()?;
-        if server_spiffe_id.is_none() && !self.trusted.domains.is_empty() && self.trusted.has_only_domains() {
-            let reason = "a trust domain only has SPIFFE IDs: pass the ID of the server to `with_server_name`";
-            return Err(ConfigError::setting("with_trust_domain", reason));
-        }
         // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
         // also shorter than the usual UDP timeout of firewalls.
         let follows_server = self.connection.timeout.is_none();
@@ -485,57 +293,21 @@ impl ClientConfigBuilder {
             // The shorter timeout of the two ends applies.
             connection.idle_timeout = *limits::TIMEOUT.end();
         }
-        let sources = Sources { peer, identity: self.identity, trusted: self.trusted };
-        let certificates = CurrentCertificates::new(sources.load()?, connection.certificate_reload_interval);
         Ok(ClientConfig(Arc::new(ClientSettings {
-            certificates: Arc::new(certificates),
-            server_name: self.server_name,
-            server_spiffe_id,
-            bind_addr,
+            transport: self.transport.check(&connection)?,
             timeout: self.timeout,
             connect_timeout: self.connect_timeout,
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
             wait_for_ready: self.wait_for_ready,
             queue: QueueLimits { calls_max: self.queued_calls_max, bytes_max: self.queued_bytes_max },
-            #[cfg(feature = "tcp")]
-            has_tcp_fallback: self.has_tcp_fallback,
-            #[cfg(feature = "websocket")]
-            web: self.web.check()?,
-            is_without_tls: self.is_without_tls,
             probing: match self.probe_interval {
                 Some(interval) => Probing::Strict { interval },
                 None => Probing::Adaptive { keep_alive: connection.keep_alive_interval },
             },
             lanes: self.lanes,
             connection,
-            fixed_port: Arc::default(),
         })))
-    }
-
-    fn peer(&self) -> Result<PeerKind, ConfigError> {
-        #[cfg(feature = "development")]
-        if self.trust_any_on_loopback {
-            if self.trusted.is_empty() {
-                return Ok(PeerKind::ServerOnLoopback);
-            }
-            let reason = "`ClientConfig::development()` trusts any certificate: use `ClientConfig::builder()` to verify \
-                          certificates";
-            return Err(ConfigError::setting("with_ca_cert", reason));
-        }
-        if self.is_without_tls && !self.trusted.is_empty() {
-            let reason = "a client `without_tls` verifies no certificates: remove one of the two settings";
-            return Err(ConfigError::setting("with_ca_cert", reason));
-        }
-        if self.trusted.is_empty() && !self.is_without_tls {
-            return Err(ConfigError::certificate(
-                "a client needs a trusted certificate: call `with_ca_cert` with the certificate of the CA that issued \
-                 the server's certificate, or with the server's own certificate if it is self-signed, or use \
-                 `ClientConfig::development()` for experiments on this machine; the command `rpcnet cert` creates \
-                 certificates",
-            ));
-        }
-        Ok(PeerKind::Server)
     }
 }
 
@@ -548,6 +320,7 @@ const RECONNECT_BACKOFF_DEFAULT: (Duration, Duration) = (Duration::from_millis(2
 #[cfg(all(test, feature = "development"))]
 mod tests {
     use super::*;
+    use crate::Identity;
 
     fn message(builder: ClientConfigBuilder) -> String {
         builder.build().expect_err("invalid").to_string()

@@ -225,31 +225,6 @@ macro_rules! connection_setters {
             pub fn with_idle_timeout(timeout: Duration)
                 => connection.timeout = Some(crate::config::Timeout::Idle(timeout));
 
-            /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500; on loopback 16000
-            /// on Linux, and 9000 elsewhere).
-            ///
-            /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
-            /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides
-            /// speeds up messages of more than 1 KiB.
-            pub fn with_max_mtu(mtu: u16) => connection.settings.max_mtu = Some(mtu);
-
-            /// Waits for replies without sleeping, for up to `duration` at a time (default: zero, which disables it).
-            ///
-            /// Waking a sleeping thread often takes longer than a round trip in a fast network. With busy polling on
-            /// both sides, sequential calls between two processes on the same machine took a quarter less time in a
-            /// benchmark (64 bytes, two cores). Start with 200 us. The maximum is 1 ms. If replies usually take longer
-            /// than `duration`, the endpoint rarely polls, and the setting has little effect.
-            ///
-            /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: a worker of
-            /// the application's tokio runtime, or an [IO thread](crate::ServerConfigBuilder::with_io_threads). Do not
-            /// use it where CPU time is limited or shared, or for many concurrent calls.
-            #[doc(alias = "busy_poll")]
-            pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
-
-            /// Sets the congestion control algorithm for sending (default: CUBIC). The peer may use a different one.
-            pub fn with_congestion_controller(controller: crate::CongestionController)
-                => connection.settings.congestion_controller = controller;
-
             /// Sets the flow control window of a connection, in bytes (default: 64 MiB for clients, 18 MiB for
             /// servers).
             ///
@@ -282,6 +257,58 @@ macro_rules! connection_setters {
             /// additional connections, but at least 79 (128 QUIC streams, of which 49 are reserved for other purposes).
             /// Otherwise, one client could use up the server's memory with idle streams.
             pub fn with_max_streaming_calls_per_connection(calls: u32) => connection.settings.streams_max = calls;
+        }
+
+        /// Sets whether large messages are compressed if the peer enables this as well (default: `false`).
+        ///
+        /// Requests and responses of more than 64 KiB are then compressed with LZ4 if this makes them smaller. The
+        /// items of streams are not compressed. Compression saves time if the network carries less than about 2 Gbit/s,
+        /// and costs CPU time otherwise.
+        ///
+        /// Do not enable it for messages that contain both a secret and text from an attacker who can observe the
+        /// traffic. The size of such a message reveals whether the text occurs in the secret (compare CRIME and BREACH,
+        /// attacks on HTTPS).
+        ///
+        /// Requires the feature `compression`.
+        #[cfg(feature = "compression")]
+        pub fn with_mutual_compression(mut self, enabled: bool) -> Self {
+            use crate::proto::Compression;
+            self.connection.settings.compression = if enabled { Compression::Lz4 } else { Compression::None };
+            self
+        }
+    };
+}
+pub(crate) use connection_setters;
+
+/// Like [`connection_setters`], for the settings of QUIC and TLS, which a browser lacks.
+#[cfg(not(browser))]
+macro_rules! transport_setters {
+    () => {
+        setters! {
+            /// Sets the maximum packet size in bytes, including IP and UDP headers (default: 1500; on loopback 16000
+            /// on Linux, and 9000 elsewhere).
+            ///
+            /// Must be at least 1228. The connection discovers the packet size that the path supports (RFC 8899), so a
+            /// value that is too high only costs a few lost probes. In networks with jumbo frames, 9000 on both sides
+            /// speeds up messages of more than 1 KiB.
+            pub fn with_max_mtu(mtu: u16) => connection.settings.max_mtu = Some(mtu);
+
+            /// Waits for replies without sleeping, for up to `duration` at a time (default: zero, which disables it).
+            ///
+            /// Waking a sleeping thread often takes longer than a round trip in a fast network. With busy polling on
+            /// both sides, sequential calls between two processes on the same machine took a quarter less time in a
+            /// benchmark (64 bytes, two cores). Start with 200 us. The maximum is 1 ms. If replies usually take longer
+            /// than `duration`, the endpoint rarely polls, and the setting has little effect.
+            ///
+            /// While it waits, the endpoint keeps a CPU core busy and blocks the thread on which it runs: a worker of
+            /// the application's tokio runtime, or an [IO thread](crate::ServerConfigBuilder::with_io_threads). Do not
+            /// use it where CPU time is limited or shared, or for many concurrent calls.
+            #[doc(alias = "busy_poll")]
+            pub fn with_busy_polling(duration: Duration) => connection.settings.busy_polling = duration;
+
+            /// Sets the congestion control algorithm for sending (default: CUBIC). The peer may use a different one.
+            pub fn with_congestion_controller(controller: crate::CongestionController)
+                => connection.settings.congestion_controller = controller;
 
             /// Sets the TLS 1.3 cipher suites, in order of preference (default: AES-128-GCM, AES-256-GCM,
             /// ChaCha20-Poly1305).
@@ -327,27 +354,10 @@ macro_rules! connection_setters {
             #[cfg(feature = "simulation")]
             pub fn with_simulated_network() => connection.settings.simulated_network = true;
         }
-
-        /// Sets whether large messages are compressed if the peer enables this as well (default: `false`).
-        ///
-        /// Requests and responses of more than 64 KiB are then compressed with LZ4 if this makes them smaller. The
-        /// items of streams are not compressed. Compression saves time if the network carries less than about 2 Gbit/s,
-        /// and costs CPU time otherwise.
-        ///
-        /// Do not enable it for messages that contain both a secret and text from an attacker who can observe the
-        /// traffic. The size of such a message reveals whether the text occurs in the secret (compare CRIME and BREACH,
-        /// attacks on HTTPS).
-        ///
-        /// Requires the feature `compression`.
-        #[cfg(feature = "compression")]
-        pub fn with_mutual_compression(mut self, enabled: bool) -> Self {
-            use crate::proto::Compression;
-            self.connection.settings.compression = if enabled { Compression::Lz4 } else { Compression::None };
-            self
-        }
     };
 }
-pub(crate) use connection_setters;
+#[cfg(not(browser))]
+pub(crate) use transport_setters;
 
 #[cfg(test)]
 mod tests {

@@ -5,25 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::ConfigError;
-pub(crate) use crate::limits::{MESSAGE_BYTES_DEFAULT, ServerLimits};
 use crate::{call::TIMEOUT_MAX, proto::LANES_MAX};
-
-impl ServerLimits {
-    pub(crate) fn check(&self) -> Result<(), ConfigError> {
-        in_range("with_max_message_size", self.message_bytes_max, MESSAGE_BYTES)?;
-        in_range("with_max_unary_calls_per_connection", self.calls_per_connection_max, 1..=CALLS_PER_CONNECTION)?;
-        in_range("with_max_concurrent_calls", self.max_calls, COUNT)?;
-        in_range("with_max_connections", self.max_connections, COUNT)?;
-        in_range("with_max_concurrent_handshakes", self.handshakes_in_flight_max, COUNT)?;
-        in_range("with_stall_timeout", self.stall_timeout, TIMEOUT)?;
-        in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
-        // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
-        let least = 2 * self.message_bytes_max;
-        let most = self.buffer_bytes_max();
-        in_range("with_max_memory_for_messages", most, least..=usize::MAX)?;
-        in_range("with_max_memory_per_connection", self.buffer_bytes_per_connection_max(), least..=most)
-    }
-}
 
 /// Returns an error if `value` is outside the range `legal`. `setting` is the name of the builder method.
 pub fn in_range<T: PartialOrd + Debug>(setting: &str, value: T, legal: RangeInclusive<T>) -> Result<(), ConfigError> {
@@ -49,7 +31,7 @@ pub(crate) const MESSAGE_BYTES: RangeInclusive<usize> = 1..=1024 * 1024 * 1024;
 /// The valid range of most limits that are counts, such as the maximum number of connections.
 pub(crate) const COUNT: RangeInclusive<usize> = 1..=100_000_000;
 
-const CALLS_PER_CONNECTION: u32 = 1_000_000;
+pub(super) const CALLS_PER_CONNECTION: u32 = 1_000_000;
 
 /// The valid range of the maximum number of concurrent streaming calls on a connection.
 pub(crate) const STREAMS_PER_CONNECTION: RangeInclusive<u32> = 1..=1_000_000;
@@ -83,24 +65,6 @@ pub(crate) const WINDOW_BYTES: RangeInclusive<u32> = 16 * 1024..=u32::MAX;
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_default_limits_are_valid() {
-        assert!(ServerLimits::default().check().is_ok());
-    }
-
-    #[test]
-    fn the_longest_call_timeout_is_a_valid_max_unary_timeout() {
-        let limits = ServerLimits { timeout_max: *CALL_TIMEOUT.end(), ..ServerLimits::default() };
-        assert!(limits.check().is_ok());
-    }
-
-    #[test]
-    fn an_error_contains_the_setting_and_the_range() {
-        let limits = ServerLimits { max_calls: 0, ..ServerLimits::default() };
-        let message = limits.check().expect_err("no call at all").to_string();
-        assert_eq!(message, "with_max_concurrent_calls: 0 is out of range: use 1 to 100000000");
-    }
 
     #[test]
     fn a_duration_is_reported_with_its_unit() {

@@ -3,43 +3,55 @@
 //! The setters of the builders accept any value, and `build()` validates all of them. The rest of the crate can rely on
 //! valid settings.
 
+#[cfg(not(browser))]
 mod bind;
 mod client;
+#[cfg_attr(browser, path = "browser.rs")]
+mod client_transport;
 mod connection;
+#[cfg(not(browser))]
 mod fixed_port;
 mod limits;
+#[cfg(not(browser))]
 mod listeners;
-#[cfg(feature = "config")]
+#[cfg(all(feature = "config", not(browser)))]
 pub mod loader;
 mod macros;
-#[cfg(any(feature = "reflection", feature = "websocket"))]
+#[cfg(all(any(feature = "reflection", feature = "websocket"), not(browser)))]
 pub(crate) mod origin;
 mod places;
-#[cfg(feature = "websocket")]
+#[cfg(websocket)]
 mod proxy;
+#[cfg(not(browser))]
 mod server;
+#[cfg(not(browser))]
+mod server_limits;
 #[cfg(all(test, feature = "development"))]
 pub(crate) mod testing;
-#[cfg(feature = "websocket")]
+#[cfg(websocket)]
 mod web;
-#[cfg(feature = "websocket")]
+#[cfg(websocket)]
 mod web_client;
 
 use std::time::Duration;
 
+#[cfg(not(browser))]
 pub use bind::IpAndPort;
 pub use client::{ClientConfig, ClientConfigBuilder};
 pub use connection::{CipherSuite, CongestionController};
 pub use limits::in_range;
 pub use places::Places;
+#[cfg(not(browser))]
 pub use server::{ServerConfig, ServerConfigBuilder};
 
 pub(crate) use client::{ClientSettings, KEEP_ALIVE_INTERVAL, Probing, QueueLimits};
 pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
+#[cfg(not(browser))]
 pub(crate) use listeners::ListenAddr;
-#[cfg(feature = "websocket")]
+#[cfg(websocket)]
 pub(crate) use proxy::Proxy;
+#[cfg(not(browser))]
 pub(crate) use server::InlineHandlers;
 
 /// The timeout of calls whose channel and method set none.

@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use super::bind::{IpAndPort, is_loopback};
 use super::connection::{ConnectionDraft, ConnectionSettings, connection_setters};
-use super::limits::{self, ServerLimits, in_range};
+use super::limits::{self, in_range};
 use super::listeners::Listeners;
 use super::macros::setters;
-use super::places::Places;
+use super::{connection::transport_setters, places::Places};
 use crate::ConfigError;
 use crate::call::is_pattern;
-use crate::certificates::{
-    CHECK_INTERVAL_MAX, CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, Trust, TrustSources,
-    spiffe,
+use crate::{
+    certificates::{
+        CHECK_INTERVAL_MAX, CurrentCertificates, Identity, IdentitySource, PeerKind, Pem, Sources, Trust, TrustSources,
+        spiffe,
+    },
+    limits::ServerLimits,
 };
 
 /// A validated server configuration.
@@ -541,6 +544,7 @@ impl ServerConfigBuilder {
     }
 
     connection_setters!();
+    transport_setters!();
 
     /// Reads the identity and validates all settings.
     ///

@@ -46,8 +46,8 @@ impl ClientConfigBuilder {
     /// # let _ = config; Ok(()) }
     /// ```
     pub fn with_websocket_header(mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Self {
-        self.places.override_list("websocket_headers", &mut self.web.headers);
-        self.web.headers.push(header(name.as_ref(), value.as_ref()));
+        self.places.override_list("websocket_headers", &mut self.transport.web.headers);
+        self.transport.web.headers.push(header(name.as_ref(), value.as_ref()));
         self
     }
 
@@ -61,7 +61,7 @@ impl ClientConfigBuilder {
     /// both, and the exceptions in `NO_PROXY`. These variables do not apply to `localhost`, `127.0.0.1` and `[::1]`.
     /// A variable with another kind of proxy, such as SOCKS, is ignored with a warning.
     pub fn with_websocket_proxy(mut self, url: Option<&str>) -> Self {
-        self.web.proxies = Some(match url {
+        self.transport.web.proxies = Some(match url {
             Some(url) => Proxy::parse(url, "with_websocket_proxy").map(Box::new).map(Proxies::Chosen),
             None => Ok(Proxies::None),
         });
@@ -74,7 +74,7 @@ impl ClientConfigBuilder {
         /// TLS 1.3 is still preferred, and QUIC and `tcp://` always use it. TLS 1.2 uses ECDHE with the ciphers of
         /// [`with_cipher_suites`](Self::with_cipher_suites), and does not encrypt certificates. Requires the feature
         /// `websocket`.
-        pub fn with_websocket_tls12(allowed: bool) => web.allows_tls12 = allowed;
+        pub fn with_websocket_tls12(allowed: bool) => transport.web.allows_tls12 = allowed;
     }
 }
 
@@ -104,10 +104,10 @@ impl ClientConfig {
         let authority: Authority = host.parse().ok()?;
         let settings = self.settings();
         // A client that trusts any certificate must not leave this machine through a local proxy.
-        if settings.certificates.load().trust.is_for_loopback() && !is_this_machine(authority.host()) {
+        if settings.transport.certificates.load().trust.is_for_loopback() && !is_this_machine(authority.host()) {
             return None;
         }
-        settings.web.proxies.for_host(authority.host(), *is_secure)
+        settings.transport.web.proxies.for_host(authority.host(), *is_secure)
     }
 }
 

@@ -28,8 +28,9 @@ use super::{
     spare_threads::{POLLS_MAX, SpareThreads, Stage, ThreadPermit},
 };
 use crate::{
-    limits::{PeerKey, STARTS_PER_THREAD, Share},
+    limits::{STARTS_PER_THREAD, Share},
     sys::{SCHEDULING_DELAY_MAX, SystemThread},
+    target::PeerKey,
 };
 
 /// The cores for one kind of computation. The semaphores are never closed.

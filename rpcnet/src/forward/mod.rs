@@ -59,7 +59,7 @@ impl<S: Forward, C: Channel, D: Channel> Service for Forwarder<S, C, D> {
     fn forwards_to(&self) -> Option<Workers> {
         Some(Workers {
             outlook: outlook::of::<S>(self.channel.clone()),
-            default_timeout: self.channel.default_timeout(),
+            default_timeout: self.channel.properties().default_timeout(),
         })
     }
 

@@ -10,7 +10,7 @@ use futures::{Stream, StreamExt};
 use crate::{
     Context, Metadata,
     call::ticket::{SLOT_KEPT_FOR, ticket_in},
-    sys::any_executor::{sleep, spawn},
+    sys::runtime::{sleep, spawn},
 };
 
 /// A worker's stream that outlives an interruption of the current call. Cancelling it would free its slot.

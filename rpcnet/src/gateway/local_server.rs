@@ -7,97 +7,102 @@ use std::{
 
 use crate::{
     Channel, RpcError,
-    call::{Raw, UnaryCall},
-    channel::{LocalServer, ServerState},
+    call::{Raw, UnaryCall, debug_fields, method_id},
     lifecycle,
     login::PERMIT_REFLECTION,
     reflection::ServiceDescription,
+    server::ServerShared,
 };
+
+/// The server of a `ServerChannel`, as a gateway sees it.
+pub struct LocalServer(Arc<ServerShared>);
+
+debug_fields!(LocalServer {});
 
 impl LocalServer {
     /// Returns `None` for other channels.
     pub fn of(channel: &impl Channel) -> Option<Self> {
-        channel.local_server()
+        channel.properties().server.clone()?.downcast().ok().map(Self)
     }
 
     /// Returns whether the server is not draining, and passes its readiness checks.
     pub fn is_ready(&self) -> bool {
-        self.0.is_ready()
+        self.0.readiness().is_ok()
     }
 
     /// Returns whether the server refuses clients without an identity.
     pub fn requires_identity(&self) -> bool {
-        !self.0.config().settings().admits_without_tls(None)
+        !self.0.config.settings().admits_without_tls(None)
     }
 
-    /// Returns whether the server needs [the head of each request](Channel::for_request).
+    /// Returns whether the server needs the head of each request.
     pub fn requires_login(&self) -> bool {
-        self.0.requires_login()
+        self.0.host.login_policy.is_some()
     }
 
     /// Asks a server that requires a login whether the caller on `channel` may read its descriptions.
     pub async fn permit_reflection(channel: &impl Channel) -> Result<(), RpcError> {
-        let call = UnaryCall::raw(PERMIT_REFLECTION, channel.default_timeout(), false);
-        channel.unary(&call, Raw(Default::default())).await?.into_result().map(drop)
+        let call = UnaryCall::raw(PERMIT_REFLECTION, channel.properties().default_timeout(), false);
+        channel.unary(&call, &mut Raw(Default::default())).await?.into_result().map(drop)
     }
 
     /// Returns whether the server must not be reachable from other machines.
     pub fn is_for_development(&self) -> bool {
-        self.0.config().settings().is_for_development
+        self.0.config.settings().is_for_development
     }
 
     /// Returns the timeout of the channel to which the server forwards the method `name`.
     pub fn timeout_of_workers(&self, name: &str) -> Option<Duration> {
-        self.0.timeout_of_workers(crate::call::method_id(name))
+        Some(self.0.host.router.route(method_id(name))?.workers.as_ref()?.default_timeout)
     }
 
     /// Returns the maximum duration of a unary call.
     pub fn timeout_max(&self) -> Duration {
-        self.0.config().settings().limits.timeout_max
+        self.0.config.settings().limits.timeout_max
     }
 
     /// Returns the age at which the client of a new connection should replace it.
     pub fn replacement_age(&self) -> Option<Duration> {
-        self.0.config().settings().connection.replacement_age(rand::random())
+        self.0.config.settings().connection.replacement_age(rand::random())
     }
 
     /// Returns the descriptions of the server's services.
     pub fn descriptions(&self) -> impl Iterator<Item = &ServiceDescription> {
-        self.0.registry().descriptions()
+        self.0.host.registry.descriptions()
     }
 
     /// Registers a gateway, for which a shutdown of the server waits.
     pub fn attach(self, name: &'static str) -> Attached {
-        self.0.add_entrance(name);
-        self.0.gateways().fetch_add(1, Ordering::SeqCst);
+        self.0.add_open_entrance(name);
+        self.0.gateways.fetch_add(1, Ordering::SeqCst);
         Attached(self.0)
     }
 }
 
 /// A guard that counts a gateway of a server.
-pub struct Attached(Arc<dyn ServerState>);
+pub struct Attached(Arc<ServerShared>);
 
 impl Attached {
     /// Waits until the server drains.
     pub async fn draining(&self) {
-        self.0.lifecycle().draining().await;
+        self.0.life().draining().await;
     }
 
     /// Waits until a server that drains begins its shutdown.
     pub async fn shutting_down(&self) {
         let is_shutting_down = |phase: &_| *phase != lifecycle::ServerPhase::Draining { until: None };
-        let _ = self.0.lifecycle().watch().wait_for(is_shutting_down).await;
+        let _ = self.0.life().watch().wait_for(is_shutting_down).await;
     }
 
     /// Waits until the server has stopped.
     pub async fn stopped(&self) {
-        self.0.lifecycle().stopped().await;
+        self.0.life().stopped().await;
     }
 }
 
 impl Drop for Attached {
     fn drop(&mut self) {
-        self.0.gateways().fetch_sub(1, Ordering::SeqCst);
-        self.0.lifecycle().notify_ended();
+        self.0.gateways.fetch_sub(1, Ordering::SeqCst);
+        self.0.life().notify_ended();
     }
 }

@@ -6,5 +6,6 @@ mod local_server;
 mod tls;
 
 pub use browsers::BrowserPolicy;
+pub use local_server::LocalServer;
 #[cfg(feature = "gateway")]
 pub use tls::TlsServer;

@@ -60,6 +60,7 @@ macro_rules! __server {
             /// # Errors
             ///
             /// Returns an error if the server cannot be started.
+            #[cfg(not(target_family = "wasm"))]
             pub fn serve(
                 self,
                 config: $crate::ServerConfig,

@@ -9,14 +9,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::{Call, Interception, Interceptor, Success};
 use crate::{
     ErrorKind, Executed, Metadata, RpcError,
     call::{Response, debug_fields, expired_in_interceptor},
     proto::Encoding,
-    sys::any_executor::timeout_at,
+    sys::runtime::{Instant, timeout_at},
 };
 
 /// The interceptors that run around each attempt of a client's call.

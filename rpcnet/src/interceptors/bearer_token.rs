@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use aws_lc_rs::constant_time::verify_slices_are_equal;
+use subtle::ConstantTimeEq;
 
 use super::{Call, Interceptor, Next, Success};
 use crate::{
@@ -80,7 +80,7 @@ impl RequireBearerToken<()> {
         let tokens: Vec<String> =
             tokens.into_iter().map(Into::into).filter(|token: &String| !token.is_empty()).collect();
         RequireBearerToken::new(move |_: &mut Call, token: &str| {
-            let is_equal = |known: &String| verify_slices_are_equal(known.as_bytes(), token.as_bytes()).is_ok();
+            let is_equal = |known: &String| bool::from(known.as_bytes().ct_eq(token.as_bytes()));
             // The token is compared with all known tokens, so that the duration does not reveal which one matches.
             match tokens.iter().filter(|known| is_equal(known)).count() {
                 0 => Err(RpcError::unauthenticated("the bearer token is not valid")),

@@ -1,15 +1,12 @@
 //! A call as interceptors see it.
 
-use std::{
-    net::SocketAddr,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{
     Context, Metadata, Method,
     call::{MessageCounts, StreamingCall, UnaryCall},
     proto::Encoding,
+    sys::runtime::{Instant, SystemInstant, system_instant},
 };
 
 /// A call as an [`Interceptor`](super::Interceptor) sees it.
@@ -20,7 +17,7 @@ pub struct Call {
     has_new_metadata: bool,
     /// The encoding of the call's messages. Only used on a client.
     encoding: Encoding,
-    deadline: Option<tokio::time::Instant>,
+    deadline: Option<Instant>,
     /// The handler's context. `None` on a client.
     context: Option<Context>,
     /// The address of the server. Set only for an attempt that a client makes.
@@ -53,17 +50,17 @@ impl Call {
     }
 
     /// Returns the deadline of the call, if it has one.
-    pub fn deadline(&self) -> Option<Instant> {
-        self.deadline.map(tokio::time::Instant::into_std)
+    pub fn deadline(&self) -> Option<SystemInstant> {
+        self.deadline.map(system_instant)
     }
 
-    pub(crate) fn deadline_instant(&self) -> Option<tokio::time::Instant> {
+    pub(crate) fn deadline_instant(&self) -> Option<Instant> {
         self.deadline
     }
 
     /// Returns the time until the deadline: zero if it has passed, and `None` if there is none.
     pub fn time_left(&self) -> Option<Duration> {
-        self.deadline.map(|deadline| deadline.saturating_duration_since(tokio::time::Instant::now()))
+        self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
     /// Returns the handler's context, which also describes the caller. `None` on a client.
@@ -106,7 +103,7 @@ impl Call {
         method: Option<&'static Method>,
         metadata: Metadata,
         encoding: Encoding,
-        deadline: Option<tokio::time::Instant>,
+        deadline: Option<Instant>,
         messages: Option<Arc<MessageCounts>>,
     ) -> Self {
         Self {

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::sleep;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{ErrorKind, Executed, RpcError};
+use crate::{ErrorKind, Executed, RpcError, sys::runtime::sleep};
 
 /// Delays calls or makes them fail, to test how an application handles faults.
 ///

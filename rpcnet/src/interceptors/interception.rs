@@ -8,13 +8,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, Sleep};
 
 use super::{Call, Next, Success};
 use crate::{
     Executed, Metadata, RpcError,
     call::{debug_fields, expired_in_interceptor},
-    sys::any_executor::{ensure_runtime, sleep_until},
+    sys::runtime::{Instant, Sleep, ensure_runtime, sleep_until},
 };
 
 type InterceptedResult = Result<Success, RpcError>;
@@ -23,8 +22,7 @@ type InterceptedResult = Result<Success, RpcError>;
 ///
 /// When the innermost interceptor runs its [`Next`], the owner of this value makes the call. The interceptors keep
 /// running, and may end the call early. When the call has ended, the owner passes its result through the interceptors.
-#[doc(hidden)]
-pub struct Interception {
+pub(crate) struct Interception {
     interceptors: Pin<Box<dyn Future<Output = InterceptedResult> + Send>>,
     exchange: Arc<Mutex<Exchange>>,
     /// Whether the handler may have run.

@@ -78,6 +78,7 @@
 mod attempt;
 mod bearer_token;
 mod call;
+mod chain;
 mod compose;
 mod concurrency_limit;
 mod faults;
@@ -97,10 +98,11 @@ pub use attempt::AttemptInterceptors;
 pub(crate) use attempt::{RunningAttempt, ended_by_interceptor};
 pub use bearer_token::{RequireBearerToken, SendBearerToken};
 pub use call::Call;
+pub(crate) use chain::InterceptorChain;
 pub(crate) use compose::is_none;
 pub use concurrency_limit::ConcurrencyLimit;
 pub use faults::InjectFaults;
-pub use interception::Interception;
+pub(crate) use interception::Interception;
 #[cfg(feature = "metrics")]
 pub(crate) use observe::CallTimer;
 pub use observe::{CallEnd, ObserveCalls};

@@ -2,10 +2,8 @@
 
 use std::{net::SocketAddr, thread, time::Duration};
 
-use tokio::time::Instant;
-
 use super::{Call, Interceptor, Next, Success};
-use crate::{ErrorKind, Executed, Method, RpcError, call::debug_fields};
+use crate::{ErrorKind, Executed, Method, RpcError, call::debug_fields, sys::runtime::Instant};
 
 /// Calls a function at the end of each call, including cancelled ones. This is useful for metrics and logs.
 ///

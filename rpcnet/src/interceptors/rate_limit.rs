@@ -9,10 +9,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::{Call, Interceptor, Next, Success};
-use crate::{RpcError, timing::log_limit::LogLimit};
+use crate::{RpcError, sys::runtime::Instant, timing::log_limit::LogLimit};
 
 /// Limits the rate of calls for each caller, and refuses additional ones with
 /// [`ErrorKind::ResourceExhausted`](crate::ErrorKind::ResourceExhausted). Unlike in tower's `RateLimit`, calls never

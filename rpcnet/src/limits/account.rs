@@ -16,12 +16,12 @@ use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::Instant};
 
 use super::{
-    PeerKey, Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::LimitUsage,
-    refusals::RefusalCounts,
+    Purpose, RateLimiter, Refusal, ServerLimits, eviction::Shares, fair_share::LimitUsage, refusals::RefusalCounts,
 };
 use crate::{
     lifecycle::Lifecycle,
     sys::{PerRuntime, SCHEDULING_DELAY_MAX},
+    target::PeerKey,
     timing::log_limit::LogLimit,
 };
 

@@ -13,8 +13,8 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{PeerKey, Resource, Share, fair_share::LimitUsage, share::CALLS_GUARANTEED};
-use crate::proto::CloseCode;
+use super::{Resource, Share, fair_share::LimitUsage, share::CALLS_GUARANTEED};
+use crate::{proto::CloseCode, target::PeerKey};
 
 /// The shares of a server's connections, including some that have ended.
 #[derive(Default)]
@@ -202,7 +202,8 @@ mod tests {
     use super::*;
     use crate::{
         Carrier,
-        limits::{Accounts, Link, MemoryReservation, ServerLimits},
+        limits::{Accounts, MemoryReservation, ServerLimits},
+        target::Link,
     };
 
     struct UnreadBytes(AtomicUsize);

@@ -260,6 +260,10 @@ impl ClientMemory for Share {
         Box::new(DecodedRequest(MemoryReservation::of_server(&self, 0)))
     }
 
+    fn reserve_response(self: Arc<Self>) -> Box<dyn ByteBudget> {
+        Box::new(ArrivingResponse(MemoryReservation::new(&self)))
+    }
+
     fn credit(self: Arc<Self>, bytes: usize) -> Box<dyn Send + Sync> {
         let credit = Charge::new(&self, Resource::Credited, if bytes > SMALL_MESSAGE_BYTES { bytes } else { 0 });
         self.progress.released.notify_one();
@@ -289,6 +293,24 @@ struct DecodedRequest(MemoryReservation);
 impl ByteBudget for DecodedRequest {
     fn resize(&mut self, bytes: usize) -> bool {
         self.0.resize(bytes, Purpose::Existing)
+    }
+
+    fn has_room(&self) -> bool {
+        self.0.share.has_room()
+    }
+}
+
+/// Accounts for a response of a client that serves. Its growth counts as progress.
+#[derive(Debug)]
+struct ArrivingResponse(MemoryReservation);
+
+impl ByteBudget for ArrivingResponse {
+    fn resize(&mut self, bytes: usize) -> bool {
+        if bytes < self.0.bytes() {
+            self.0.release();
+        }
+        let more = bytes - self.0.bytes();
+        more == 0 || self.0.add_received(more, Purpose::Existing).is_ok()
     }
 
     fn has_room(&self) -> bool {

@@ -15,7 +15,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{PacketBudget, PacketMemory, PeerKey};
+use super::{PacketBudget, PacketMemory};
+use crate::target::PeerKey;
 
 /// Packets that wait until the endpoint processes them, each with a header of the type `H`.
 #[derive(Debug)]

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::proto::MESSAGE_BYTES_DEFAULT;
+
 /// The limits of a server, which restrict its memory usage.
 #[derive(Debug, Clone)]
 pub(crate) struct ServerLimits {
@@ -62,8 +64,6 @@ impl Default for ServerLimits {
         }
     }
 }
-
-pub(crate) const MESSAGE_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
 
 /// The default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB, and keeps the memory
 /// usage of a server under attack below 300 MB.

@@ -2,7 +2,6 @@
 
 use std::{
     fmt,
-    net::SocketAddr,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -16,33 +15,18 @@ use tokio::{
 };
 
 use super::{
-    Accounts, PeerKey, Purpose, Refusal, Resource, SMALL_MESSAGE_BYTES, ServerLimits,
+    Accounts, Purpose, Refusal, Resource, SMALL_MESSAGE_BYTES, ServerLimits,
     account::{Account, Counters, SHORTAGE_COUNTS_FOR, STARTS_PER_THREAD},
     fair_share::LimitUsage,
     progress::ClientProgress,
     unread::Unread,
 };
 use crate::{
-    Carrier, PeerIdentity,
+    PeerIdentity,
     proto::{CloseCode, Status},
     sys::RECHECK_INTERVAL,
+    target::Link,
 };
-
-/// The operations on a connection that its limits need.
-pub(crate) trait Link: Send + Sync {
-    /// Returns the peer's address at the time of the handshake.
-    fn peer_addr(&self) -> SocketAddr;
-
-    fn carrier(&self) -> Carrier;
-
-    fn peer_key(&self) -> PeerKey;
-
-    /// Closes the connection.
-    fn close(&self, code: CloseCode);
-
-    /// Returns the number of bytes that the carrier has received but the session has not read, or 0 if it is small.
-    fn unread_bytes(&self) -> usize;
-}
 
 /// The resources that a connection uses.
 pub(crate) struct Share {

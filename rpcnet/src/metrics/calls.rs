@@ -3,7 +3,6 @@
 use std::{fmt, sync::LazyLock};
 
 use metrics::Histogram;
-use tokio::time::Instant;
 
 use super::{
     CLIENT_ATTEMPT_DURATION, CLIENT_CALL_DURATION, CLIENT_FIRST_ITEM_DURATION, MethodDurations, MetricDefinition,
@@ -12,6 +11,7 @@ use super::{
 use crate::{
     MethodKind, RpcError,
     interceptors::{Call, CallTimer, Interceptor, Next, Success},
+    sys::runtime::Instant,
 };
 
 /// An interceptor that records the duration of each call in a histogram for its method and result.

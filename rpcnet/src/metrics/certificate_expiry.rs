@@ -85,7 +85,7 @@ mod tests {
         metrics::with_local_recorder(&recorder, || {
             let configs = [config("first"), config("first")];
             for config in &configs {
-                config.settings().certificates.check_expiry();
+                config.settings().transport.certificates.check_expiry();
             }
             assert!(value("first").is_some_and(f64::is_finite));
             configs[0].replace_certificates(&config("second")).expect("the same kind");
@@ -109,7 +109,7 @@ mod tests {
         let client = client.expect("valid");
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
-            client.settings().certificates.check_expiry();
+            client.settings().transport.certificates.check_expiry();
             server.monitor().record_metrics();
         });
         let text = recorder.handle().render();

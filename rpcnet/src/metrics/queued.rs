@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use metrics::SharedString;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::{CLIENT_QUEUE_DURATION, CLIENT_QUEUED_CALLS, Counted};
+use crate::sys::runtime::Instant;
 
 /// Counts a call as waiting until it is dropped.
 pub(crate) struct QueuedCall {

@@ -42,6 +42,9 @@ use byte_enum::byte_enum;
 /// The name of the application protocol, negotiated by TLS (ALPN, RFC 7301).
 pub(crate) const ALPN: &[u8] = b"rpcnet/1";
 
+/// The default of the largest message that an end accepts.
+pub(crate) const MESSAGE_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
+
 /// The size of the largest message on a [lane](StreamKind::Lane). A larger message is sent on its own stream.
 ///
 /// A lane is read in order, so a message delays the ones after it. Up to this size, the delay is similar to the cost of

@@ -8,18 +8,22 @@ use std::{
     hash::{BuildHasher, RandomState},
     net::SocketAddr,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use bytes::Bytes;
-use tokio::{sync::Mutex, task::JoinSet};
+use tokio::sync::Mutex;
 
 use super::{
     REFLECTION_SERVICE, ServiceDescription,
     registry::Registry,
     version::{DESCRIPTION_BYTES_MAX, Differences, PeerRole, version},
 };
-use crate::{Context, ErrorKind, Executed, RpcError, codec, input::peer_text::printable};
+use crate::{
+    Context, ErrorKind, Executed, RpcError, codec,
+    input::peer_text::printable,
+    sys::runtime::{JoinSet, SystemInstant},
+};
 
 /// Compares schemas, one at a time and with a limited share of a core. The share is limited because every client may
 /// request comparisons. A client can make calls even if its comparison is refused.
@@ -32,7 +36,7 @@ pub(super) struct Comparisons {
 struct State {
     /// Each comparison moves this time forward by [`CORE_PARTS`] times its own duration. Comparisons are refused while
     /// it is too far in the future.
-    used_until: Instant,
+    used_until: SystemInstant,
     /// The hashes of the latest descriptions from clients, each with the encoded differences from the server's. They
     /// are kept because many clients send the same description during an update.
     results: VecDeque<(u64, Bytes)>,
@@ -40,7 +44,7 @@ struct State {
 
 impl Comparisons {
     pub(super) fn new() -> Self {
-        let state = State { used_until: Instant::now(), results: VecDeque::new() };
+        let state = State { used_until: SystemInstant::now(), results: VecDeque::new() };
         Self { state: Mutex::new(state), hasher: RandomState::new() }
     }
 }
@@ -78,7 +82,7 @@ impl Registry {
             results.push_back(result);
             return Ok(differences);
         }
-        let started = Instant::now();
+        let started = SystemInstant::now();
         if *used_until > started + BURST {
             return Err(busy());
         }

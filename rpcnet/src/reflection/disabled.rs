@@ -4,11 +4,11 @@
 use std::{fmt, net::SocketAddr, sync::Arc};
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use crate::{
     call::UnaryCall,
     proto::{Encoding, SchemaVersion},
+    sys::runtime::Instant,
 };
 
 /// The schema of a service, of which there is none.

@@ -1,13 +1,18 @@
 //! The services of a server, with their schemas and the versions that clients use.
 
-use tokio::{runtime::Handle, time::Instant};
-
 use super::{
     comparisons::Comparisons,
     usage::{CallCount, ServiceVersions},
     version::Schema,
 };
-use crate::{ServiceDescriptor, proto::SchemaVersion, sys::PerThread};
+use crate::{
+    ServiceDescriptor,
+    proto::SchemaVersion,
+    sys::{
+        PerThread,
+        runtime::{Instant, Runtime},
+    },
+};
 
 /// The services of a server.
 pub(crate) struct Registry {
@@ -19,7 +24,7 @@ pub(crate) struct Registry {
     /// The number of methods of all typed services.
     pub(super) methods: usize,
     pub(super) comparisons: Comparisons,
-    pub(super) application: Handle,
+    pub(super) application: Runtime,
     pub(super) started_at: Instant,
 }
 
@@ -55,7 +60,7 @@ impl Registry {
             counts: PerThread::default(),
             methods,
             comparisons,
-            application: Handle::current(),
+            application: Runtime::current(),
             started_at: Instant::now(),
         }
     }

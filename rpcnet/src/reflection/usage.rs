@@ -12,10 +12,9 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::{CallerSchema, MethodUsage, REFLECTION_SERVICE, ServiceDescription, registry::Registry};
-use crate::{call::method_id, proto::Encoding};
+use crate::{call::method_id, proto::Encoding, sys::runtime::Instant};
 
 /// The versions of a service that clients use.
 pub(super) struct ServiceVersions {

@@ -9,10 +9,10 @@ use crate::{
     PeerIdentity,
     call::HttpRequest,
     carrier::{Connected, tls::ClientCertificate},
-    limits::Link,
     login::Login,
     proto::CloseCode,
     session::serving::{Session, Upgraded},
+    target::Link,
 };
 
 /// Serves a connection until either end closes it. `identity` is that of a client without a certificate.

@@ -16,12 +16,12 @@ use super::{Server, ServerShared, connection::serve, io_thread::IoThread};
 use crate::{
     RpcError,
     carrier::{
-        Connected, Ports,
-        quic::{CLOSE_GRACE, HandshakeAdmission, Listener, Socket},
+        CLOSE_GRACE, Connected, Ports,
+        quic::{HandshakeAdmission, Listener, Socket},
     },
-    limits::Link,
     proto::CloseCode,
     sys::Latch,
+    target::Link,
 };
 
 /// A queue to each IO runtime, for the tasks of connections that it has not accepted itself. The limits of connections

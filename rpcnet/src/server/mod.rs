@@ -12,6 +12,7 @@ mod load;
 mod metrics;
 mod open_entrances;
 mod peers;
+mod serve;
 mod shutdown;
 #[cfg(feature = "tcp")]
 mod streams;
@@ -36,6 +37,7 @@ pub use channel::ServerChannel;
 pub use hooks::NotReady;
 pub use load::{ConnectionLoad, ServerLoad, ServerMonitor};
 pub use peers::Peer;
+pub use serve::serve;
 pub use shutdown::ShutdownOutcome;
 #[cfg(feature = "websocket")]
 pub use upgrade::{UpgradeHook, UpgradeRequest};

@@ -38,7 +38,7 @@ impl ServerShared {
         }
     }
 
-    pub(super) fn add_open_entrance(&self, name: &'static str) {
+    pub(crate) fn add_open_entrance(&self, name: &'static str) {
         if self.host.login_policy.is_some() {
             return;
         }

@@ -12,12 +12,13 @@ use crate::{
     Client, ClientConfig, PeerIdentity, RpcError, Target, User,
     carrier::{self, Connected},
     client::{Attempts, FirstConnection, HedgePermits},
-    limits::{Accounts, Link, Share},
+    limits::{Accounts, Share},
     proto::CloseCode,
     session::{
         calling::{CallingSettings, Connection, Direction, LateListener, LoadReports},
         serving::{Duplex, Session},
     },
+    target::Link,
 };
 
 const DIALED: &str = "the connections that this server opens";
@@ -149,7 +150,7 @@ impl ServerMonitor {
         let host = Arc::clone(&self.shared.host);
         self.spawn_on_io_thread(async move {
             tokio::select! {
-                opened = Client::open(target, config, Some(host)) => drop(sender.send(opened)),
+                opened = Client::open(target, config, Some(host as _)) => drop(sender.send(opened)),
                 () = sender.closed() => {}
             }
         });
@@ -163,7 +164,7 @@ impl ServerMonitor {
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
         self.shared.add_open_entrance(DIALED);
         let attempts = Attempts::Few(HedgePermits::default());
-        Client::start(target, config, Some(Arc::clone(&self.shared.host)), attempts, FirstConnection::AtOnce)
+        Client::start(target, config, Some(Arc::clone(&self.shared.host) as _), attempts, FirstConnection::AtOnce)
     }
 
     /// Runs a task on an IO runtime until the server stops.
@@ -213,8 +214,9 @@ impl<'a> Reverse<'a> {
             return refuse(CloseCode::Protocol, "protocol violation: it responds, but has not offered to serve");
         }
         let share = Share::new(&server.peers.responses, Arc::clone(&carrier) as _, None);
-        let settings =
-            CallingSettings::of_server(&server.config, Direction::Reverse(share, server.host.application.clone()));
+        let direction = Direction::Reverse(share, server.host.application.clone());
+        let own = server.config.settings();
+        let settings = CallingSettings::of_server(&own.connection, own.limits.message_bytes_max, direction);
         let load_reports = LoadReports::new(Arc::clone(&self.load) as _);
         let opened = Connection::open((carrier, responses), settings, &load_reports, |_| pending());
         let connection = match timeout(server.config.settings().handshake_timeout, opened).await {

@@ -10,7 +10,6 @@ use std::{
 
 use bytes::{Bytes, BytesMut};
 use futures::Stream;
-use tokio::time::{Sleep, sleep};
 
 use crate::{
     Context,
@@ -21,7 +20,11 @@ use crate::{
     },
     codec::SentLists,
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
-    sys::{RECHECK_INTERVAL, release_woken_task, yield_task},
+    sys::{
+        RECHECK_INTERVAL, release_woken_task,
+        runtime::{Sleep, sleep},
+        yield_task,
+    },
 };
 
 pin_project_lite::pin_project! {

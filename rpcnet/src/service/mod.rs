@@ -10,13 +10,13 @@ use futures::Stream;
 
 pub use crate::call::Reply;
 use crate::{
-    ErrorKind, Method, MethodResult, ServiceDescriptor, Streaming,
+    ErrorKind, Method, MethodResult, RpcError, ServiceDescriptor, Streaming,
     call::{
         CallStreams, MessageCounts, ReservedMemory, decode_counted,
         returned::Declared,
         signature::{ArgumentsOf, DeclaredOf, ErrorOf, RequestOf, RequestTypes, ReturnedOf, Signature, WireOutcome},
     },
-    codec::{self, Arguments as _, Body},
+    codec::{self, Arguments, Body, ValueMemory},
     interceptors::Interceptor,
     proto::{Encoding, Outlook, Status},
     reflection::internal::Schema,
@@ -29,6 +29,7 @@ pub(crate) use items::{SendItems, response_frames};
 pub struct Workers {
     /// Returns the outlook for the method with an id.
     pub(crate) outlook: WorkerOutlook,
+    #[cfg_attr(not(feature = "reflection"), expect(dead_code, reason = "only the gateways use it"))]
     pub(crate) default_timeout: std::time::Duration,
 }
 
@@ -265,21 +266,14 @@ impl EncodedCall {
     where
         S: Signature<METHOD>,
     {
-        let names = S::DESCRIPTOR.arguments();
         S::register_errors();
-        let decoded = decode_counted(
-            None,
-            || self.message.len(),
-            |memory| ArgumentsOf::<S, METHOD>::decode(names, &self.message, self.encoding, memory),
-        );
-        decoded.map_err(|error| {
-            let status = match error.kind() {
-                ErrorKind::Overloaded => Status::Overloaded,
-                ErrorKind::MessageTooLarge => Status::RequestTooLarge,
-                _ => Status::MalformedRequest,
-            };
-            Reply::status(status, error.to_string())
-        })
+        self.decode(S::DESCRIPTOR.arguments())
+    }
+
+    /// Decodes the arguments with these names. Methods with the same types share this function.
+    fn decode<A: Arguments>(&self, names: &'static [&'static str]) -> Result<(A, ReservedMemory), Reply> {
+        let decode = |memory: &ValueMemory<'_>| A::decode(names, &self.message, self.encoding, memory);
+        decode_counted(None, || self.message.len(), decode).map_err(not_decoded)
     }
 
     /// Returns the reply to a call of an unknown method.
@@ -299,4 +293,14 @@ async fn send_items<D: Declared<Result: WireOutcome>, St: Stream<Item = D::Retur
         Err(error) => D::Result::error_reply(error, encoding),
     };
     reply.with_response_metadata()
+}
+
+#[cold]
+fn not_decoded(error: RpcError) -> Reply {
+    let status = match error.kind() {
+        ErrorKind::Overloaded => Status::Overloaded,
+        ErrorKind::MessageTooLarge => Status::RequestTooLarge,
+        _ => Status::MalformedRequest,
+    };
+    Reply::status(status, error.to_string())
 }

@@ -4,6 +4,7 @@
 //! runs their handlers. Neither depends on which end has opened the connection.
 
 pub(crate) mod calling;
+#[cfg(not(browser))]
 pub(crate) mod serving;
 #[cfg(test)]
 mod tests;

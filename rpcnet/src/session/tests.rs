@@ -4,7 +4,7 @@ mod waiting;
 
 use std::{
     future::{pending, poll_fn},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -22,12 +22,12 @@ use super::{
 };
 use crate::{
     ClientConfig, ErrorKind, Executed, RawResponseStream, RpcError, ServerConfig, Streaming,
-    call::{Encode, Raw, Response, StreamingCall, UnaryCall, method_id},
+    call::{AnyRequest, Raw, Response, StreamingCall, UnaryCall, method_id},
     carrier::{self, Connected, FrameReceiver, memory},
-    channel::{Channel, RequestSink, ResponseReceiver, sealed::Sealed, streaming::bidirectional},
+    channel::{Availability, Halves, Pending, Properties, RawChannel, encoded, streaming::bidirectional},
     dispatch::{Host, Router},
     limits::Resource,
-    proto::{FrameKind, Hello, LANE_MESSAGE_BYTES_MAX, RequestHead, ResponseHead, Status, StreamKind},
+    proto::{FrameKind, Hello, LANE_MESSAGE_BYTES_MAX, Outlook, RequestHead, ResponseHead, Status, StreamKind},
     reflection::internal::Registry,
 };
 
@@ -96,8 +96,10 @@ impl Caller {
         timeout: Duration,
     ) -> JoinHandle<Result<Bytes, RpcError>> {
         let this = self.clone();
-        let message = Raw(message.into());
-        tokio::spawn(async move { this.unary(&UnaryCall::raw(name, timeout, false), message).await?.into_result() })
+        let mut message = Raw(message.into());
+        tokio::spawn(
+            async move { this.unary(&UnaryCall::raw(name, timeout, false), &mut message).await?.into_result() },
+        )
     }
 
     async fn stream(&self, name: &'static str, requests: Vec<Bytes>) -> RawResponseStream {
@@ -106,32 +108,37 @@ impl Caller {
             Ok(())
         };
         let call = StreamingCall::raw(name, TIMEOUT);
-        bidirectional(self, name.into(), call, None, stream::iter(requests), put).await.expect("the stream starts")
+        bidirectional(self, name.into(), call, None, encoded(stream::iter(requests), put))
+            .await
+            .expect("the stream starts")
     }
 }
 
-impl Sealed for Caller {}
-
-impl Channel for Caller {
-    async fn unary(&self, call: &UnaryCall, mut request: impl Encode + Send) -> Result<Response, RpcError> {
-        let permit = self.0.acquire(call.deadline).await?;
-        self.0.send(permit, call, &mut request, Instant::now(), None).await?.await
+impl RawChannel for Caller {
+    fn properties(&self) -> &Properties {
+        static PROPERTIES: LazyLock<Properties> = LazyLock::new(|| Properties::new(usize::MAX));
+        &PROPERTIES
     }
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        self.0.start_streaming(self.0.acquire_stream(call.start_deadline).await?, call, first).await
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(async move {
+            let permit = self.0.acquire(call.deadline).await?;
+            self.0.send(permit, call, request, Instant::now(), None).await?.await
+        })
     }
 
-    fn configured_timeout(&self) -> Option<Duration> {
-        Some(TIMEOUT)
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        Box::pin(
+            async move { self.0.start_streaming(self.0.acquire_stream(call.start_deadline).await?, call, first).await },
+        )
     }
 
-    fn response_bytes_max(&self) -> usize {
-        usize::MAX
+    fn availability(&self, _: &StreamingCall) -> Availability {
+        Availability::Later
+    }
+
+    fn outlook(&self, _: u64, _: u64) -> Outlook {
+        Outlook::Served
     }
 }
 

@@ -2,9 +2,7 @@
 
 use std::{cmp::Reverse, time::Duration};
 
-use tokio::time::Instant;
-
-use crate::{Context, Metadata, call::StreamingCall, proto::Transfer};
+use crate::{Context, Metadata, call::StreamingCall, proto::Transfer, sys::runtime::Instant};
 
 /// The priority of a resumed stream, whose caller has already waited once. It exceeds all that users can set.
 const RESUMPTION_PRIORITY: i16 = i8::MAX as i16 + 1;

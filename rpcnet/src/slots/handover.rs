@@ -20,7 +20,7 @@ use crate::{
     proto::SlotLookup,
     sys::{
         Latch,
-        any_executor::{spawn, timeout},
+        runtime::{spawn, timeout},
     },
 };
 

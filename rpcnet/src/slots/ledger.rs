@@ -2,9 +2,8 @@
 
 use std::{collections::BTreeMap, mem, time::Duration};
 
-use tokio::time::Instant;
-
 use super::{Claim, Rank};
+use crate::sys::runtime::Instant;
 
 /// The id of a connection.
 pub(crate) type Holder = u64;

@@ -10,10 +10,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::{
-    sync::{Notify, OwnedMutexGuard},
-    time::Instant,
-};
+use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::{
     Claim, Holder,
@@ -26,6 +23,7 @@ use crate::{
     Context,
     call::ticket::ticket_in,
     proto::{AnnouncedPool, SlotLookup, SlotTicket, Transfer},
+    sys::runtime::Instant,
 };
 
 /// The slots that a set of methods shares.

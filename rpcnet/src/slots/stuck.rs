@@ -6,10 +6,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::WeakSlot;
-use crate::{Context, proto::SlotLookup, timing::log_limit::LogLimit};
+use crate::{Context, proto::SlotLookup, sys::runtime::Instant, timing::log_limit::LogLimit};
 
 static LOG: LogLimit = LogLimit::new();
 

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::{
-    runtime::{self, Handle, RuntimeFlavor},
+    runtime::{self, Handle},
     task::yield_now,
 };
 
@@ -67,17 +67,6 @@ impl<T> PerRuntime<T> {
 pub(crate) fn yield_task(cx: &mut Context<'_>) {
     // The first poll of `yield_now` schedules the task.
     let _ = pin!(yield_now()).poll(cx);
-}
-
-/// Lets another worker run the task that the current one has just woken.
-///
-/// A worker keeps the last woken task for itself, however long its current poll takes. A new task takes that place.
-pub(crate) fn release_woken_task() {
-    if let Ok(runtime) = Handle::try_current()
-        && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
-    {
-        runtime.spawn(async {});
-    }
 }
 
 /// Drops `value` when a [yielding](yield_task) task would be scheduled. That is also when the current task calls

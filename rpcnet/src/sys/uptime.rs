@@ -21,7 +21,9 @@ pub(crate) fn uptime() -> Duration {
 /// Returns the time since this function was first called. On Windows, that includes suspensions.
 #[cfg(not(any(linux, macos)))]
 pub(crate) fn uptime() -> Duration {
-    use std::{sync::LazyLock, time::Instant};
-    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    use std::sync::LazyLock;
+
+    use super::runtime::SystemInstant;
+    static START: LazyLock<SystemInstant> = LazyLock::new(SystemInstant::now);
     START.elapsed()
 }

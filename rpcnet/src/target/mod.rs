@@ -1,17 +1,25 @@
 //! The address that a client connects to.
 
 mod carrier;
+mod link;
+#[cfg(browser)]
+mod page;
 mod parts;
+#[cfg(not(browser))]
+mod resolve;
 mod route;
-#[cfg(feature = "tcp")]
+#[cfg(tcp)]
 mod streams;
 
 use std::{
     fmt,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
 };
 
 pub use carrier::Carrier;
+pub(crate) use link::{Link, PeerKey};
+#[cfg(test)]
+pub(crate) use resolve::TEST_HOSTS;
 pub(crate) use route::TargetRoute;
 
 use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
@@ -24,6 +32,8 @@ use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 /// | `tcp://host:7443` | TCP with TLS | `tcp` |
 /// | `unix:/run/shop.sock` | a Unix socket | `tcp` |
 /// | `wss://host/path`, `ws://host/path` | WebSocket with and without TLS, by default on port 443 and 80 | `websocket` |
+///
+/// A web page has only WebSocket, and needs no feature. There, a path such as `/rpc` means the server of the page.
 ///
 /// The wildcard addresses `0.0.0.0` and `[::]` mean this machine, so that a client can connect to the address that
 /// [`Server::local_addr`](crate::Server::local_addr) returns. Their default server name is `localhost`.
@@ -95,45 +105,14 @@ impl Target {
     /// Returns an error if the target was created from invalid text.
     #[doc(hidden)]
     pub fn check(&self) -> Result<(), RpcError> {
-        let Inner::Invalid(text, reason) = &self.inner else { return Ok(()) };
-        let advice = if reason.starts_with("needs") { "" } else { "; write `host:port`, or `[::1]:port`" };
+        let Inner::Invalid(text, reason) = &self.inner else { return check_route(self) };
+        let advice = match reason.starts_with("needs") {
+            true => "",
+            false if cfg!(browser) => &format!("; {ONLY_WEBSOCKET}"),
+            false => "; write `host:port`, or `[::1]:port`",
+        };
         let message = format!("invalid address `{text}`: it {reason}{advice}");
         Err(RpcError::new(ErrorKind::Configuration, Executed::No, message))
-    }
-
-    /// Returns the addresses to connect to, in the order in which the resolver returned them.
-    pub(crate) async fn resolve(&self) -> Result<Vec<SocketAddr>, RpcError> {
-        let (host, port) = match &self.inner {
-            Inner::Address(addr) | Inner::Named(addr, _) => return Ok(connectable(*addr)),
-            Inner::Host(host, port) | Inner::NamedHost(host, port, _) => (host.as_str(), *port),
-            Inner::Local(_) => return Ok(vec![NO_ADDR]),
-            Inner::Invalid(..) => return self.check().map(|()| Vec::new()),
-        };
-        let unresolved = |reason: String| {
-            let message = format!("host `{host}` can't be resolved: {reason}");
-            // This may pass: the name of a restarting container disappears for a moment, and a machine that wakes up
-            // has no name server yet.
-            RpcError::new(ErrorKind::Connection, Executed::No, message).by_refusal()
-        };
-        #[cfg(test)]
-        if let Some((_, addr)) = TEST_HOSTS.lock().iter().rev().find(|(name, _)| *name == host) {
-            // Port 0 simulates a name without an address.
-            return if addr.port() == 0 { Err(unresolved("it has no address".into())) } else { Ok(vec![*addr]) };
-        }
-        let addrs = tokio::net::lookup_host((host, port)).await.map_err(|error| unresolved(error.to_string()))?;
-        let addrs: Vec<_> = addrs.flat_map(connectable).collect();
-        if addrs.is_empty() { Err(unresolved("it has no address".into())) } else { Ok(addrs) }
-    }
-
-    /// Returns the addresses to connect to in a simulated network.
-    #[cfg(feature = "simulation")]
-    pub(crate) async fn resolve_simulated(&self) -> Result<Vec<SocketAddr>, RpcError> {
-        match &self.inner {
-            Inner::Host(host, port) | Inner::NamedHost(host, port, _) => {
-                Ok(vec![(turmoil::lookup(host.as_str()), *port).into()])
-            }
-            Inner::Address(_) | Inner::Named(..) | Inner::Local(_) | Inner::Invalid(..) => self.resolve().await,
-        }
     }
 
     /// Returns the name that the server's certificate must contain.
@@ -149,6 +128,17 @@ impl Target {
         }
     }
 }
+
+/// Returns an error if this platform has no carrier for the target.
+fn check_route(target: &Target) -> Result<(), RpcError> {
+    if cfg!(browser) && target.route.carrier() != Carrier::WebSocket {
+        let message = format!("invalid address `{target}`: {ONLY_WEBSOCKET}");
+        return Err(RpcError::new(ErrorKind::Configuration, Executed::No, message));
+    }
+    Ok(())
+}
+
+const ONLY_WEBSOCKET: &str = "a browser has only WebSocket; write `wss://host/path`, or a path such as `/rpc`";
 
 /// Splits `host:port`. Brackets around an IP address are removed. They are required for IPv6 and allowed for IPv4, so
 /// that a template such as `[$(POD_IP)]:7443` works with both.
@@ -187,24 +177,6 @@ fn without_brackets(host: &str) -> Option<&str> {
 /// The address of a peer that has none, such as the other end of a Unix socket.
 pub(crate) const NO_ADDR: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
-/// The addresses of host names in unit tests. If a name occurs several times, its last address is used.
-#[cfg(test)]
-pub(crate) static TEST_HOSTS: parking_lot::Mutex<Vec<(&str, SocketAddr)>> = parking_lot::Mutex::new(Vec::new());
-
-/// Replaces a wildcard address, to which no packet can be sent, with loopback addresses. TCP does the same on Linux.
-fn connectable(mut addr: SocketAddr) -> Vec<SocketAddr> {
-    let v4 = (Ipv4Addr::LOCALHOST, addr.port()).into();
-    let v6 = (Ipv6Addr::LOCALHOST, addr.port()).into();
-    // An IPv4-mapped IPv6 address is converted to IPv4, because it needs an IPv4 socket.
-    addr.set_ip(addr.ip().to_canonical());
-    match addr.ip() {
-        ip if !ip.is_unspecified() => vec![addr],
-        IpAddr::V4(_) => vec![v4],
-        // A server on `[::]` usually accepts both IPv4 and IPv6.
-        IpAddr::V6(_) => vec![v6, v4],
-    }
-}
-
 conversions! { Target:
     |addr: SocketAddr| Self::new(Inner::Address(addr));
     |addr: (IpAddr, u16)| Self::new(Inner::Address(addr.into()));
@@ -221,6 +193,8 @@ impl From<(&str, u16)> for Target {
 
 impl From<&str> for Target {
     fn from(text: &str) -> Self {
+        #[cfg(browser)]
+        let text = &*page::url_of(text);
         route::parse(text).unwrap_or_else(|| match split_host_and_port(text) {
             Ok(parts) => parts.into(),
             Err(reason) => Self::invalid(text, reason),

@@ -20,7 +20,7 @@ pub(crate) enum TargetRoute {
         path: UrlPath,
     },
     Unix(PathBuf),
-    #[cfg(feature = "tcp")]
+    #[cfg(tcp)]
     Stream(super::streams::Opener),
 }
 
@@ -31,7 +31,7 @@ impl TargetRoute {
             Self::Any | Self::Tcp => Carrier::Tcp,
             Self::WebSocket { .. } => Carrier::WebSocket,
             Self::Unix(_) => Carrier::Unix,
-            #[cfg(feature = "tcp")]
+            #[cfg(tcp)]
             Self::Stream(_) => Carrier::Stream,
         }
     }
@@ -53,10 +53,8 @@ pub(super) fn parse(text: &str) -> Option<Target> {
     let parsed = match (&*scheme.to_ascii_lowercase(), rest.strip_prefix("//")) {
         // `unix:7443` is a host with a port.
         ("unix", _) if rest.parse::<u16>().is_ok() => return None,
-        ("unix", _) | ("tcp", Some(_)) if !cfg!(feature = "tcp") => {
-            Err("needs the feature `tcp` of the crate `rpcnet`")
-        }
-        ("ws" | "wss", Some(_)) if !cfg!(feature = "websocket") => {
+        ("unix", _) | ("tcp", Some(_)) if !cfg!(qmux) => Err("needs the feature `tcp` of the crate `rpcnet`"),
+        ("ws" | "wss", Some(_)) if !cfg!(any(websocket, browser)) => {
             Err("needs the feature `websocket` of the crate `rpcnet`")
         }
         ("unix", path) => Some(path.unwrap_or(rest)).filter(|path| !path.is_empty()).map(unix).ok_or("has no path"),

@@ -7,11 +7,9 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{
-    runtime::Handle,
-    time::{Instant, sleep_until},
-};
 use tracing::Level;
+
+use crate::sys::runtime::{Instant, Runtime, sleep_until};
 
 /// Allows one log line per interval for each kind of event, and counts the suppressed ones.
 ///
@@ -85,7 +83,7 @@ impl LogLimit {
         let line = state.next_line(lines_max, level, kind);
         if line.is_none() && !state.has_task {
             // Without a tokio runtime, no summary is logged. The next log line still contains the number.
-            if let Ok(runtime) = Handle::try_current() {
+            if let Ok(runtime) = Runtime::try_current() {
                 state.has_task = true;
                 drop(state);
                 runtime.spawn(Summaries(Arc::clone(&self.0)).log_when_due());

@@ -1,6 +1,15 @@
 //! With a limit of one concurrent call, the next call can start as soon as the caller has its response.
 
+use std::{
+    future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicU8, Ordering},
+    },
+};
+
 use bytes::Bytes;
+use futures::future::try_join_all;
 use rpcnet::{prelude::*, stream};
 
 use crate::common::{development, raw_client};
@@ -51,4 +60,16 @@ async fn call_succeeds_right_after_the_end_of_a_stream() {
         let items = echo.unwrap_or_else(|error| panic!("call {call}: {error}")).collect::<Vec<_>>().await;
         assert!(matches!(items[..], [Ok(_)]), "call {call}: {items:?}");
     }
+}
+
+#[tokio::test]
+async fn waiting_calls_of_all_methods_start_in_order_of_arrival() {
+    let config = development().with_max_unary_calls_per_connection(1).build().expect("valid");
+    let started = Arc::new(AtomicU8::new(0));
+    let count = move |_| ready(Ok(vec![started.fetch_add(1, Ordering::SeqCst)]));
+    let server = Server::builder(config).register("set", count.clone()).register("get", count);
+    let server = server.start().await.expect("a free port");
+    let client = raw_client(&server).await;
+    let positions = try_join_all(["set", "set", "set", "get", "set"].map(|method| client.call(method, ""))).await;
+    assert_eq!(positions.expect("all are served").concat(), [0, 1, 2, 3, 4]);
 }

@@ -64,6 +64,76 @@ fn only_carriers_and_certificates_use_the_libraries_of_tls() -> io::Result<()> {
     check_users(&["rustls", "webpki"], &["carrier", "certificates"])
 }
 
+#[test]
+fn modules_of_a_browser_import_nothing_of_the_server() -> io::Result<()> {
+    let source = workspace().join("rpcnet/src");
+    let of_server =
+        ["server", "dispatch", "limits", "login", "in_process", "gateway", "certificates", "session::serving"];
+    let is_of_server =
+        |path: &ItemPath| of_server.iter().any(|name| (path.join("::") + "::").starts_with(&format!("{name}::")));
+    let mut reexported = reexports(&source.join("lib.rs"), &[])?;
+    reexported.retain(is_of_server);
+    let is_reexported = |path: &ItemPath| reexported.iter().any(|origin| origin.last() == path.first());
+    let mut found = Vec::new();
+    for (file, path) in files_of_browser(&source)? {
+        // These two choose their exports by the target.
+        if !["prelude", "__private"].contains(&path[0].as_str()) {
+            let imports = imports(&file, &path)?.into_iter().filter(|path| is_of_server(path) || is_reexported(path));
+            found.extend(imports.map(|import| format!("{}: {}", file.display(), import.join("::"))));
+        }
+    }
+    assert!(found.is_empty(), "imports from the server:\n{}", found.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn modules_of_a_browser_take_clocks_and_tasks_from_sys() -> io::Result<()> {
+    let forbidden = ["tokio::time", "tokio::task", "tokio::runtime", "tokio::spawn", "std::time::Instant", "web_time"];
+    let mut found = Vec::new();
+    for (file, path) in files_of_browser(&workspace().join("rpcnet/src"))? {
+        let code = read_code(&file)?;
+        let mut used = Vec::new();
+        for library in ["std::", "tokio::", "web_time::"].into_iter().filter(|_| path[0] != "sys") {
+            for (start, _) in code.match_indices(library) {
+                expand(&code[start..], Vec::new(), &mut used);
+            }
+        }
+        let used = used.iter().map(|path| path.join("::"));
+        let used = used.filter(|path| forbidden.iter().any(|name| path.starts_with(name)));
+        found.extend(used.map(|path| format!("{}: {path}", file.display())));
+    }
+    assert!(found.is_empty(), "use `sys::runtime` instead of:\n{}", found.join("\n"));
+    Ok(())
+}
+
+/// Returns the source files that are compiled for a browser.
+fn files_of_browser(source: &Path) -> io::Result<Vec<(PathBuf, ItemPath)>> {
+    let mut found = Vec::new();
+    for (file, path) in files(source, Vec::new())? {
+        let mut is_included = path.first().is_some_and(|name| !["lib", "fuzzing"].contains(&name.as_str()));
+        for length in 0..path.len() {
+            is_included &= !is_only_native(source, &path[..length], &path[length])?;
+        }
+        if is_included {
+            found.push((file, path));
+        }
+    }
+    assert!((150..350).contains(&found.len()), "{} files were found", found.len());
+    Ok(found)
+}
+
+/// Returns whether `parent` declares the module `name` with an attribute that excludes or replaces it in a browser.
+fn is_only_native(source: &Path, parent: &[String], name: &str) -> io::Result<bool> {
+    let folder = source.join(parent.join("/"));
+    let candidates = [folder.join("lib.rs"), folder.join("mod.rs"), folder.with_extension("rs")];
+    let Some(file) = candidates.iter().find(|file| file.exists()) else { return Ok(false) };
+    let code = read_code(file)?;
+    let Some((before, _)) = code.split_once(&format!("mod {name};")) else { return Ok(false) };
+    let attributes = before.rsplit(';').next().unwrap_or_default();
+    let conditions = ["not(browser)", "cfg_attr(browser, path", "cfg(tcp)", "cfg(websocket)", "(test"];
+    Ok(conditions.iter().any(|condition| attributes.contains(condition)))
+}
+
 /// Checks that only the modules in `allowed` use the `libraries`.
 fn check_users(libraries: &[&str], allowed: &[&str]) -> io::Result<()> {
     let mut users = Vec::new();

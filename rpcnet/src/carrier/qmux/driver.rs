@@ -13,22 +13,22 @@ use std::{
 };
 
 use bytes::{Buf, Bytes};
-use tokio::{
-    io::AsyncWriteExt,
-    time::{Instant, Sleep, sleep, timeout},
-};
+use tokio::io::AsyncWriteExt;
 
 use super::{
-    Rescuer, UNCOUNTED_BYTES,
+    UNCOUNTED_BYTES,
     in_flight::InFlight,
     mux::{Mux, register},
     shared::{Shared, State},
     timers::{Due, Timers},
 };
-use crate::carrier::{
-    Path,
-    errors::lost,
-    tcp::{LINGER_TIME, Socket, arrived, linger, socket_error, spare},
+use crate::{
+    carrier::{
+        Path,
+        byte_stream::{LINGER_TIME, Socket, arrived, linger, socket_error, spare},
+        errors::lost,
+    },
+    sys::runtime::{Instant, Sleep, sleep, timeout},
 };
 
 /// The task of a connection. Dropping it closes the connection.
@@ -36,11 +36,8 @@ pub(crate) struct Task(pub(super) Arc<Shared>);
 
 impl Task {
     /// Runs until the socket is closed. Returns whether the idle timeout has ended the connection.
-    pub(crate) async fn run(self, rescuer: Option<Arc<Rescuer>>) -> bool {
+    pub(crate) async fn drive(self) -> bool {
         let shared = &self.0;
-        if let Some(rescuer) = &rescuer {
-            rescuer.add(shared);
-        }
         // The first poll sets the timer.
         let mut timer = pin!(sleep(Duration::MAX));
         let is_idle = poll_fn(|cx| match &mut *shared.driver.lock() {

@@ -9,10 +9,8 @@
 
 use std::{collections::VecDeque, time::Duration};
 
-use tokio::time::Instant;
-
 use super::stream::shrink_if_empty;
-use crate::carrier::tcp::BUFFER_BYTES;
+use crate::{carrier::byte_stream::BUFFER_BYTES, sys::runtime::Instant};
 
 /// The limits of the next batch.
 #[derive(Clone, Copy, Debug)]

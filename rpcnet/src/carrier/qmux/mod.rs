@@ -14,6 +14,7 @@ pub(crate) mod fuzzing;
 mod in_flight;
 mod mux;
 pub(super) mod record;
+#[cfg(not(browser))]
 mod rescuer;
 mod shared;
 mod stream;
@@ -32,22 +33,22 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 pub(crate) use driver::Task;
+#[cfg(not(browser))]
 pub(crate) use rescuer::Rescuer;
 pub(crate) use shared::Cork;
 
 use super::{
     Connected, Path, Stream,
+    byte_stream::Socket,
     errors::lost,
-    tcp::Socket,
     windows::{
         CONNECTION_WINDOW_BYTES, REQUESTS_WINDOW_BYTES, RESPONSE_STREAMS_MAX, STREAM_WINDOW_BYTES,
         response_streams_of_client, windows,
     },
 };
-use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use crate::{Carrier, RpcError, config::ConnectionSettings, proto::CloseCode, sys::runtime::Instant, target::PeerKey};
 use driver::Driver;
 use frame::{BIDIRECTIONAL, Close, Parameters, UNIDIRECTIONAL};
 use mux::Mux;

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::sync::mpsc;
 
-use super::{mux::Mux, shared::Shared};
+use super::{Task, mux::Mux, shared::Shared};
 use crate::carrier::watchdog::{Rescue, Watched};
 
 /// The handle of a watchdog for connections of one runtime. The watchdog ends when the handle is dropped.
@@ -26,10 +26,16 @@ impl Rescuer {
         tokio::spawn(Watched::new(Connections { added, all: Vec::new() }));
         Self(sender)
     }
+}
 
-    pub(super) fn add(&self, connection: &Arc<Shared>) {
-        // This fails only if the runtime is ending.
-        let _ = self.0.send(Arc::downgrade(connection));
+impl Task {
+    /// Like [`Task::drive`], under the watch of a rescuer.
+    pub(crate) async fn run(self, rescuer: Option<Arc<Rescuer>>) -> bool {
+        if let Some(rescuer) = &rescuer {
+            // This fails only if the runtime is ending.
+            let _ = rescuer.0.send(Arc::downgrade(&self.0));
+        }
+        self.drive().await
     }
 }
 

@@ -8,9 +8,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use super::{driver::Driver, mux::Mux};
+use crate::sys::runtime::Instant;
 
 /// The state that the handles share with the driver.
 pub(super) struct Shared {

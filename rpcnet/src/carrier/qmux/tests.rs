@@ -17,7 +17,11 @@ use super::{
     record::{Batch, RECORD_BYTES},
     *,
 };
-use crate::{ErrorKind, Executed, carrier::tcp::buffered, limits::Link, target::NO_ADDR};
+use crate::{
+    ErrorKind, Executed,
+    carrier::byte_stream::buffered,
+    target::{Link, NO_ADDR},
+};
 
 const SMALL: Parameters =
     Parameters { idle_timeout_ms: 0, connection_window: 150, stream_windows: [100; 3], streams_max: [2, 0] };

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use crate::{carrier::path::PING_INTERVAL, sys::SCHEDULING_DELAY_MAX};
+use crate::{
+    carrier::path::PING_INTERVAL,
+    sys::{SCHEDULING_DELAY_MAX, runtime::Instant},
+};
 
 /// When an end pings a quiet peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

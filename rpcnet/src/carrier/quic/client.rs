@@ -44,7 +44,7 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     check_server_name(server_name)?;
     let has_fixed_port = has_fixed_port(settings);
     let endpoint = match has_fixed_port {
-        true => settings.fixed_port.state::<SharedEndpoint>().get(to, config).await?,
+        true => settings.transport.fixed_port.state::<SharedEndpoint>().get(to, config).await?,
         false => Endpoint::open(bind(to, settings).await?, config)?,
     };
     let refusals = endpoint.socket.refusals(to);
@@ -53,7 +53,7 @@ pub(crate) async fn connect(to: SocketAddr, server_name: &str, config: &ClientCo
     let connected = tokio::select! {
         connected = endpoint.quic.connect(Connect::new(to).with_server_name(server_name)) => Ok(connected),
         () = port_closed(&refusals, to, settings) => Err(port_unreachable_error("check that the server is running and that the port is correct")),
-        error = refusals.unreachable() => Err(unreachable_error(settings.bind_addr, error)),
+        error = refusals.unreachable() => Err(unreachable_error(settings.transport.bind_addr, error)),
     };
     let connected = match connected {
         Ok(connected) => connected,
@@ -82,14 +82,14 @@ async fn port_closed(refusals: &Refusals, to: SocketAddr, settings: &ClientSetti
     }
     // Most handshakes end sooner, and need no second socket.
     sleep(RECHECK_INTERVAL).await;
-    let from = settings.bind_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |from| from.ip());
+    let from = settings.transport.bind_addr.map_or(Ipv4Addr::UNSPECIFIED.into(), |from| from.ip());
     if timeout(RECHECK_INTERVAL, wait_closed(from, to)).await.is_err() {
         std::future::pending().await
     }
 }
 
 fn has_fixed_port(settings: &ClientSettings) -> bool {
-    settings.bind_addr.is_some_and(|from| from.port() != 0)
+    settings.transport.bind_addr.is_some_and(|from| from.port() != 0)
 }
 
 /// A client's UDP socket with its TLS settings.
@@ -193,9 +193,9 @@ async fn bind(to: SocketAddr, settings: &ClientSettings) -> Result<Socket, RpcEr
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
     };
-    let from = settings.bind_addr.unwrap_or(any);
+    let from = settings.transport.bind_addr.unwrap_or(any);
     let not_bound = |error| {
-        let message = match settings.bind_addr {
+        let message = match settings.transport.bind_addr {
             Some(from) => format!("cannot bind the client to {from}; change or remove `with_bind_addr`"),
             None if to.is_ipv6() => "cannot open an IPv6 socket; connect to an IPv4 address".to_owned(),
             None => "cannot open an IPv4 socket".to_owned(),

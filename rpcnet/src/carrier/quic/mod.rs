@@ -47,10 +47,10 @@ pub(crate) use handover::SharedPort;
 pub(crate) use listener::{Listener, bind};
 pub(crate) use reachability::reachable;
 pub(crate) use socket::Socket;
-pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers, streams_withheld};
+pub(crate) use workarounds::{ReceiveStream, SendStream, SentBuffers};
 
-use super::{Connected, Path, Stream};
-use crate::{Carrier, RpcError, config::ConnectionSettings, limits::PeerKey, proto::CloseCode};
+use super::{CLOSE_GRACE, CLOSING_TIME, Connected, Path, Stream};
+use crate::{Carrier, RpcError, config::ConnectionSettings, proto::CloseCode, target::PeerKey};
 use client::SocketCloser;
 use errors::connection_error;
 use events::Record;
@@ -221,10 +221,3 @@ fn split(stream: BidirectionalStream, send_buffer_bytes: u32) -> Stream {
 fn close(handle: &Handle, code: CloseCode) {
     handle.close(application::Error::from(code.number()));
 }
-
-/// The time in which an endpoint sends a close frame, or closes its socket once its connections are gone. s2n-quic
-/// reports neither.
-pub(crate) const CLOSE_GRACE: Duration = Duration::from_millis(10);
-
-/// The time in which an endpoint that is no longer needed has told its peers and released its port.
-pub(crate) const CLOSING_TIME: Duration = Duration::from_secs(1);

@@ -49,9 +49,9 @@ pub(in crate::carrier) async fn connect(
 
 pub(super) async fn open(to: SocketAddr, config: &ClientConfig) -> Result<TcpStream, RpcError> {
     let opened = async {
-        let socket = sockets::open(config.settings().bind_addr.unwrap_or(to), Type::STREAM)?;
+        let socket = sockets::open(config.settings().transport.bind_addr.unwrap_or(to), Type::STREAM)?;
         let mut to = to;
-        if let Some(mut from) = config.settings().bind_addr {
+        if let Some(mut from) = config.settings().transport.bind_addr {
             // A fixed port could not be used again for a minute after its connection was closed.
             from.set_port(0);
             socket.bind(&from.into())?;

@@ -9,9 +9,8 @@ use crate::{
     Carrier, ErrorKind, Executed, RpcError,
     carrier::{ListeningSocket, qmux::RemoteEnd},
     config::ListenAddr,
-    limits::PeerKey,
     sys::{port::not_bound, sockets, unix},
-    target::NO_ADDR,
+    target::{NO_ADDR, PeerKey},
 };
 
 /// Listens on `addr`, unless an inherited socket does so already. `port` is the address of the server's QUIC port.

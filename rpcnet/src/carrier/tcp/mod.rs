@@ -1,33 +1,33 @@
 //! The byte streams below [`qmux`](super::qmux): TCP with TLS, Unix sockets, WebSocket, and custom streams.
 
-mod buffered;
 mod client;
 mod listener;
 pub(crate) mod tls;
 #[cfg(feature = "websocket")]
 pub(crate) mod websocket;
 
-use std::{io, pin::Pin, time::Duration};
+use std::net::SocketAddr;
 
-use tokio::{
-    io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
-};
+use tokio::net::TcpStream;
 
-pub(crate) use buffered::buffered;
-pub(super) use buffered::{BUFFER_BYTES, arrived, spare};
-pub(super) use client::connect;
 pub(crate) use listener::{Accepted, Listener, bind};
 
-use super::errors::lost;
-use crate::{RpcError, sys::sockets::limit_unsent};
+pub(crate) use super::byte_stream::{Socket, buffered};
+use super::{Connected, byte_stream::BUFFER_BYTES};
+use crate::{ClientConfig, RpcError, sys::sockets::limit_unsent, target::TargetRoute};
 
-/// A byte stream that contains QMux records.
-pub(crate) type Socket = Pin<Box<dyn BufferedStream>>;
-
-pub(crate) trait BufferedStream: AsyncBufRead + AsyncWrite + Send {}
-
-impl<S: AsyncBufRead + AsyncWrite + Send> BufferedStream for S {}
+/// Connects to the server at `addr` over the byte stream of `route`.
+///
+/// The future is `Sync`, like that of `Client::connect`, although the streams of programs need not be.
+pub(crate) fn connect_stream(
+    route: &TargetRoute,
+    addr: SocketAddr,
+    server_name: &str,
+    config: &ClientConfig,
+) -> impl Future<Output = Result<Connected, RpcError>> + Send + Sync {
+    let mut connect = parking_lot::Mutex::new(Box::pin(client::connect(route, addr, server_name, config)));
+    std::future::poll_fn(move |cx| connect.get_mut().as_mut().poll(cx))
+}
 
 /// Prepares a TCP connection for small calls next to large ones.
 pub(crate) fn prepare(stream: TcpStream) -> Socket {
@@ -38,31 +38,3 @@ pub(crate) fn prepare(stream: TcpStream) -> Socket {
     limit_unsent(&stream, BUFFER_BYTES as u32);
     buffered(stream)
 }
-
-/// Ends the sending direction, and reads until the peer has closed its own. Closing a socket with unread data resets
-/// the connection, which can discard data that the peer has not read yet.
-pub(super) async fn linger(socket: &mut Socket) -> io::Result<()> {
-    socket.shutdown().await?;
-    while let length @ 1.. = socket.fill_buf().await?.len() {
-        socket.consume(length);
-    }
-    Ok(())
-}
-
-/// Returns the error of a connection whose socket has ended without a close frame.
-pub(super) fn socket_error(error: io::Error) -> RpcError {
-    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-    if let Some(error) = tls::explain(&error) {
-        return error;
-    }
-    match error.kind() {
-        UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => lost(
-            "connection lost: the peer or a proxy closed the socket; check that the peer runs, and is not at a limit",
-        )
-        .by_refusal(),
-        _ => lost(format!("connection lost: {error}")).with_source(error),
-    }
-}
-
-/// How long a closed connection waits for its peer to read the reason.
-pub(super) const LINGER_TIME: Duration = Duration::from_secs(1);

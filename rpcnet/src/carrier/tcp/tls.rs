@@ -6,10 +6,11 @@ use rustls::{AlertDescription, CommonState};
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, server::TlsStream};
 
-use super::{LINGER_TIME, Socket, linger, socket_error};
+use super::Socket;
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, ServerConfig,
     carrier::{
+        byte_stream::{LINGER_TIME, linger, socket_error},
         qmux::{PROTOCOL, RemoteEnd},
         tls::{self, Versions},
     },
@@ -147,7 +148,7 @@ fn peer_chain(session: &CommonState) -> Vec<Vec<u8>> {
 }
 
 /// Converts an error of TLS. Returns `None` for other errors.
-pub(super) fn explain(error: &io::Error) -> Option<RpcError> {
+pub(in crate::carrier) fn explain(error: &io::Error) -> Option<RpcError> {
     let message = match cause(error)? {
         rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol) => return Some(other_protocol()),
         rustls::Error::AlertReceived(alert) if let Some(reason) = tls::explain_alert((*alert).into()) => {

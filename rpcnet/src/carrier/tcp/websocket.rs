@@ -20,8 +20,11 @@ use tokio_websockets::{ClientBuilder, CloseCode, Config, Limits, Message, Server
 pub(super) use client::connect;
 pub(crate) use server::{InvalidUpgrade, accept, is_handshake};
 
-use super::{BUFFER_BYTES, Socket, buffered::read_buffered};
-use crate::carrier::qmux::record::{FRAMES_BYTES_MAX, RECORD_BYTES, SIZE_BYTES, size_prefix};
+use super::Socket;
+use crate::carrier::{
+    byte_stream::{BUFFER_BYTES, read_buffered},
+    qmux::record::{FRAMES_BYTES_MAX, RECORD_BYTES, SIZE_BYTES, size_prefix},
+};
 
 /// Starts a client's WebSocket on a connection that was upgraded.
 fn start_client(upgraded: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Socket {

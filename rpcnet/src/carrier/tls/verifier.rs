@@ -61,9 +61,9 @@ pub(super) struct ServerVerifier {
 impl ServerVerifier {
     pub(super) fn new(settings: &ClientSettings) -> Self {
         Self {
-            certificates: Arc::clone(&settings.certificates),
+            certificates: Arc::clone(&settings.transport.certificates),
             provider: super::provider(&settings.connection.cipher_suites),
-            spiffe_id: settings.server_spiffe_id.clone(),
+            spiffe_id: settings.transport.server_spiffe_id.clone(),
             log: VerificationLog::default(),
         }
     }
@@ -139,7 +139,7 @@ pub(crate) struct ServerCertificate {
 impl ServerCertificate {
     /// Takes a verified chain of DER-encoded certificates. Returns `None` if the client accepts any certificate.
     pub(crate) fn new(settings: &ClientSettings, name: &str, chain: Vec<Vec<u8>>) -> Option<Self> {
-        if !matches!(settings.certificates.load().trust, Trust::Certificates(_)) {
+        if !matches!(settings.transport.certificates.load().trust, Trust::Certificates(_)) {
             return None;
         }
         let name = ServerName::try_from(name).ok()?.to_owned();
@@ -149,9 +149,9 @@ impl ServerCertificate {
 
     /// Returns the names in a verified chain, or `None` if the client accepts any certificate.
     pub(crate) fn identity(settings: &ClientSettings, chain: &[Vec<u8>]) -> Option<PeerIdentity> {
-        let Trust::Certificates(trusted) = &settings.certificates.load().trust else { return None };
+        let Trust::Certificates(trusted) = &settings.transport.certificates.load().trust else { return None };
         let certificate = chain.first()?.as_slice().into();
-        Some(match settings.server_spiffe_id {
+        Some(match settings.transport.server_spiffe_id {
             Some(_) => super::client_auth::identity(trusted, &certificate),
             // The general authorities have verified it, which are not trusted for the IDs of a trust domain.
             None => PeerIdentity::new(names::identity(&certificate).names().filter(|name| !trusted.is_bound(name))),

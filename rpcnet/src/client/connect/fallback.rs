@@ -5,7 +5,7 @@ use std::{future::Future, io, pin::pin, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Order, Overlap, Preferred, RaceFailures, is_permanent};
+use super::{Order, Overlap, Preferred, is_permanent, sockets::RaceFailures};
 use crate::{RpcError, carrier::quic::is_other_program};
 
 /// Returns a connection over the preferred carrier, or over the other one if the first fails or is slow.

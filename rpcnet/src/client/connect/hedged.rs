@@ -3,17 +3,15 @@
 use std::{future::ready, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, StreamExt as _, stream::FuturesUnordered};
-use tokio::{
-    sync::Semaphore,
-    time::{sleep, timeout},
-};
+use tokio::sync::Semaphore;
 
 use super::{Order, Overlap, connect};
 use crate::{
     ClientConfig, RpcError, Target,
-    carrier::quic::CLOSING_TIME,
+    carrier::CLOSING_TIME,
     client::{Established, History},
     session::calling::LoadReports,
+    sys::runtime::{sleep, spawn, timeout},
     timing::backoff::ATTEMPT_INTERVAL,
 };
 
@@ -88,7 +86,7 @@ async fn one_at_a_time<F: Future>(attempt: impl Fn() -> F, limit: Duration, perm
         let permit = Arc::new(Arc::clone(&permits.0).acquire_owned().await);
         // An attempt that is cancelled early keeps its socket for this time, so it must keep its permit, too.
         let kept = Arc::clone(&permit);
-        let keeper = tokio::spawn(sleep(CLOSING_TIME).map(|()| drop(kept)));
+        let keeper = spawn(sleep(CLOSING_TIME).map(|()| drop(kept)));
         if let Ok(ended) = timeout(limit, attempt()).await {
             keeper.abort();
             return ended;

@@ -1,29 +1,25 @@
 //! Connects to a server.
 
-#[cfg(feature = "tcp")]
+#[cfg(tcp)]
 mod fallback;
+#[cfg(not(browser))]
 mod happy_eyeballs;
 mod hedged;
+#[cfg_attr(browser, path = "browser.rs")]
+mod sockets;
 
-use std::{fmt::Write as _, net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
-
-use super::{Established, History, certificates::watch_certificates};
+use super::{Established, History};
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError, Target,
-    carrier::{
-        Connected,
-        quic::{self, reachable},
-        tls::ServerCertificate,
-    },
-    session::calling::{CallingSettings, Connection, Direction, LoadListener, LoadReports},
+    carrier::Connected,
+    session::calling::{CallPermits, CallingSettings, Connection, LoadListener, LoadReports},
     target::TargetRoute,
 };
-use happy_eyeballs::connect_to_first;
 pub(super) use hedged::connect_hedged;
 pub use hedged::{Attempts, HedgePermits};
+pub(super) use sockets::{ATTEMPTS, OPEN_DELAY_MAX, connect};
 
 impl Connection {
     /// Connects to `target`. `listener` receives reports about the server's load.
@@ -42,34 +38,22 @@ impl Connection {
     }
 }
 
-/// Connects to the first address of `target` that responds.
-pub(super) async fn connect(
-    target: &Target,
-    config: &ClientConfig,
+/// Starts the session on a new connection. See [`Connection::open`] for `watch`.
+async fn start_session<W: Future<Output = RpcError> + Send + 'static>(
+    (carrier, acceptor): Connected,
+    settings: CallingSettings,
     load_reports: &LoadReports,
-    order: Order,
-) -> Result<Established, RpcError> {
-    let limit = config.settings().connect_timeout;
-    let started = Instant::now();
-    let attempt = ConnectAttempt { target, config, load_reports, order, race: Mutex::default() };
-    let mut failures = Vec::new();
-    let connected = timeout(limit, attempt.connect_to_any(&mut failures)).await;
-    let is_silent = connected.is_err() && failures.is_empty();
-    let connected = connected.unwrap_or_else(|_| Err(all_failed(target, &failures, Some(&no_response(target, limit)))));
-    let connection = connected.map_err(|error| {
-        let RaceFailures { quic, tcp } = attempt.race.into_inner();
-        let (is_silent, error) = match quic.filter(|_| is_silent) {
-            Some(refused) => (false, refused.at(target)),
-            None => (is_silent, error),
-        };
-        let error = match tcp {
-            Some(tcp) if is_silent && tcp.kind() == ErrorKind::Tls => tcp.at(format_args!("{error}; over TCP")),
-            Some(tcp) => error.followed_by(format_args!("; over TCP: {tcp}")),
-            None => error,
-        };
-        error.with_executed(Executed::No)
-    })?;
-    Ok(Established { connection, handshake: started.elapsed() })
+    watch: impl FnOnce(Arc<CallPermits>) -> W,
+) -> Result<Arc<Connection>, RpcError> {
+    let open = || Connection::open((Arc::clone(&carrier), acceptor), settings, load_reports, watch);
+    tokio::select! {
+        opened = open() => opened.map_err(|error| {
+            // A truncated stream counts as a refusal, because a server that is shutting down drops its streams before
+            // it closes the connection.
+            if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
+        }),
+        error = carrier.peer_gone() => Err(error),
+    }
 }
 
 /// Returns whether another attempt to connect would fail with the same error, also on another carrier.
@@ -79,22 +63,12 @@ pub(super) fn is_permanent(error: &RpcError) -> bool {
 
 /// Returns the error of attempts that have timed out.
 pub(super) fn timed_out(target: &Target, limit: Duration) -> RpcError {
-    all_failed(target, &[], Some(&no_response(target, limit)))
+    RpcError::new(ErrorKind::Connection, Executed::No, format!("{target}: {}", no_response(target, limit)))
 }
 
 fn no_response(target: &Target, limit: Duration) -> String {
     let firewalls = if *target.route() == TargetRoute::Any { " and that firewalls allow UDP" } else { "" };
     format!("no response within {limit:?}: check that an rpcnet server listens there{firewalls}")
-}
-
-/// An attempt to connect to a target.
-struct ConnectAttempt<'a> {
-    target: &'a Target,
-    config: &'a ClientConfig,
-    load_reports: &'a LoadReports,
-    #[cfg_attr(not(feature = "tcp"), expect(dead_code, reason = "QUIC is the only carrier"))]
-    order: Order,
-    race: Mutex<RaceFailures>,
 }
 
 /// The order in which an attempt tries QUIC and TCP.
@@ -126,134 +100,3 @@ pub(crate) enum Preferred {
     Quic,
     Tcp,
 }
-
-/// The latest errors in a race between QUIC and TCP.
-#[derive(Default)]
-struct RaceFailures {
-    quic: Option<RpcError>,
-    /// This is not set if the error only says that nothing listens on the port.
-    tcp: Option<RpcError>,
-}
-
-impl ConnectAttempt<'_> {
-    async fn connect_to_any(&self, failures: &mut Failures) -> Result<Arc<Connection>, RpcError> {
-        let Self { target, config, .. } = *self;
-        let mut addrs = resolve(target, config).await?;
-        if !target.is_local() {
-            addrs.iter().try_for_each(|addr| config.check_target(*addr))?;
-            addrs = reachable(config.settings().bind_addr, addrs).map_err(|error| error.at(target))?;
-        }
-        let connected = connect_to_first(&addrs, |addr| self.connect_to(addr), failures).await;
-        connected.ok_or_else(|| all_failed(target, failures, None))
-    }
-
-    async fn connect_to(&self, addr: SocketAddr) -> Result<Arc<Connection>, RpcError> {
-        let config = self.config;
-        let settings = self.config.settings();
-        let name = &settings.server_name.clone().unwrap_or_else(|| self.target.server_name());
-        settings.certificates.check().await;
-        let quic = || async { self.open(quic::connect(addr, name, config).await?, name).await };
-        #[cfg(feature = "tcp")]
-        {
-            let route = self.target.route();
-            let stream =
-                async { self.open(crate::carrier::connect_stream(route, addr, name, config).await?, name).await };
-            if *route != TargetRoute::Any {
-                return stream.await;
-            } else if settings.has_tcp_fallback && !settings.connection.is_simulated() {
-                let connected = fallback::race(self.order, quic, stream, &self.race).await;
-                return connected.inspect(|first| self.log_fallback(first));
-            }
-        }
-        quic().await
-    }
-
-    /// Starts the session on a new connection.
-    async fn open(&self, (carrier, acceptor): Connected, server_name: &str) -> Result<Arc<Connection>, RpcError> {
-        let settings = self.config.settings();
-        let chain = carrier.take_certificates();
-        let direction = match settings.connection.is_duplex {
-            true => Direction::Offered(ServerCertificate::identity(settings, &chain)),
-            false => Direction::Forward,
-        };
-        let calling = CallingSettings::of_client(settings, direction);
-        let watch = |permits| watch_certificates(settings, server_name, chain, permits);
-        let open = || Connection::open((Arc::clone(&carrier), acceptor), calling, self.load_reports, watch);
-        tokio::select! {
-            opened = open() => opened.map_err(|error| {
-                // A truncated stream counts as a refusal, because a server that is shutting down drops its streams
-                // before it closes the connection.
-                if error.kind() == ErrorKind::Truncated { error.by_refusal() } else { error }
-            }),
-            error = carrier.peer_gone() => Err(error),
-        }
-    }
-
-    #[cfg(feature = "tcp")]
-    fn log_fallback(&self, connection: &Connection) {
-        static LOG: crate::timing::log_limit::LogLimit = crate::timing::log_limit::LogLimit::new();
-        let target = self.target;
-        let carrier = connection.carrier();
-        if carrier != crate::Carrier::Quic
-            && let Some(suppressed) = LOG.next_line_at(tracing::Level::INFO, "connected over TCP")
-        {
-            tracing::info!(%target, %carrier, suppressed, "connected over TCP: QUIC did not get through in time");
-        }
-    }
-}
-
-impl Target {
-    /// Returns a target for each address of the host name, or this target if it has no name that the client resolves.
-    #[doc(hidden)]
-    pub async fn each_address(&self, config: &ClientConfig) -> Result<Vec<Self>, RpcError> {
-        #[cfg(feature = "websocket")]
-        if config.proxy_for(self.route()).is_some() {
-            return Ok(vec![self.clone()]);
-        }
-        if self.is_local() || self.socket_addr().is_some() {
-            return Ok(vec![self.clone()]);
-        }
-        Ok(resolve(self, config).await?.into_iter().map(|addr| self.resolved_to(addr)).collect())
-    }
-}
-
-async fn resolve(target: &Target, config: &ClientConfig) -> Result<Vec<SocketAddr>, RpcError> {
-    #[cfg(feature = "simulation")]
-    if config.settings().connection.simulated_network {
-        return target.resolve_simulated().await;
-    }
-    #[cfg(feature = "websocket")]
-    if let Some(proxy) = config.proxy_for(target.route()) {
-        return proxy.target.resolve().await.map_err(|error| error.at(proxy).at(target));
-    }
-    let _ = config;
-    target.resolve().await
-}
-
-/// Returns the error for a target that has no reachable address. `pending` describes addresses that have not responded
-/// yet.
-fn all_failed(target: &Target, failures: &[(SocketAddr, RpcError)], pending: Option<&str>) -> RpcError {
-    // The kind is taken from the most informative error: an error from a server, otherwise an error from a host on
-    // which no server is running, otherwise an error for an address that this machine can't reach.
-    let rank = |error: &RpcError| (error.kind() == ErrorKind::Io, error.is_refusal());
-    let Some((_, first)) = failures.iter().min_by_key(|(_, error)| rank(error)) else {
-        let reason = pending.unwrap_or("the name has no address");
-        return RpcError::new(ErrorKind::Connection, Executed::No, format!("{target}: {reason}"));
-    };
-    if failures.len() == 1 && pending.is_none() {
-        return first.clone().at(target);
-    }
-    let mut message = format!("no address of {target} is reachable");
-    for (addr, error) in failures {
-        // Writing to a string can't fail.
-        let _ = write!(message, "; {addr}: {error}");
-    }
-    if let Some(pending) = pending {
-        let _ = write!(message, "; other addresses: {pending}");
-    }
-    let error = RpcError::new(first.kind(), Executed::No, message);
-    if pending.is_none() && first.is_refusal() { error.by_refusal() } else { error }
-}
-
-/// The addresses that could not be reached, each with its error.
-type Failures = Vec<(SocketAddr, RpcError)>;

@@ -2,14 +2,15 @@
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, timeout};
-
 use super::machine::{Event, State, StateMachine};
 use crate::{
     Carrier, RpcError,
     client::connect::Preferred,
     session::calling::{Connection, silent_error},
-    sys::SCHEDULING_DELAY_MAX,
+    sys::{
+        SCHEDULING_DELAY_MAX,
+        runtime::{Instant, timeout},
+    },
     timing::backoff::Pause,
 };
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-
-use crate::timing::backoff::{Backoff, Pause};
+use crate::{
+    sys::runtime::Instant,
+    timing::backoff::{Backoff, Pause},
+};
 
 /// The state of a client for one server.
 #[doc(hidden)]

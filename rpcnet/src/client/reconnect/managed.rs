@@ -13,18 +13,16 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use parking_lot::Mutex;
-use tokio::{
-    sync::{Notify, watch},
-    time::Instant,
-};
+use tokio::sync::{Notify, watch};
 
 use super::machine::{CallDisposition, State};
 use crate::{
     Carrier, ErrorKind, Executed, RpcError,
     call::owner::{CallOwner, LoginHistory},
+    client::connect::OPEN_DELAY_MAX,
     lifecycle::CountGuard,
     session::calling::{Connection, silent_error},
-    sys::any_executor::timeout_at,
+    sys::runtime::{Instant, timeout_at},
 };
 
 /// A connection that is replaced when it is lost. Shared by a client and its reconnect task.
@@ -183,7 +181,7 @@ impl ManagedConnection {
     /// Waits for an attempt to connect that starts after this call, because the server may be back.
     async fn try_once(&self, deadline: Instant) -> Result<Arc<Connection>, RpcError> {
         let start = Instant::now();
-        let limit = deadline.min(start + TRY_TIME + 2 * *self.handshake.lock());
+        let limit = deadline.min(start + TRY_TIME + OPEN_DELAY_MAX + 2 * *self.handshake.lock());
         let mut statuses = self.status.subscribe();
         let mut failures = self.failure.subscribe();
         let is_hopeless = |failure: &Failure| failure.attempted_at >= start || failure.retry_at >= limit;

@@ -2,8 +2,6 @@
 
 use std::{any::Any, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep, timeout};
-
 use super::{
     Change, Established, History, ManagedConnection, Owner, State, StateMachine, Status, keep_connected,
     managed::Failure,
@@ -12,9 +10,10 @@ use crate::{
     ClientConfig, ErrorKind, RpcError, Target,
     client::{
         connect::{Attempts, connect_hedged},
-        duplex::Services,
+        offer::Services,
     },
     session::calling::{LoadReports, tasks_dropped},
+    sys::runtime::{Instant, sleep, timeout},
     timing::{
         backoff::{Backoff, Pause},
         log_limit::LogLimit,
@@ -68,7 +67,7 @@ impl ReconnectTask {
         let services = self.services.clone();
         let stopped = async {
             match services {
-                Some(services) => services.stopped().await,
+                Some(services) => services.host.stopped().await,
                 None => std::future::pending().await,
             }
         };

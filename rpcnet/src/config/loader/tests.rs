@@ -34,8 +34,8 @@ fn variables_override_files_and_code_overrides_both() {
 #[test]
 fn lists_set_in_code_replace_lists_from_the_file() {
     let loaded = || client("[client]\nca_cert = ['file.pem', 'other.pem']", &[]);
-    assert_eq!(loaded().trusted.general.len(), 2);
-    assert_eq!(loaded().with_ca_cert("a.pem").with_ca_cert("b.pem").trusted.general.len(), 2);
+    assert_eq!(loaded().transport.trusted.general.len(), 2);
+    assert_eq!(loaded().with_ca_cert("a.pem").with_ca_cert("b.pem").transport.trusted.general.len(), 2);
 }
 
 #[test]
@@ -148,7 +148,8 @@ fn the_example_in_the_book_has_every_key() {
 #[test]
 fn websocket_headers_may_have_spaces_and_padding() {
     let file = "[client]\nwithout_tls = true\nwebsocket_headers = { Accept = 'a, b' }";
-    let headers = |builder: ClientConfigBuilder| builder.build().expect("valid").settings().web.headers.clone();
+    let headers =
+        |builder: ClientConfigBuilder| builder.build().expect("valid").settings().transport.web.headers.clone();
     assert_eq!(headers(client(file, &[]))["accept"], "a, b");
     let variable = [("RPCNET_CLIENT_WEBSOCKET_HEADERS", "authorization=Basic YQ==, x-zone=eu")];
     assert_eq!(headers(client(file, &variable))["authorization"], "Basic YQ==");

@@ -16,8 +16,8 @@ use crate::{
     Carrier, Context, ErrorKind, Executed, RpcError,
     call::CancelHandle,
     channel::LocalStream,
-    limits::{Link, PeerKey},
     proto::{CloseCode, Status},
+    target::{Link, PeerKey},
 };
 
 pub(super) struct LocalLink {

@@ -25,7 +25,7 @@ impl MeteredStream {
 }
 
 impl StreamMeter for MeteredStream {
-    fn admit_request(&self, bytes: usize, queued: usize) -> Result<MemoryReservation, RpcError> {
+    fn admit_request(&self, bytes: usize, queued: usize) -> Result<Box<dyn Send>, RpcError> {
         let bytes_max = self.session.gate.request_bytes_max;
         if bytes > bytes_max {
             return Err(RpcError::request_too_large(bytes, bytes_max));
@@ -33,7 +33,7 @@ impl StreamMeter for MeteredStream {
         let mut memory = MemoryReservation::of_server(&self.share, 0);
         memory.add_received(bytes + queued, Purpose::Existing)?;
         self.session.count_bytes(bytes, 0);
-        Ok(memory)
+        Ok(Box::new(memory))
     }
 
     fn count_responses(&self, bytes: usize) {

@@ -15,7 +15,7 @@ use super::{Arrival, Begun, CallRequest, Evidence, Gate, Host, MessageBytes, Rep
 use crate::{
     Context, Executed, Metadata, RemoteCaller, RpcError,
     call::{
-        ClientMemory, Encode, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
+        AnyRequest, ClientMemory, Origin, Reply, Response, StreamingCall, UnaryCall, deadline_exceeded, expired_unsent,
     },
     channel::{LocalStream, RequestSink, ResponseReceiver, ResponseSource},
     codec::Body,
@@ -24,7 +24,7 @@ use crate::{
     limits::{CallCharge, SMALL_MESSAGE_BYTES, STREAM_BYTES, Share},
     proto::{Fields, Status},
     slots::{priority_of, priority_of_stream},
-    sys::any_executor::timeout_at,
+    sys::runtime::timeout_at,
     target::NO_ADDR,
 };
 use link::{LocalLink, evicted};
@@ -97,7 +97,7 @@ impl LocalSession {
         &self,
         call: &UnaryCall,
         evidence: Option<&Evidence>,
-        request: impl Encode + Send,
+        request: AnyRequest<'_>,
     ) -> Result<Response, RpcError> {
         let message = match request.large() {
             Some(message) => message,

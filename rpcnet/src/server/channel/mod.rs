@@ -2,10 +2,7 @@
 
 mod sessions;
 
-use std::{
-    sync::{Arc, atomic::AtomicUsize},
-    time::Duration,
-};
+use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
 
@@ -13,14 +10,12 @@ pub(super) use sessions::LocalSessions;
 
 use super::{Server, ServerShared};
 use crate::{
-    RemoteCaller, RpcError, ServerConfig, User,
-    call::{Encode, HttpRequest, Response, StreamingCall, UnaryCall, debug_fields},
-    channel::{Channel, LocalServer, RequestSink, ResponseReceiver, ServerState, sealed::Sealed},
+    RemoteCaller, RpcError, User,
+    call::{AnyRequest, Response, StreamingCall, UnaryCall, debug_fields},
+    channel::{Availability, Behalf, Channel, Halves, Pending, Properties, RawChannel},
     dispatch::{Evidence, LocalSession},
-    lifecycle::Lifecycle,
     limits::Refusal,
     proto::Outlook,
-    reflection::internal::Registry,
     target::NO_ADDR,
 };
 
@@ -32,6 +27,7 @@ use crate::{
 #[derive(Clone)]
 pub struct ServerChannel {
     shared: Arc<ServerShared>,
+    properties: Arc<Properties>,
     /// `None` for the calls of this program.
     caller: Option<RemoteCaller>,
     evidence: Option<Evidence>,
@@ -43,7 +39,16 @@ impl Server {
     /// Returns a channel to the services of this server, for a gateway or a typed client. It does not keep the server
     /// running. The default timeout of its calls is 30 s.
     pub fn channel(&self) -> ServerChannel {
-        ServerChannel { shared: Arc::clone(&self.shared), caller: None, evidence: None, session: Arc::default() }
+        let shared = Arc::clone(&self.shared);
+        let mut properties = Properties::new(shared.host.accounts.limits.message_bytes_max);
+        properties.server = Some(Arc::clone(&shared) as _);
+        ServerChannel {
+            shared,
+            properties: Arc::new(properties),
+            caller: None,
+            evidence: None,
+            session: Arc::default(),
+        }
     }
 }
 
@@ -54,6 +59,13 @@ impl ServerChannel {
     #[must_use]
     pub fn with_user(self, user: User) -> Self {
         Self { evidence: Some(Evidence::User(user)), ..self }
+    }
+
+    /// Returns the channel for one client of a gateway.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_caller(&self, caller: &RemoteCaller) -> Self {
+        Self { caller: Some(caller.clone()), evidence: None, session: Arc::default(), ..self.clone() }
     }
 
     fn session(&self) -> Result<Arc<LocalSession>, RpcError> {
@@ -83,87 +95,38 @@ impl ServerChannel {
     }
 }
 
-impl Sealed for ServerChannel {}
-
 impl Channel for ServerChannel {
-    async fn unary(&self, call: &UnaryCall, request: impl Encode + Send) -> Result<Response, RpcError> {
-        self.session()?.unary(call, self.evidence.as_ref(), request).await
+    fn on_behalf(&self, behalf: Behalf<'_>) -> Self {
+        match behalf {
+            Behalf::Caller(caller) => self.for_caller(caller),
+            Behalf::Request(request) => Self { evidence: Some(Evidence::Request(Arc::clone(request))), ..self.clone() },
+        }
+    }
+}
+
+impl RawChannel for ServerChannel {
+    fn properties(&self) -> &Properties {
+        &self.properties
     }
 
-    async fn streaming(
-        &self,
-        call: &mut StreamingCall,
-        first: Option<&[u8]>,
-    ) -> Result<(RequestSink, ResponseReceiver), RpcError> {
-        self.session()?.streaming(call, self.evidence.as_ref(), first).await
+    fn unary<'a>(&'a self, call: &'a UnaryCall, request: AnyRequest<'a>) -> Pending<'a, Response> {
+        Box::pin(async move { self.session()?.unary(call, self.evidence.as_ref(), request).await })
     }
 
-    /// A draining server counts as closed, so that its streams do not resume on it.
-    fn is_closed(&self) -> bool {
-        self.shared.life().is_draining()
+    fn streaming<'a>(&'a self, call: &'a mut StreamingCall, first: Option<&'a [u8]>) -> Pending<'a, Halves> {
+        Box::pin(async move { self.session()?.streaming(call, self.evidence.as_ref(), first).await })
     }
 
-    fn is_available(&self, _: &StreamingCall) -> bool {
-        self.shared.readiness().is_ok()
+    fn availability(&self, _: &StreamingCall) -> Availability {
+        if self.shared.life().is_draining() {
+            return Availability::Never;
+        }
+        if self.shared.readiness().is_ok() { Availability::Now } else { Availability::Later }
     }
 
     fn outlook(&self, method_id: u64, _: u64) -> Outlook {
         if self.shared.life().is_stopped() { Outlook::Stalled } else { self.shared.host.router.outlook(method_id) }
     }
-
-    fn configured_timeout(&self) -> Option<Duration> {
-        None
-    }
-
-    fn response_bytes_max(&self) -> usize {
-        self.shared.host.accounts.limits.message_bytes_max
-    }
-
-    fn for_caller(&self, caller: &RemoteCaller) -> Self {
-        Self { shared: Arc::clone(&self.shared), caller: Some(caller.clone()), evidence: None, session: Arc::default() }
-    }
-
-    fn for_request(self, request: Arc<HttpRequest>) -> Self {
-        Self { evidence: Some(Evidence::Request(request)), ..self }
-    }
-
-    fn local_server(&self) -> Option<LocalServer> {
-        Some(LocalServer(Arc::clone(&self.shared) as _))
-    }
 }
 
 debug_fields!(ServerChannel { caller });
-
-impl ServerState for ServerShared {
-    fn config(&self) -> &ServerConfig {
-        &self.config
-    }
-
-    fn registry(&self) -> &Registry {
-        &self.host.registry
-    }
-
-    fn timeout_of_workers(&self, method_id: u64) -> Option<Duration> {
-        Some(self.host.router.route(method_id)?.workers.as_ref()?.default_timeout)
-    }
-
-    fn lifecycle(&self) -> &Lifecycle {
-        self.life()
-    }
-
-    fn is_ready(&self) -> bool {
-        self.readiness().is_ok()
-    }
-
-    fn requires_login(&self) -> bool {
-        self.host.login_policy.is_some()
-    }
-
-    fn add_entrance(&self, name: &'static str) {
-        self.add_open_entrance(name);
-    }
-
-    fn gateways(&self) -> &AtomicUsize {
-        &self.gateways
-    }
-}

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use tokio::{runtime::Handle, task::unconstrained};
 
 use super::Connection;
 use crate::{
     Context, ErrorKind, Executed, PeerIdentity, RpcError,
+    call::{ByteBudget, ClientMemory},
     carrier::{Connected, SendStream},
-    limits::{MemoryReservation, Purpose, Share},
+    sys::runtime::{Runtime, unconstrained},
 };
 
 /// The directions in which a connection carries calls.
@@ -24,7 +24,7 @@ pub(crate) enum Direction {
     /// This end calls a client that has offered to serve. Its responses count towards the share. The lanes run on the
     /// application's runtime, near their callers, so that threads wake each other once for a batch and not for each
     /// call.
-    Reverse(Arc<Share>, Handle),
+    Reverse(Arc<dyn ClientMemory>, Runtime),
 }
 
 /// The state that a calling half needs if the peer makes calls, too.
@@ -81,28 +81,27 @@ impl Connection {
 }
 
 /// The memory of a response that is arriving. It is counted only if a client sends it.
-pub(super) struct ResponseMemory(Option<MemoryReservation>);
+pub(super) struct ResponseMemory {
+    budget: Option<Box<dyn ByteBudget>>,
+    bytes: usize,
+}
 
 impl ResponseMemory {
-    pub(super) fn new(share: Option<&Arc<Share>>) -> Self {
-        Self(share.map(MemoryReservation::new))
+    pub(super) fn new(share: Option<&Arc<dyn ClientMemory>>) -> Self {
+        Self { budget: share.map(|share| Arc::clone(share).reserve_response()), bytes: 0 }
     }
 
     pub(super) fn add(&mut self, bytes: usize) -> Result<(), RpcError> {
-        let added = self.0.as_mut().map_or(Ok(()), |memory| memory.add_received(bytes, Purpose::Existing));
-        added.map_err(|_| {
-            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages`";
-            RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message)
-        })
+        self.resize(self.bytes + bytes)
     }
 
     pub(super) fn resize(&mut self, bytes: usize) -> Result<(), RpcError> {
-        let Some(memory) = &mut self.0 else { return Ok(()) };
-        if bytes < memory.bytes() {
-            memory.release();
+        if self.budget.as_mut().is_some_and(|budget| !budget.resize(bytes)) {
+            let message = "response discarded: this client has used up its share of `with_max_memory_for_messages`";
+            return Err(RpcError::new(ErrorKind::Overloaded, Executed::Maybe, message));
         }
-        let more = bytes - memory.bytes();
-        if more == 0 { Ok(()) } else { self.add(more) }
+        self.bytes = bytes;
+        Ok(())
     }
 }
 

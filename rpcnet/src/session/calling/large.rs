@@ -1,7 +1,6 @@
 //! Makes unary calls whose request is too large for a lane, each on its own stream.
 
 use bytes::Bytes;
-use tokio::time::Instant;
 
 use super::{CallPermit, Connection, ResponseFuture, duplex::ResponseMemory, stream_head};
 use crate::{
@@ -11,7 +10,7 @@ use crate::{
     codec::compress,
     error::executed_by,
     proto::{Fields, FrameKind, ResponseHead, StreamKind},
-    sys::any_executor::timeout_at,
+    sys::runtime::{Instant, timeout_at},
 };
 
 impl Connection {

@@ -7,8 +7,6 @@
 
 use std::{future::pending, time::Duration};
 
-use tokio::time::{Instant, sleep, sleep_until, timeout};
-
 use super::health::{ConnectionHealth, Hearing};
 use crate::{
     ErrorKind, Executed, RpcError,
@@ -17,6 +15,7 @@ use crate::{
         probing::{ConnectionUse, GRACE},
     },
     config::{KEEP_ALIVE_INTERVAL, Probing},
+    sys::runtime::{Instant, sleep, sleep_until, timeout},
 };
 
 /// The task that watches one peer.

@@ -3,7 +3,8 @@
 use std::{fmt, sync::Arc};
 
 use arc_swap::ArcSwapOption;
-use tokio::time::Instant;
+
+use crate::sys::runtime::Instant;
 
 /// Receives reports about the load of a server.
 ///

@@ -24,7 +24,6 @@ use std::{any::Any, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::{BufMut, BytesMut};
 use parking_lot::Mutex;
-use tokio::{runtime, time::Instant};
 
 pub use admission::{Permit, Queue, Supplier, Waiter};
 pub(crate) use duplex::Direction;
@@ -40,15 +39,15 @@ pub(crate) use tasks::CallingSettings;
 
 use crate::{
     Carrier, ErrorKind, Executed, Metadata, RpcError,
-    call::{Raw, UnaryCall, expired_unsent},
-    carrier::{self, Path, Stream, quic::CLOSE_GRACE},
-    limits::{Link, Share},
+    call::{ClientMemory, Raw, UnaryCall, expired_unsent},
+    carrier::{self, CLOSE_GRACE, Path, Stream},
     proto::{CloseCode, Compression, Encoding, Fields, LoginResult, RequestHead, StreamKind},
     reflection::internal::{CalledSchema, Check, Comparison, ComparisonTask, ServerSchemas},
     sys::{
         Latch,
-        any_executor::{sleep, timeout, timeout_at},
+        runtime::{Instant, Runtime, sleep, timeout, timeout_at},
     },
+    target::Link,
 };
 use admission::Pools;
 use duplex::Duplex;
@@ -71,7 +70,7 @@ pub struct Connection {
     opened_at: Instant,
     schemas: ServerSchemas,
     /// The runtime of the lanes' tasks.
-    runtime: runtime::Handle,
+    runtime: Runtime,
     /// Set when the connection is dropped.
     dropped: Arc<Latch>,
     duplex: Option<Box<Mutex<Duplex>>>,
@@ -93,7 +92,7 @@ struct Shared {
     compression: Compression,
     waiting: WaitingStreams,
     /// The account for the peer's responses, if it is a client.
-    share: Option<Arc<Share>>,
+    share: Option<Arc<dyn ClientMemory>>,
     /// Set when the carrier is closed.
     ended: Latch,
 }

@@ -12,7 +12,7 @@ use crate::{
     call::{StreamingCall, ticket::TICKET_ONLY},
     channel::{RequestSink, ResponseReceiver},
     proto::{FrameKind, SlotLookup},
-    sys::any_executor::{sleep, sleep_until},
+    sys::runtime::{sleep, sleep_until},
 };
 
 /// Bounds the memory for a server that never answers. It is the size of the largest pool.

@@ -2,11 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{
-    sync::{Notify, Semaphore},
-    task::JoinSet,
-    time::sleep,
-};
+use tokio::sync::{Notify, Semaphore};
 
 use super::{Shared, duplex::ResponseMemory, lane::Lane, large::read_head};
 use crate::{
@@ -15,6 +11,7 @@ use crate::{
     carrier::{Acceptor, FrameReceiver, ReceiveStream},
     error::executed_by,
     proto::{Frame, FrameKind, ProtocolError, ResponseHead, StreamKind, read_lane},
+    sys::runtime::{JoinSet, sleep},
 };
 
 /// The response streams that wait because an earlier stream with the same call id still seems to be open. The reset of

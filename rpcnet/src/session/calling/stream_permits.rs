@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::{
     ErrorKind, Executed, RpcError,
-    carrier::quic::streams_withheld,
+    carrier::streams_withheld,
     proto::{LANES_MAX, LARGE_CALL_STREAMS, RESERVED_STREAMS},
 };
 

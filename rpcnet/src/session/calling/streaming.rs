@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use futures::future::BoxFuture;
-use tokio::{sync::OwnedSemaphorePermit, time::Instant};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     Connection, ConnectionHealth, admission::Lease, duplex::ResponseMemory, permits::CountedStream, stream_head,
@@ -15,6 +15,7 @@ use crate::{
     interceptors::{Call, ended_by_interceptor},
     proto::{Status, StreamKind, put_message},
     reflection::internal::Check,
+    sys::runtime::Instant,
 };
 
 /// The permission to make one streaming call. Released when it is dropped.

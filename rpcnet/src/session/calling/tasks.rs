@@ -5,7 +5,6 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bytes::{BufMut, BytesMut};
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, time::Instant};
 
 use super::{
     CallPermits, Connection, ConnectionHealth, LoadReports, Shared,
@@ -19,14 +18,17 @@ use super::{
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::{self, Connected, FrameReceiver, SendStream},
-    config::{ClientSettings, Probing, QueueLimits, ServerConfig},
-    limits::Link,
+    config::{ClientSettings, ConnectionSettings, Probing, QueueLimits},
     proto::{
         CloseCode, Compression, Frame, FrameKind, GoAway, Hello, LoginResult, Outlooks, ProtocolError, StreamKind,
         VERSION, read_schemas,
     },
     reflection::internal::ServerSchemas,
-    sys::Latch,
+    sys::{
+        Latch,
+        runtime::{Instant, Runtime, spawn},
+    },
+    target::Link,
 };
 
 /// The settings of a calling half. [`ClientSettings`] describes them.
@@ -53,15 +55,15 @@ impl CallingSettings {
         }
     }
 
-    pub(crate) fn of_server(config: &ServerConfig, direction: Direction) -> Self {
-        let connection = &config.settings().connection;
+    /// Returns the settings for calls from a server with these settings to its clients.
+    pub(crate) fn of_server(connection: &ConnectionSettings, message_bytes_max: usize, direction: Direction) -> Self {
         let keep_alive = match connection.has_default_keep_alive {
             true => Some(connection.idle_timeout / 3),
             false => connection.keep_alive_interval,
         };
         Self {
             direction,
-            message_bytes_max: config.settings().limits.message_bytes_max,
+            message_bytes_max,
             compression: connection.compression,
             lanes: None,
             queue: QueueLimits::default(),
@@ -112,10 +114,10 @@ impl Connection {
         let offers = pools.clone();
         let (incoming, share, runtime) = match settings.direction {
             Direction::Offered(identity) if is_duplex => {
-                (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None, Handle::current())
+                (Some(((Arc::clone(&carrier), acceptor.split_off()), identity)), None, Runtime::current())
             }
             Direction::Reverse(share, application) => (None, Some(share), application),
-            Direction::Forward | Direction::Offered(_) => (None, None, Handle::current()),
+            Direction::Forward | Direction::Offered(_) => (None, None, Runtime::current()),
         };
         let duplex = is_duplex.then(|| Box::new(Mutex::new(Duplex { control: send, incoming })));
         let permits = Arc::new(match duplex {
@@ -154,7 +156,7 @@ impl Connection {
             crate::metrics::CLIENT_CONNECTIONS.count(&[]),
             crate::metrics::CLIENT_CARRIER_CONNECTIONS.count(&[shared.carrier.carrier().as_str().into()]),
         );
-        tokio::spawn(async move {
+        spawn(async move {
             let error = tokio::select! {
                 error = task.watch_liveness(probing) => error,
                 error = task.carrier.peer_gone() => error,
@@ -237,7 +239,7 @@ async fn open_lane(
 
 impl Shared {
     /// Runs a lane in its own task, because it is woken for every call. When the lane ends, closes the connection.
-    fn spawn_lane(self: &Arc<Self>, mut driver: Driver, runtime: &Handle) {
+    fn spawn_lane(self: &Arc<Self>, mut driver: Driver, runtime: &Runtime) {
         let shared = Arc::clone(self);
         runtime.spawn(async move {
             let error = driver.run().await;
@@ -250,7 +252,7 @@ impl Shared {
     }
 
     /// Opens the other lanes when calls overlap for the first time.
-    async fn open_lanes(self: &Arc<Self>, count: Option<usize>, runtime: &Handle) -> Result<Infallible, RpcError> {
+    async fn open_lanes(self: &Arc<Self>, count: Option<usize>, runtime: &Runtime) -> Result<Infallible, RpcError> {
         self.lanes.wait_overlap().await;
         let mut others = Vec::new();
         for _ in 1..count.unwrap_or_else(|| lane_count(self.carrier.path())) {

@@ -7,20 +7,18 @@ use std::{
     task::{Poll, Waker},
 };
 
-use tokio::{runtime, time::Instant};
-
 use super::{
     CallPermit, Connection, ResponseFuture,
     lane::{CallTimers, LaneRequest},
 };
 use crate::{
     Executed, Metadata, RpcError,
-    call::{Encode, Phase, Response, UnaryCall, expired_unsent},
+    call::{AnyRequest, Encode, Phase, Response, UnaryCall, expired_unsent},
     codec::Scratch,
     interceptors::{AttemptInterceptors, Call, RunningAttempt},
     proto::{LANE_MESSAGE_BYTES_MAX, Status},
     reflection::internal::Check,
-    sys::any_executor::fallback_runtime,
+    sys::runtime::{Instant, is_elsewhere},
 };
 
 impl Connection {
@@ -30,9 +28,6 @@ impl Connection {
     /// The current task must be the first to poll the returned future. At `wake_at`, the task is woken if there is no
     /// response yet (see [`ResponseFuture::unless_late`]).
     ///
-    /// The request is not changed. The reference is mutable because a shared reference would be `Send` only if the
-    /// request were `Sync`.
-    ///
     /// # Errors
     ///
     /// Returns an error if the request can't be encoded or is too large, if the deadline has passed, or if the
@@ -41,7 +36,7 @@ impl Connection {
         self: &'a Arc<Self>,
         permit: CallPermit<'a>,
         call: &'a UnaryCall,
-        request: &mut (impl Encode + Send),
+        request: AnyRequest<'_>,
         now: Instant,
         wake_at: Option<Instant>,
     ) -> Result<ResponseFuture<'a>, RpcError> {
@@ -143,7 +138,7 @@ impl Connection {
         &'a self,
         permit: CallPermit<'a>,
         (call, metadata): (&'a UnaryCall, &Metadata),
-        request: &impl Encode,
+        request: &dyn Encode,
         (now, wake_at): (Instant, Option<Instant>),
         waker: &Waker,
     ) -> Result<ResponseFuture<'a>, RpcError> {
@@ -165,18 +160,10 @@ impl Connection {
         if call.is_concurrent() {
             self.shared.lanes.record_overlap();
         }
-        if self.is_on_other_runtime() {
+        if is_elsewhere(&self.runtime) {
             return Ok(ResponseFuture::with_timer(call, timers));
         }
         Ok(ResponseFuture::on_lane(call))
-    }
-
-    /// Returns whether the caller's timers run on a different runtime than the connection's tasks.
-    fn is_on_other_runtime(&self) -> bool {
-        match runtime::Handle::try_current() {
-            Ok(current) => current.id() != self.runtime.id(),
-            Err(_) => fallback_runtime().is_some(),
-        }
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use super::*;
-use crate::carrier::{Acceptor, Connection, tcp::BUFFER_BYTES};
+use crate::carrier::{Acceptor, Connection, byte_stream::BUFFER_BYTES};
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);

@@ -27,7 +27,7 @@
 //! | Chunks of any size are accepted | `poll_send` in `workarounds/stream.rs` | `behaviour::chunk_may_exceed_the_send_buffer` |
 //! | A buffer is freed only when all of it is acknowledged | `workarounds/sent_buffers.rs` | `behaviour::partly_acknowledged_buffer_is_not_freed` |
 //! | The final size of a reset can exceed the window | `lower_limits` in `workarounds/reassembly.rs`, `ReceiveStream::drop` in `workarounds/stream.rs`, and the delayed resets in `carrier/stream.rs` (`end_request`) and `session/serving/streaming.rs` | `behaviour::final_size_of_a_reset_exceeds_the_window` |
-//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` in `workarounds/mod.rs`, `RESPONSE_STREAMS_MAX` in `../windows.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
+//! | New streams are permitted only after a tenth of the limit has ended, and at most the limit per round trip | `streams_withheld` and `RESPONSE_STREAMS_MAX` in `../windows.rs` | `MAX_STREAMS_SYNC_FRACTION`, `new`, `on_timeout` in `transport/stream/controller/remote_initiated.rs` |
 //! | Up to a tenth of a connection's window is not announced | `CONNECTION_WINDOW_BYTES` in `../windows.rs` | `new` in `transport/stream/incoming_connection_flow_controller.rs` |
 //!
 //! # Costs that a peer controls
@@ -72,7 +72,7 @@
 //! | Behaviour of s2n-quic | Workaround | Test or cause |
 //! |---|---|---|
 //! | A server cannot stop accepting connections | `on_connection_attempt` in `admission.rs` | `Server` in `quic/server.rs` |
-//! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/quic/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
+//! | Neither a sent close frame nor a closed socket is reported | `CLOSE_GRACE` in `carrier/mod.rs` | `close` in `quic/connection/handle.rs`; `Server` in `quic/server.rs`; `Client` in `quic/client.rs` |
 //! | A connection closes for three probe timeouts, including their backoff | `SocketCloser` in `client.rs` | `current_pto`, `close` in `transport/connection/connection_impl.rs` |
 //! | Only a failed operation reports why a connection has ended | `close_reason` in `carrier/quic/mod.rs` | `keep_alive` in `transport/connection/connection_impl.rs` |
 //! | The event loop reads the clock often, and runs until nothing is left to do | `event_loop.rs`, `clock.rs` | `start` in `core/io/event_loop.rs` |
@@ -93,8 +93,3 @@ pub(super) use paths::Paths;
 pub(super) use reassembly::{Received, observe};
 pub(crate) use sent_buffers::SentBuffers;
 pub(crate) use stream::{ReceiveStream, SendStream};
-
-/// Returns how many of `streams_max` streams must have ended before s2n-quic permits new ones.
-pub(crate) fn streams_withheld(streams_max: usize) -> usize {
-    streams_max / 10
-}

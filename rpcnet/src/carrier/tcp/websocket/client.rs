@@ -23,8 +23,9 @@ use super::{
 use crate::{
     ClientConfig, ErrorKind, Executed, RpcError,
     carrier::{
+        byte_stream::socket_error,
         qmux::{PROTOCOL, RemoteEnd},
-        tcp::{Socket, client::open, prepare, socket_error, tls},
+        tcp::{Socket, client::open, prepare, tls},
         tls::Versions,
     },
     config::Proxy,
@@ -40,7 +41,7 @@ pub(in crate::carrier::tcp) async fn connect(
     peer: &mut RemoteEnd,
 ) -> Result<Socket, RpcError> {
     let TargetRoute::WebSocket { is_secure, host, path } = route else { return Err(invalid_url("it is no WebSocket")) };
-    let web = &config.settings().web;
+    let web = &config.settings().transport.web;
     let user_agent = web.headers.get(USER_AGENT).cloned().unwrap_or(DEFAULT_USER_AGENT);
     let mut socket = match config.proxy_for(route) {
         Some(proxy) => {

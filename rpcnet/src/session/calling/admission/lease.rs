@@ -7,7 +7,7 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::{sync::Notify, time::Instant};
+use tokio::sync::Notify;
 
 use super::{Permit, Waiter, line::Supply};
 #[cfg(feature = "metrics")]
@@ -15,6 +15,7 @@ use crate::metrics::{CLIENT_SLOTS, CLIENT_STUCK_SLOTS, CLIENT_USED_SLOTS, Counte
 use crate::{
     proto::{AnnouncedPool, Status, Transfer},
     slots::{Borrower, Claim},
+    sys::runtime::Instant,
 };
 
 /// The duration that is assumed for the calls of a method until one has returned.

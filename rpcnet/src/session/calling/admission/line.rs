@@ -8,13 +8,17 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tokio::{sync::oneshot, task::JoinSet, time::Instant};
+use tokio::sync::oneshot;
 
 use super::{
     Permit, Waiter,
     order::{Order, Position},
 };
-use crate::{session::calling::Connection, slots::Claim};
+use crate::{
+    session::calling::Connection,
+    slots::Claim,
+    sys::runtime::{Instant, JoinSet},
+};
 
 /// A connection that issues permits to waiting calls.
 pub struct Supplier {

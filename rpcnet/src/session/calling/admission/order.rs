@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use tokio::time::Instant;
-
-use crate::slots::{Claim, Rank};
+use crate::{
+    slots::{Claim, Rank},
+    sys::runtime::Instant,
+};
 
 /// How many calls are checked for enough time. It bounds the work for each free slot.
 const CHECKED_CALLS_MAX: usize = 64;

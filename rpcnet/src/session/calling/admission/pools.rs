@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, convert::Infallible, future::pending, sync::Arc, time::Duration};
 
-use tokio::{sync::Notify, time::timeout};
+use tokio::sync::Notify;
 
 use super::{Queue, lease::BorrowedPool};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     config::QueueLimits,
     proto::{AnnouncedPool, FrameKind, ProtocolError, Transfer},
     session::calling::{health::ConnectionHealth, own_slot::Lookups},
-    sys::Latch,
+    sys::{Latch, runtime::timeout},
 };
 
 /// The pools in which a connection borrows slots.

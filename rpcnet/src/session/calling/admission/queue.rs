@@ -23,7 +23,7 @@ use super::{
 use crate::metrics::QueuedCall;
 use crate::{
     ClientConfig, Context, ErrorKind, Executed, RpcError, config::QueueLimits, session::calling::Connection,
-    sys::any_executor::timeout_at,
+    sys::runtime::timeout_at,
 };
 
 const DEFAULT_CALLS_MAX: usize = 10_000;

@@ -2,10 +2,8 @@
 
 use std::mem;
 
-use tokio::time::Instant;
-
 use super::Waiter;
-use crate::{RpcError, timing::log_limit::LogLimit};
+use crate::{RpcError, sys::runtime::Instant, timing::log_limit::LogLimit};
 
 static LOG: LogLimit = LogLimit::new();
 

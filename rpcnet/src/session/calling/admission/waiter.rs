@@ -1,11 +1,10 @@
 //! Describes a call for the queue.
 
-use tokio::time::Instant;
-
 use crate::{
     ErrorKind, Executed, RpcError,
     call::{StreamingCall, UnaryCall},
     slots::{Rank, priority_of, priority_of_stream},
+    sys::runtime::Instant,
 };
 
 /// The properties of a call that matter while it waits.

@@ -9,7 +9,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{Exchange, Lane, tasks_dropped};
 use crate::{
@@ -18,7 +17,10 @@ use crate::{
     carrier::{Path, ReceiveStream, SendStream},
     proto::{Frame, FrameKind, FrameReader, ProtocolError, ResponseHead, StreamKind, read_load},
     session::calling::{load_reports::LoadReports, permits::draining_error},
-    sys::Gather,
+    sys::{
+        Gather,
+        runtime::{Instant, Sleep, sleep_until},
+    },
 };
 
 pub(crate) struct Driver {

@@ -17,13 +17,13 @@ use std::{
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::permits::{CallPermit, CallPermits};
 use crate::{
     ErrorKind, Executed, RpcError,
     carrier::Path,
     proto::{Fields, FrameBuffer, ProtocolError, RequestHead, put_cancel},
+    sys::runtime::Instant,
 };
 pub(crate) use driver::Driver;
 pub(crate) use pending::CallTimers;

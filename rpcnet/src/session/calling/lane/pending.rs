@@ -9,12 +9,11 @@ use std::{
     task::{Poll, Waker},
 };
 
-use tokio::time::Instant;
-
 use crate::{
     Executed, RpcError,
     call::{Response, deadline_exceeded},
     proto::ProtocolError,
+    sys::runtime::Instant,
 };
 
 /// The encoded response to a call, or the error with which the call has failed.

@@ -7,15 +7,13 @@ use std::{
     task::{self, Poll, ready},
 };
 
-use tokio::time::{Instant, Sleep};
-
 use super::{CallTimers, PendingCall};
 use crate::{
     RpcError,
     call::Response,
     interceptors::RunningAttempt,
     session::calling::{ConnectionHealth, admission::Lease},
-    sys::any_executor::sleep_until,
+    sys::runtime::{Instant, Sleep, sleep_until},
 };
 
 /// The future of a response. Dropping it cancels the call.

@@ -1,6 +1,25 @@
-//! The key by which peers are told apart.
+//! A connection as its limits see it, and the key by which peers are told apart.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+
+use super::Carrier;
+use crate::proto::CloseCode;
+
+/// The operations on a connection that its limits need.
+pub(crate) trait Link: Send + Sync {
+    /// Returns the peer's address at the time of the handshake.
+    fn peer_addr(&self) -> SocketAddr;
+
+    fn carrier(&self) -> Carrier;
+
+    fn peer_key(&self) -> PeerKey;
+
+    /// Closes the connection.
+    fn close(&self, code: CloseCode);
+
+    /// Returns the number of bytes that the carrier has received but the session has not read, or 0 if it is small.
+    fn unread_bytes(&self) -> usize;
+}
 
 /// Identifies the peer that the resources of a connection are charged to. The connection's carrier provides it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -16,7 +35,7 @@ pub(crate) enum PeerKey {
 impl PeerKey {
     /// Returns the key of the peer's site. An IPv6 site usually gets a /48 or /56 prefix (RFC 6177), and may use each
     /// /64 in it.
-    pub(super) fn site(self) -> Self {
+    pub(crate) fn site(self) -> Self {
         self.with_prefix(48)
     }
 

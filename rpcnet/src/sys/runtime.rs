@@ -1,16 +1,46 @@
-//! Timers and tasks for code that the caller of a client polls, possibly on a thread without tokio.
+//! The clock, timers and tasks of tokio. `browser/runtime.rs` has the same items.
 //!
-//! They belong to the current runtime, or to a fallback runtime if there is none. The connection's runtime cannot take
-//! that role: it may be blocked, and its timers panic once it has shut down.
+//! The caller of a client may poll it on a thread without tokio. So timers and tasks belong to the current runtime, or
+//! to a fallback runtime if there is none. The connection's runtime cannot take that role: it may be blocked, and its
+//! timers panic once it has shut down.
 
+pub(crate) use std::time::Instant as SystemInstant;
 use std::{future::pending, io, sync::OnceLock, thread, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::{
-    runtime::{Builder, EnterGuard, Handle},
-    task::JoinHandle,
-    time::{self, Instant, Sleep, Timeout},
+pub(crate) use tokio::{
+    runtime::Handle as Runtime,
+    task::{AbortHandle, JoinHandle, JoinSet, unconstrained, yield_now},
+    time::{Instant, Sleep},
 };
+use tokio::{
+    runtime::{Builder, EnterGuard, Handle, RuntimeFlavor},
+    time::{self, Timeout},
+};
+
+/// Converts a time into the type of the public API.
+pub(crate) fn system_instant(time: Instant) -> SystemInstant {
+    time.into_std()
+}
+
+/// Returns whether the timers of the current thread run on another runtime than `runtime`.
+pub(crate) fn is_elsewhere(runtime: &Runtime) -> bool {
+    match Handle::try_current() {
+        Ok(current) => current.id() != runtime.id(),
+        Err(_) => fallback_runtime().is_some(),
+    }
+}
+
+/// Lets another worker run the task that the current one has just woken.
+///
+/// A worker keeps the last woken task for itself, however long its current poll takes. A new task takes that place.
+pub(crate) fn release_woken_task() {
+    if let Ok(runtime) = Handle::try_current()
+        && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
+    {
+        runtime.spawn(async {});
+    }
+}
 
 /// Enters the fallback runtime, unless the thread has a runtime.
 #[inline]

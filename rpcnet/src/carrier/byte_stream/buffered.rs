@@ -100,7 +100,7 @@ impl<S: AsyncWrite> AsyncWrite for Buffered<S> {
 }
 
 /// Implements `poll_read` with the buffer of a stream.
-pub(super) fn read_buffered(
+pub(in crate::carrier) fn read_buffered(
     mut stream: Pin<&mut impl AsyncBufRead>,
     cx: &mut Context<'_>,
     out: &mut ReadBuf<'_>,

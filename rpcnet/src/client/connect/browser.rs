@@ -1,0 +1,38 @@
+//! Makes one attempt to connect from a web page.
+
+use std::{future::pending, time::Duration};
+
+use super::{Attempts, Order, start_session, timed_out};
+use crate::{
+    ClientConfig, Executed, RpcError, Target,
+    carrier::browser,
+    client::Established,
+    session::calling::{CallingSettings, Direction, LoadReports},
+    sys::runtime::{Instant, timeout},
+};
+
+/// The attempts of a [`Client`](crate::Client). A browser opens the WebSockets of a server one after the other.
+pub(in crate::client) const ATTEMPTS: Attempts = Attempts::One;
+
+/// How long Chromium holds back a WebSocket after others have failed.
+pub(in crate::client) const OPEN_DELAY_MAX: Duration = Duration::from_secs(5);
+
+pub(in crate::client) async fn connect(
+    target: &Target,
+    config: &ClientConfig,
+    load_reports: &LoadReports,
+    _: Order,
+) -> Result<Established, RpcError> {
+    let url = target.url()?;
+    let settings = config.settings();
+    let started = Instant::now();
+    let attempt = async {
+        let connected = browser::connect(&url, &settings.connection).await?;
+        start_session(connected, CallingSettings::of_client(settings, Direction::Forward), load_reports, |_| pending())
+            .await
+    };
+    let limit = settings.connect_timeout;
+    let connected = timeout(limit, attempt).await.map_err(|_| timed_out(target, limit))?;
+    let connection = connected.map_err(|error| error.at(target).with_executed(Executed::No))?;
+    Ok(Established { connection, handshake: started.elapsed() })
+}

@@ -1,0 +1,44 @@
+//! Validates the limits of a server.
+
+use super::limits::{CALL_TIMEOUT, CALLS_PER_CONNECTION, COUNT, MESSAGE_BYTES, TIMEOUT, in_range};
+use crate::{ConfigError, limits::ServerLimits};
+
+impl ServerLimits {
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+        in_range("with_max_message_size", self.message_bytes_max, MESSAGE_BYTES)?;
+        in_range("with_max_unary_calls_per_connection", self.calls_per_connection_max, 1..=CALLS_PER_CONNECTION)?;
+        in_range("with_max_concurrent_calls", self.max_calls, COUNT)?;
+        in_range("with_max_connections", self.max_connections, COUNT)?;
+        in_range("with_max_concurrent_handshakes", self.handshakes_in_flight_max, COUNT)?;
+        in_range("with_stall_timeout", self.stall_timeout, TIMEOUT)?;
+        in_range("with_max_unary_timeout", self.timeout_max, CALL_TIMEOUT)?;
+        // New requests may use half of the limit. That half must be large enough for a request of the maximum size.
+        let least = 2 * self.message_bytes_max;
+        let most = self.buffer_bytes_max();
+        in_range("with_max_memory_for_messages", most, least..=usize::MAX)?;
+        in_range("with_max_memory_per_connection", self.buffer_bytes_per_connection_max(), least..=most)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_limits_are_valid() {
+        assert!(ServerLimits::default().check().is_ok());
+    }
+
+    #[test]
+    fn the_longest_call_timeout_is_a_valid_max_unary_timeout() {
+        let limits = ServerLimits { timeout_max: *CALL_TIMEOUT.end(), ..ServerLimits::default() };
+        assert!(limits.check().is_ok());
+    }
+
+    #[test]
+    fn an_error_contains_the_setting_and_the_range() {
+        let limits = ServerLimits { max_calls: 0, ..ServerLimits::default() };
+        let message = limits.check().expect_err("no call at all").to_string();
+        assert_eq!(message, "with_max_concurrent_calls: 0 is out of range: use 1 to 100000000");
+    }
+}

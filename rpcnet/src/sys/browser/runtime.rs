@@ -1,0 +1,31 @@
+//! The clock, timers and tasks of a browser, with the names that `sys/runtime.rs` has on other systems.
+//!
+//! n0-future is not used: its timers fire at once if they are longer than 25 days.
+
+#[path = "tasks.rs"]
+mod tasks;
+#[path = "timers.rs"]
+mod timers;
+
+pub(crate) use tasks::{AbortHandle, JoinHandle, JoinSet, Runtime, spawn};
+pub(crate) use timers::{Sleep, sleep, sleep_until, timeout, timeout_at};
+// These two need no runtime.
+pub(crate) use tokio::task::{unconstrained, yield_now};
+pub(crate) use web_time::{Instant, Instant as SystemInstant};
+
+pub(crate) fn system_instant(time: Instant) -> SystemInstant {
+    time
+}
+
+/// Returns `false`: there is one event loop.
+pub(crate) fn is_elsewhere(_: &Runtime) -> bool {
+    false
+}
+
+/// Does nothing: there is one thread.
+pub(crate) fn release_woken_task() {}
+
+/// Returns `None`: the event loop always exists.
+pub(crate) fn ensure_runtime() -> Option<Runtime> {
+    None
+}
