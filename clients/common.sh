@@ -39,3 +39,22 @@ install_typescript() {
   (cd "$temporary/package" && npm pack >log 2>&1 || { cat log && false; })
   "${install[@]}" "$temporary"/package/rpcnet-*.tgz
 }
+
+# Runs cargo for WebAssembly. $WASM_TOOLCHAIN can name another installation of Rust that has this target.
+wasm_cargo() {
+  PATH=${WASM_TOOLCHAIN:+$WASM_TOOLCHAIN/bin:}$PATH cargo "$1" --locked --target wasm32-unknown-unknown "${@:2}"
+}
+
+# Writes the module $1 and its JavaScript into the folder $2, with further options for wasm-bindgen. Installs the version
+# of it that the current workspace uses.
+bind_wasm() {
+  local package tool
+  package=$(cargo pkgid --locked wasm-bindgen)
+  tool=${TOOLS:-${XDG_CACHE_HOME:-~/.cache}/rpcnet/tools}/wasm-bindgen-${package##*@}
+  [ -x "$tool/bin/wasm-bindgen" ] ||
+    cargo install --debug --root "$tool" --bin wasm-bindgen "wasm-bindgen-cli@${package##*@}"
+  "$tool/bin/wasm-bindgen" --target web --no-typescript --out-dir "$2" "${@:3}" "$1"
+}
+
+# Installs Playwright into the current directory.
+install_playwright() { npm install --silent --no-audit --no-fund --prefer-offline --prefix . playwright-core@1.64.1; }

@@ -12,7 +12,8 @@ use rpcnet::{prelude::*, stream};
 use tokio::sync::watch;
 
 use crate::{
-    runner::{CASE_TIMEOUT, equal},
+    case::equal,
+    runner::CASE_TIMEOUT,
     samples::{Samples, pattern, samples},
     server,
     service::{Conformance, Failure, Person},

@@ -2,6 +2,7 @@
 //! cases.
 
 mod carrier;
+mod case;
 mod cases;
 #[cfg(not(feature = "basic"))]
 mod changes;

@@ -1,13 +1,27 @@
-//! Gives the API of commit 5fea051 today's names, so that the basic cases compile against it.
+//! Gives the API of commit 5fea051 today's names, so that the basic cases compile against it. The cases also
+//! take from here what differs in a web page: see `testing/browser`.
+
+pub(crate) use tokio::{spawn, time::Instant};
 
 #[cfg(not(feature = "basic"))]
 pub(crate) use current::*;
 #[cfg(feature = "basic")]
 pub(crate) use first_release::*;
 
+pub(crate) fn client_builder() -> rpcnet::ClientConfigBuilder {
+    rpcnet::ClientConfig::development()
+}
+
 #[cfg(not(feature = "basic"))]
 mod current {
+    use rpcnet::reflection::{ServiceDescription, describe};
     pub(crate) use rpcnet::{CapturedMetadata, ShutdownOutcome};
+
+    use crate::{Outcome, handler::Handler, service::ConformanceServer};
+
+    pub(crate) fn own_description() -> Outcome<ServiceDescription> {
+        Ok(describe::<ConformanceServer<Handler>>())
+    }
 }
 
 #[cfg(feature = "basic")]

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use super::{connect, connection, error_of_kind, fails_with, next};
 use crate::{
     Outcome,
-    runner::{Case, cases, equal},
+    case::{Case, cases, equal},
     service::{Failure, Person},
     shim::CapturedMetadata,
 };

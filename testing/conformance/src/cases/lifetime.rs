@@ -4,14 +4,14 @@ use std::{net::SocketAddr, time::Duration};
 
 use bytes::Bytes;
 use rpcnet::prelude::*;
-use tokio::time::Instant;
 
 use super::{connect, connection, error_of_kind, next};
 use crate::{
     Outcome,
-    runner::{Case, cases, ensure, equal},
+    case::{Case, cases, ensure, equal},
     samples::pattern,
     service::ConformanceClient,
+    shim::{Instant, spawn},
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] =
@@ -81,10 +81,10 @@ async fn go_away(server: SocketAddr) -> Outcome {
     let client = ConformanceClient::new(connection.clone());
 
     let mut items = client.pass_streaming(gate).await?;
-    let call = tokio::spawn(client.pass(gate, Bytes::from("in flight")));
+    let call = spawn(client.pass(gate, Bytes::from("in flight")));
     control.arrived(gate, 2).await?;
     let mut states = connection.watch_connection();
-    let shutdown = tokio::spawn(control.shut_down(port));
+    let shutdown = spawn(control.shut_down(port));
     // The go-away has arrived when the client stops using the connection for new calls.
     while states.state().is_connected() {
         states.changed().await.ok_or("the client was closed")?;

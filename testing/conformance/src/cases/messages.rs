@@ -9,7 +9,7 @@ use rpcnet::{prelude::*, stream};
 use super::{connect, error_of_kind};
 use crate::{
     Outcome,
-    runner::{Case, cases, equal},
+    case::{Case, cases, equal},
     samples::{pattern, samples},
 };
 

@@ -16,7 +16,7 @@ use rpcnet::{ClientConfigBuilder, prelude::*};
 use crate::shim::ConfigNames;
 use crate::{
     Outcome,
-    runner::{Case, ensure, equal},
+    case::{Case, ensure, equal},
     service::{ConformanceClient, Failure},
 };
 
@@ -38,7 +38,7 @@ pub(crate) fn all() -> Vec<Case<SocketAddr>> {
 /// Returns the settings of all clients. With the default probe interval, a client would disconnect from a server that
 /// a busy machine pauses for half a second.
 pub(crate) fn client_config() -> ClientConfigBuilder {
-    ClientConfig::development().with_in_flight_probe_interval(Duration::from_secs(5))
+    crate::shim::client_builder().with_in_flight_probe_interval(Duration::from_secs(5))
 }
 
 async fn connection(server: SocketAddr) -> Outcome<Client> {

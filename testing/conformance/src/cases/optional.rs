@@ -6,7 +6,7 @@ use futures::TryStreamExt;
 use rpcnet::{
     JsonClient,
     prelude::*,
-    reflection::{ReflectionClient, ServiceDescription, describe},
+    reflection::{ReflectionClient, ServiceDescription},
     stream,
 };
 use serde::{Deserialize, Serialize};
@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use super::{client_config, connect, connection, error_of_kind, fails_with};
 use crate::{
     Outcome,
-    handler::Handler,
-    runner::{Case, cases, ensure, equal},
+    case::{Case, cases, ensure, equal},
     samples::pattern,
-    service::{ConformanceClient, ConformanceServer, Failure},
+    service::{ConformanceClient, Failure},
+    shim::own_description,
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] =
@@ -90,7 +90,8 @@ async fn reflection(server: SocketAddr) -> Outcome {
     let client = ReflectionClient::new(connection(server).await?);
     let services = client.services().await?;
     ensure(services.iter().any(|name| name == "Conformance"), format!("the server lists only {services:?}"))?;
-    let (received, own) = (client.describe("Conformance".into()).await?, describe::<ConformanceServer<Handler>>());
+    let received = client.describe("Conformance".into()).await?;
+    let own = own_description()?;
     let names = |service: &ServiceDescription| Vec::from_iter(service.methods.iter().map(|method| method.name.clone()));
     equal(names(&received), names(&own))?;
     let changes = [received.breaking_changes(&own), own.breaking_changes(&received)].concat();

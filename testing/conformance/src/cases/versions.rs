@@ -8,8 +8,8 @@ use rpcnet::prelude::*;
 use super::{connection, error_of_kind};
 use crate::{
     Outcome,
+    case::{Case, cases, ensure, equal},
     changes::sent::*,
-    runner::{Case, cases, ensure, equal},
 };
 
 pub(super) const CASES: &[Case<SocketAddr>] = cases![changed_fields, changed_enums, incompatible_changes];

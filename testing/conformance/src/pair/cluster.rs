@@ -20,9 +20,10 @@ use tokio::time::interval;
 use super::process::{Process, lines};
 use crate::{
     Outcome,
+    case::equal,
     cases::client_config,
     handler::Handler,
-    runner::{CASE_TIMEOUT, equal},
+    runner::CASE_TIMEOUT,
     server,
     service::{ConformanceClient, ConformanceServer},
     shim::ShutdownOutcome,

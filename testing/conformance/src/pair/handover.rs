@@ -16,9 +16,10 @@ use tokio::sync::{mpsc, watch};
 use super::process::{Process, lines};
 use crate::{
     Outcome,
+    case::equal,
     cases::{connect, next},
     handler::Handler,
-    runner::{CASE_TIMEOUT, equal},
+    runner::CASE_TIMEOUT,
     server,
     service::ConformanceClient,
     shim::ShutdownOutcome,

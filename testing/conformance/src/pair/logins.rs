@@ -18,8 +18,8 @@ use rpcnet::{
 use super::process::{Process, lines};
 use crate::{
     Outcome,
+    case::{Case, cases, ensure, equal},
     cases::{client_config, error_of_kind, next},
-    runner::{Case, cases, ensure, equal},
     server,
 };
 

@@ -11,11 +11,11 @@ use std::path::PathBuf;
 pub(crate) use cluster::run_node;
 use cluster::{cluster_calls, cluster_join, cluster_leave, cluster_probes, cluster_resync, cluster_tags};
 use handover::handover;
+
+use crate::case::{Case, cases};
 pub(crate) use handover::run_handover_server;
 #[cfg(feature = "logins")]
 pub(crate) use logins::run_login_server;
-
-use crate::runner::{Case, cases};
 
 const CASES: &[Case<PathBuf>] =
     cases![cluster_join, cluster_probes, cluster_tags, cluster_resync, cluster_calls, cluster_leave, handover];

@@ -10,7 +10,7 @@ use std::{
 
 use tokio::sync::mpsc;
 
-use crate::{Outcome, runner::ensure};
+use crate::{Outcome, case::ensure};
 
 /// A child process with a server. It is killed when dropped, and ends when its parent does, because its input closes.
 pub(super) struct Process {

@@ -1,0 +1,5 @@
+//! A page has no server.
+
+fn main() {
+    let _ = rpcnet::Server::builder;
+}
