@@ -66,6 +66,7 @@ chapters! {
     arrays: "arrays.md",
     command_line: "command-line.md",
     typescript: "typescript.md",
+    browser: "browser.md",
     python: "python.md",
     grpc: "grpc.md",
     http: "http.md",

@@ -1,7 +1,8 @@
 //! Channels, which transport the calls of typed clients.
 //!
-//! Generated clients use a [`Caller`], which encodes arguments and decodes responses. The [`Channel`] transports them.
-//! The rest of this module implements the client side of streaming calls, which is the same for all channels.
+//! Generated clients use a [`Caller`], which encodes arguments and decodes responses. The [`Channel`] transports them,
+//! through its [`RawChannel`]. The rest of this module implements the client side of streaming calls, which is the same
+//! for all channels.
 
 mod any;
 mod attempts;
@@ -53,8 +54,8 @@ use crate::interceptors::{AttemptInterceptors, Interceptor};
 /// The destination of a typed client's calls.
 ///
 /// A [`Client`](crate::Client) is a channel to one server, and an [`InProcess`](crate::InProcess) is one to a service
-/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates can
-/// implement it.
+/// in the same process. An [`AnyChannel`] hides the type of any other. The trait is sealed: only rpcnet's own crates
+/// can implement it.
 pub trait Channel: RawChannel + Clone {
     /// Returns the channel on which a gateway makes the calls of a client or of a request.
     #[doc(hidden)]

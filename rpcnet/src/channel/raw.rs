@@ -91,7 +91,7 @@ pub enum Availability {
     Never,
 }
 
-/// Those for whom a gateway makes calls.
+/// The origin of the calls that a gateway makes.
 #[derive(Clone, Copy, Debug)]
 pub enum Behalf<'a> {
     /// One client of the gateway.

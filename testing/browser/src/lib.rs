@@ -1,4 +1,4 @@
-//! The cases of `testing/conformance`, and those that only a web page has, as a module for `run.js`.
+//! The cases of `testing/conformance` and of `page`, as a module for `run.js`.
 #![cfg(feature = "cases")]
 
 #[path = "../../conformance/src/case.rs"]

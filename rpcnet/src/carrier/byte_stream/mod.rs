@@ -1,4 +1,4 @@
-//! What all byte streams below [`qmux`](super::qmux) have in common.
+//! The common parts of all byte streams below [`qmux`](super::qmux).
 
 mod buffered;
 
