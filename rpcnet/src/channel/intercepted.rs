@@ -2,6 +2,7 @@
 
 use std::{
     future::{Future, poll_fn},
+    panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::{
         Arc, OnceLock,
@@ -26,14 +27,15 @@ use crate::{
 pub struct InterceptedChannel<C, I> {
     channel: C,
     interceptor: Arc<I>,
-    properties: Arc<Properties>,
+    /// The properties never change, so a panic cannot leave them inconsistent.
+    properties: Arc<AssertUnwindSafe<Properties>>,
 }
 
 impl<C: Channel, I: Interceptor> InterceptedChannel<C, I> {
     pub(super) fn new(channel: C, interceptor: Arc<I>) -> Self {
         let mut properties = channel.properties().clone();
         properties.interceptors.prepend(Arc::clone(&interceptor));
-        Self { channel, interceptor, properties: Arc::new(properties) }
+        Self { channel, interceptor, properties: Arc::new(AssertUnwindSafe(properties)) }
     }
 
     async fn intercept_unary(&self, call: &UnaryCall, request: AnyRequest<'_>) -> Result<Response, RpcError> {
