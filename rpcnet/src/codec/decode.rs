@@ -10,6 +10,7 @@ mod error;
 mod lists;
 mod path;
 mod scalar;
+mod sequence;
 mod skip;
 
 pub(crate) use error::DecodeError;
@@ -27,6 +28,7 @@ use self::{
     binary::ByteSequence,
     lists::Row,
     scalar::Scalar,
+    sequence::Items,
 };
 use super::{cursor::Cursor, marker::*, value_memory::ValueMemory};
 
@@ -201,8 +203,8 @@ impl<'de> Decoder<'de> {
             NIL => visitor.visit_unit(),
             FALSE => visitor.visit_bool(false),
             TRUE => visitor.visit_bool(true),
-            0xca => visitor.visit_f32(f32::from_be_bytes(self.cursor.array()?)),
-            0xcb => visitor.visit_f64(f64::from_be_bytes(self.cursor.array()?)),
+            F32 => visitor.visit_f32(f32::from_be_bytes(self.cursor.array()?)),
+            F64 => visitor.visit_f64(f64::from_be_bytes(self.cursor.array()?)),
             0xcc => visitor.visit_u8(self.cursor.byte()?),
             0xcd => visitor.visit_u16(u16::from_be_bytes(self.cursor.array()?)),
             0xce => visitor.visit_u32(u32::from_be_bytes(self.cursor.array()?)),
@@ -235,9 +237,14 @@ impl<'de> Decoder<'de> {
         })
     }
 
-    #[inline]
+    #[inline(never)]
     fn sequence<V: Visitor<'de>>(&mut self, length: u32, visitor: V) -> Result<V::Value, DecodeError> {
-        self.container(length, |decoder, left| visitor.visit_seq(Elements { decoder, left, fields: &[], names: None }))
+        self.container(length, |decoder, left| {
+            let mut items = Items::new(decoder, *left);
+            let value = visitor.visit_seq(&mut items);
+            *left = items.finish()?;
+            value
+        })
     }
 
     /// Decodes a map or a row whose marker has already been read.
@@ -369,7 +376,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.cursor.after_marker(0xca) {
+        match self.cursor.after_marker(F32) {
             Some(bytes) => visitor.visit_f32(f32::from_be_bytes(bytes)),
             None => self.next_scalar(visitor),
         }
@@ -377,7 +384,7 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
-        match self.cursor.after_marker(0xcb) {
+        match self.cursor.after_marker(F64) {
             Some(bytes) => visitor.visit_f64(f64::from_be_bytes(bytes)),
             None => self.next_scalar(visitor),
         }

@@ -169,6 +169,8 @@ mod tests {
         assert!((2_400_000..2_400_000 + 2 * STEP_BYTES_MAX).contains(&reserved::<Vec<Vec<u8>>>(&lists)));
         let numbers = encoded(&vec![1_u32; 1_000_000]);
         assert!((4_000_000..4_000_000 + 2 * STEP_BYTES_MAX).contains(&reserved::<Vec<u32>>(&numbers)));
+        let floats = encoded(&vec![1.5_f32; 1_000_000]);
+        assert!((4_000_000..4_000_000 + 2 * STEP_BYTES_MAX).contains(&reserved::<Vec<f32>>(&floats)));
     }
 
     #[test]

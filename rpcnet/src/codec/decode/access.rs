@@ -1,4 +1,4 @@
-//! Gives serde access to the elements of containers and to enum variants.
+//! Gives serde access to the entries of maps, the values of rows, and enum variants.
 
 use std::{marker::PhantomData, mem};
 
@@ -13,7 +13,7 @@ use serde::{
 use super::{DEPTH_MAX, DecodeError, Decoder};
 use crate::codec::{cursor::Cursor, marker::NIL};
 
-/// The remaining elements of a sequence or map.
+/// The remaining entries of a map.
 pub(super) struct Elements<'a, 'de> {
     pub(super) decoder: &'a mut Decoder<'de>,
     pub(super) left: &'a mut u32,
@@ -46,36 +46,6 @@ impl Elements<'_, '_> {
         let field = fields.find(|field| keys.skip_string(field))?;
         self.fields = fields.as_slice();
         Some(field)
-    }
-
-    /// Returns the number of remaining elements, or `None` if it is large. Some types reserve memory for this number,
-    /// and the peer may have sent fewer elements than it has announced.
-    fn size_hint(&self) -> Option<usize> {
-        (*self.left <= SIZE_HINT_MAX).then_some(*self.left as usize)
-    }
-}
-
-impl<'de> SeqAccess<'de> for Elements<'_, 'de> {
-    type Error = DecodeError;
-
-    #[inline]
-    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
-        self.next(|elements| {
-            elements.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - elements.decoder.depth)?;
-            seed.deserialize(&mut *elements.decoder).map_err(|error| error.in_element(*elements.left))
-        })
-    }
-
-    #[inline]
-    fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, DecodeError> {
-        self.next(|elements| {
-            elements.decoder.memory.add_value::<T>()?;
-            elements.decoder.typed().map_err(|error| error.in_element(*elements.left))
-        })
-    }
-
-    fn size_hint(&self) -> Option<usize> {
-        Elements::size_hint(self)
     }
 }
 
@@ -121,7 +91,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Elements::size_hint(self)
+        size_hint(*self.left)
     }
 }
 
@@ -159,6 +129,13 @@ fn key<'de, S: DeserializeSeed<'de>>(
     let key = seed.deserialize(&mut *decoder);
     names.iter_mut().for_each(|names| mem::swap(names, &mut decoder.cursor));
     key
+}
+
+/// Returns the number of remaining elements, or `None` if it is large. Some types reserve memory for this number, and
+/// the peer may have sent fewer elements than it has announced.
+#[inline]
+pub(super) fn size_hint(left: u32) -> Option<usize> {
+    (left <= SIZE_HINT_MAX).then_some(left as usize)
 }
 
 const SIZE_HINT_MAX: u32 = 16 * 1024;

@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, fmt::Debug};
 
 use bytes::Bytes;
-use proptest::prelude::*;
+use proptest::{
+    prelude::*,
+    test_runner::{RngSeed, TestCaseResult},
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::*;
@@ -357,4 +360,62 @@ fn rmp_serde_reads_binary_data_in_a_tagged_enum_only_as_bytes() {
     crate::codec::encode(&Tagged::File { content: vec![1_u8, 2] }, &mut message).expect("a value that can be encoded");
     assert_eq!(rmp_serde::from_slice(&message).ok(), Some(Tagged::File { content: Bytes::from_static(&[1, 2]) }));
     assert!(rmp_serde::from_slice::<Tagged<Vec<u8>>>(&message).is_err());
+}
+
+/// A number of any type, as other languages put them into one list.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(untagged)]
+enum AnyNumber {
+    Byte(u8),
+    Unsigned(u64),
+    Signed(i64),
+    F32(f32),
+    F64(f64),
+}
+
+/// Returns runs of equal numbers, some of which are longer than a window.
+fn runs_of_numbers() -> impl Strategy<Value = Vec<AnyNumber>> {
+    let number = prop_oneof![
+        any::<u8>().prop_map(AnyNumber::Byte),
+        (0..64_u32).prop_map(|bits| AnyNumber::Unsigned(1 << bits)),
+        (-300..300_i64).prop_map(AnyNumber::Signed),
+        (-1e6..1e6_f32).prop_map(AnyNumber::F32),
+        (-1e6..1e6_f64).prop_map(AnyNumber::F64),
+    ];
+    let runs = prop::collection::vec((number, prop_oneof![1..4_usize, 1800..4000_usize]), 1..4);
+    runs.prop_map(|runs| runs.into_iter().flat_map(|(number, count)| vec![number; count]).collect())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(32) })]
+
+    #[test]
+    fn lists_of_mixed_numbers_are_encoded_and_decoded_like_in_rmp_serde(
+        numbers in runs_of_numbers(),
+        cuts in prop::collection::vec(0_usize..20_000, 0..4),
+    ) {
+        fn compare<T: DeserializeOwned + PartialEq + Debug>(message: &[u8], cuts: &[usize]) -> TestCaseResult {
+            let expected = rmp_serde::from_slice::<(T, bool)>(message).ok();
+            prop_assert_eq!(decoded_in_pieces::<(T, bool)>(message, cuts).ok(), expected);
+            Ok(())
+        }
+        let mut message = Vec::new();
+        crate::codec::encode(&(&numbers, true), &mut message).expect("a value that can be encoded");
+        if !numbers.iter().all(|number| matches!(number, AnyNumber::Byte(_))) {
+            prop_assert_eq!(&message, &rmp_serde::to_vec(&(&numbers, true)).expect("a value that can be encoded"));
+        }
+        compare::<Vec<f32>>(&message, &cuts)?;
+        compare::<Vec<f64>>(&message, &cuts)?;
+        compare::<Vec<u64>>(&message, &cuts)?;
+        compare::<(f32, f64, u32)>(&message, &cuts)?;
+    }
+}
+
+#[test]
+fn an_error_in_a_list_of_floats_names_the_index() {
+    let mut numbers = vec![Some(1.5_f32); 6000];
+    numbers[5000] = None;
+    let message = rmp_serde::to_vec(&numbers).expect("a value that can be encoded");
+    let error = decoded::<Vec<f32>>(&message).expect_err("an item is nil").to_string();
+    assert!(error.contains("[5000]"), "{error}");
 }

@@ -1,0 +1,179 @@
+//! Gives serde access to the items of an array.
+//!
+//! Floats are read from a window, which is a copy of the decoder's position, and their memory is counted afterwards. The
+//! loop over a list of floats then keeps its state in registers, which halves its instructions.
+
+use std::{any::type_name, mem};
+
+use serde::de::{Deserialize, DeserializeSeed, IntoDeserializer, SeqAccess};
+
+use super::{DEPTH_MAX, DecodeError, Decoder, access::size_hint};
+use crate::codec::{
+    cursor::Cursor,
+    marker::{F32, F64},
+    value_memory::OutOfMemory,
+};
+
+/// The remaining items of an array.
+pub(super) struct Items<'a, 'de> {
+    decoder: &'a mut Decoder<'de>,
+    position: Position<'de>,
+}
+
+#[derive(Clone, Copy)]
+struct Position<'de> {
+    items_left: u32,
+    /// The unread bytes of the window. Empty if there is none.
+    unread: &'de [u8],
+    /// Exists if the last item was a float.
+    window: Option<Window>,
+}
+
+/// The state at the start of a window.
+#[derive(Clone, Copy)]
+struct Window {
+    bytes: u16,
+    /// The size of a decoded float.
+    float_bytes: u8,
+    items_left: u32,
+}
+
+impl<'a, 'de> Items<'a, 'de> {
+    #[inline(always)]
+    pub(super) fn new(decoder: &'a mut Decoder<'de>, length: u32) -> Self {
+        Self { decoder, position: Position { items_left: length, unread: &[], window: None } }
+    }
+
+    /// Moves the decoder past the items that were read, and returns the number of the others.
+    #[inline(always)]
+    pub(super) fn finish(mut self) -> Result<u32, DecodeError> {
+        self.position.close_window(self.decoder)?;
+        Ok(self.position.items_left)
+    }
+}
+
+impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
+    type Error = DecodeError;
+
+    #[inline]
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
+        if self.position.items_left == 0 {
+            return Ok(None);
+        }
+        let left = self.position.begin_item(self.decoder)?;
+        self.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - self.decoder.depth)?;
+        seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.in_element(left))
+    }
+
+    #[inline(always)]
+    fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, DecodeError> {
+        if self.position.items_left == 0 {
+            return Ok(None);
+        }
+        // The constant keeps this from being compiled for most other types.
+        if const { matches!(size_of::<T>(), 4 | 8) }
+            && let Some(float) = Float::of::<T>()
+        {
+            if let Some(item) = self.position.read_from_window(float) {
+                return Ok(Some(item));
+            }
+            // A reference to the position itself would keep it in memory.
+            let mut position = self.position;
+            let item = position.read_and_open_window(self.decoder);
+            self.position = position;
+            return item.map(Some);
+        }
+        self.position.read(self.decoder).map(Some)
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        size_hint(self.position.items_left)
+    }
+}
+
+/// The methods that read an item require that one is left.
+impl<'de> Position<'de> {
+    #[inline(always)]
+    fn read<T: Deserialize<'de>>(&mut self, decoder: &mut Decoder<'de>) -> Result<T, DecodeError> {
+        let left = self.begin_item(decoder)?;
+        decoder.memory.add_value::<T>()?;
+        decoder.typed().map_err(|error| error.in_element(left))
+    }
+
+    /// Prepares the decoder for the next item, and returns the number of the items after it.
+    #[inline(always)]
+    fn begin_item(&mut self, decoder: &mut Decoder<'_>) -> Result<u32, OutOfMemory> {
+        self.close_window(decoder)?;
+        self.items_left -= 1;
+        Ok(self.items_left)
+    }
+
+    #[inline(always)]
+    fn read_from_window<T: Deserialize<'de>>(&mut self, float: Float) -> Option<T> {
+        let mut cursor = Cursor::from(self.unread);
+        let item = float.read(&mut cursor)?;
+        self.unread = cursor.buffered();
+        self.items_left -= 1;
+        Some(item)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn read_and_open_window<T: Deserialize<'de>>(&mut self, decoder: &mut Decoder<'de>) -> Result<T, DecodeError> {
+        let item = self.read(decoder)?;
+        let buffered = decoder.cursor.buffered();
+        let bytes = buffered.len().min(WINDOW_BYTES_MAX.into());
+        self.unread = &buffered[..bytes];
+        self.window =
+            Some(Window { bytes: bytes as u16, float_bytes: size_of::<T>() as u8, items_left: self.items_left });
+        Ok(item)
+    }
+
+    #[inline(always)]
+    fn close_window(&mut self, decoder: &mut Decoder<'_>) -> Result<(), OutOfMemory> {
+        match self.window.take() {
+            Some(window) => window.close(decoder, mem::take(&mut self.unread).len(), self.items_left),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Window {
+    /// Moves the decoder to the unread bytes, and counts the memory of the floats before them.
+    #[inline(never)]
+    fn close(self, decoder: &mut Decoder<'_>, unread_bytes: usize, items_left: u32) -> Result<(), OutOfMemory> {
+        decoder.cursor.skip_buffered(usize::from(self.bytes) - unread_bytes);
+        decoder.memory.add((self.items_left - items_left) as usize * usize::from(self.float_bytes))
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Float {
+    F32,
+    F64,
+}
+
+impl Float {
+    /// serde's types need not be `'static`, so only their name identifies them. Another name is only slower.
+    #[inline(always)]
+    fn of<T>() -> Option<Self> {
+        match type_name::<T>() {
+            "f32" => Some(Self::F32),
+            "f64" => Some(Self::F64),
+            _ => None,
+        }
+    }
+
+    /// Reads the next value if it has the usual encoding of this type.
+    #[inline(always)]
+    fn read<'de, T: Deserialize<'de>>(self, cursor: &mut Cursor<'_>) -> Option<T> {
+        let float: Result<T, DecodeError> = match self {
+            Self::F32 => T::deserialize(f32::from_be_bytes(cursor.after_marker(F32)?).into_deserializer()),
+            Self::F64 => T::deserialize(f64::from_be_bytes(cursor.after_marker(F64)?).into_deserializer()),
+        };
+        float.ok()
+    }
+}
+
+/// The size of a window, which bounds the memory that is not counted yet.
+const WINDOW_BYTES_MAX: u16 = 16 * 1024;
