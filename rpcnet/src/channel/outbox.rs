@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use crate::{
     call::Closed,
     carrier::SendStream,
+    codec::lend,
     sys::{release_woken_task, runtime::spawn},
 };
 
@@ -137,7 +138,7 @@ impl State {
                 if self.batch.is_empty() {
                     return Poll::Ready(Ok(()));
                 }
-                self.unsent = mem::take(&mut self.batch).into();
+                self.unsent = lend(mem::take(&mut self.batch));
             }
             self.has_sent = true;
             ready!(self.send.poll_send(&mut self.unsent, cx)).map_err(|_| Closed)?;

@@ -3,9 +3,10 @@
 //! Types use their human-readable form, as in serde_json. serde requires this: it buffers the content of `flatten` and
 //! of tagged and untagged enums, and always reads the human-readable form from the buffer.
 
-mod byte;
 mod containers;
+mod fixed;
 mod lists;
+mod sequence;
 
 pub(crate) use lists::SentLists;
 
@@ -13,15 +14,8 @@ use std::{fmt, io::Write};
 
 use serde::{Serialize, Serializer, ser};
 
-use self::{
-    byte::ByteSerializer,
-    containers::{CountedContainer, Kind, Struct},
-};
-use super::{copy, marker::*};
-
-/// The items that were read from a sequence before it turned out not to be binary data: the bytes at its start, and the
-/// first item that is not a byte.
-type Mixed<T> = (Vec<u8>, Option<T>);
+use self::containers::{CountedContainer, Kind, Struct};
+use super::{copy, marker::*, spare};
 
 /// The serializer, which appends one message to a buffer.
 pub(super) struct Encoder<'a> {
@@ -71,39 +65,6 @@ impl Encoder<'_> {
         self.out.push(ONE_ENTRY);
         write_string(self.out, name)?;
         Ok(self)
-    }
-
-    /// Encodes a sequence as binary data if all its items are bytes. If not, encodes nothing, and returns the items
-    /// that it has taken from the iterator.
-    fn bytes<T: Serialize>(
-        &mut self,
-        length: usize,
-        first: u8,
-        items: &mut impl Iterator<Item = T>,
-    ) -> Result<Option<Mixed<T>>, EncodeError> {
-        let start = self.out.len();
-        write_bytes_header(self.out, length)?;
-        let content = self.out.len();
-        self.out.resize(content + length, first);
-        let mut read = 1;
-        let mut other = None;
-        // `zip` advances the buffer first, so that no item is taken from the iterator when the buffer is full.
-        for (place, item) in self.out[content..].iter_mut().skip(1).zip(&mut *items) {
-            match item.serialize(ByteSerializer) {
-                Ok(byte) => *place = byte,
-                Err(_) => {
-                    other = Some(item);
-                    break;
-                }
-            }
-            read += 1;
-        }
-        if read == length {
-            return Ok(None);
-        }
-        let bytes = self.out[content..content + read].to_vec();
-        self.out.truncate(start);
-        Ok(Some((bytes, other)))
     }
 }
 
@@ -189,12 +150,12 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
 
     #[inline]
     fn serialize_f32(self, value: f32) -> Result<(), EncodeError> {
-        self.scalar(0xca, value.to_be_bytes())
+        self.scalar(F32, value.to_be_bytes())
     }
 
     #[inline]
     fn serialize_f64(self, value: f64) -> Result<(), EncodeError> {
-        self.scalar(0xcb, value.to_be_bytes())
+        self.scalar(F64, value.to_be_bytes())
     }
 
     fn serialize_char(self, value: char) -> Result<(), EncodeError> {
@@ -208,6 +169,7 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
 
     fn serialize_bytes(self, value: &[u8]) -> Result<(), EncodeError> {
         write_bytes_header(self.out, value.len())?;
+        spare::reserve(self.out, value.len());
         copy::append(self.out, value);
         Ok(())
     }
@@ -321,29 +283,7 @@ impl<'a, 'b> Serializer for &'a mut Encoder<'b> {
         I: IntoIterator,
         I::Item: Serialize,
     {
-        let mut items = items.into_iter();
-        let (length, most) = items.size_hint();
-        let Some(first) = items.next() else {
-            return Kind::Array.write_header(self.out, 0);
-        };
-        let mut bytes = Vec::new();
-        let mut other = Some(first);
-        if length > 0
-            && most == Some(length)
-            && let Some(Ok(byte)) = other.as_ref().map(|first| first.serialize(ByteSerializer))
-        {
-            match self.bytes(length, byte, &mut items)? {
-                Some(read) => (bytes, other) = read,
-                None => return Ok(()),
-            }
-        }
-        let mut sequence = self.serialize_seq(Some(length))?;
-        bytes.iter().try_for_each(|byte| ser::SerializeSeq::serialize_element(&mut sequence, byte))?;
-        other.iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut sequence, item))?;
-        for item in items {
-            ser::SerializeSeq::serialize_element(&mut sequence, &item)?;
-        }
-        ser::SerializeSeq::end(sequence)
+        sequence::write(self, items.into_iter())
     }
 
     /// Formats the text directly into the buffer instead of allocating a `String`.
@@ -363,6 +303,7 @@ const RAW_JSON_REFUSED: &str = "a `RawValue` can only be encoded as JSON: use a 
 #[inline]
 fn write_string(out: &mut Vec<u8>, text: &str) -> Result<(), EncodeError> {
     write_string_header(out, text.len())?;
+    spare::reserve(out, text.len());
     out.extend_from_slice(text.as_bytes());
     Ok(())
 }

@@ -25,6 +25,7 @@ mod marker;
 mod one_argument;
 mod payload;
 mod scratch;
+mod spare;
 mod validation;
 mod value_memory;
 
@@ -38,6 +39,7 @@ pub(crate) use one_argument::decode_argument;
 pub(crate) use payload::Payload;
 pub use payload::Wire;
 pub(crate) use scratch::Scratch;
+pub(crate) use spare::{Spare, lend};
 pub(crate) use value_memory::ValueMemory;
 
 use std::error::Error;

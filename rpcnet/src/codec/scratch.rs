@@ -17,9 +17,9 @@ impl Scratch {
         Self { bytes: SPARE.take() }
     }
 
-    /// Converts the content into shared bytes without a copy. The buffer is not reused.
+    /// Converts the content into shared bytes without a copy. The thread does not keep the buffer.
     pub(crate) fn freeze(mut self) -> Bytes {
-        mem::take(&mut self.bytes).into()
+        super::lend(mem::take(&mut self.bytes))
     }
 }
 

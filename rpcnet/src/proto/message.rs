@@ -28,13 +28,27 @@ pub(crate) fn begin_message(out: &mut Vec<u8>) -> MessageStart {
 /// Turns the bytes since `start` into one or several frames.
 pub(crate) fn end_message(out: &mut Vec<u8>, start: MessageStart) {
     let length = out.len() - start.message();
-    if length <= FRAGMENT_BYTES {
-        out[start.frame()..start.message()].copy_from_slice(&frame_header(FrameKind::Message, length));
-        return;
+    if length > FRAGMENT_BYTES {
+        return split_in_place(out, start, length);
     }
-    let message = out.split_off(start.message());
-    out.truncate(start.frame());
-    put_message(out, &message);
+    out[start.frame()..start.message()].copy_from_slice(&frame_header(FrameKind::Message, length));
+}
+
+/// Moves the fragments of a message apart, from the last to the second one, and writes their headers.
+fn split_in_place(out: &mut Vec<u8>, start: MessageStart, length: usize) {
+    let fragments = length.div_ceil(FRAGMENT_BYTES);
+    out.resize(out.len() + (fragments - 1) * HEADER_BYTES, 0);
+    for index in (0..fragments).rev() {
+        let offset = index * FRAGMENT_BYTES;
+        let bytes = FRAGMENT_BYTES.min(length - offset);
+        let from = start.message() + offset;
+        let to = from + index * HEADER_BYTES;
+        if index > 0 {
+            out.copy_within(from..from + bytes, to);
+        }
+        let kind = if index + 1 == fragments { FrameKind::Message } else { FrameKind::Fragment };
+        out[to - HEADER_BYTES..to].copy_from_slice(&frame_header(kind, bytes));
+    }
 }
 
 /// Appends a message as one or several frames.
@@ -95,8 +109,10 @@ mod tests {
 
     #[test]
     fn a_large_message_is_split_into_fragments() {
-        for length in [FRAGMENT_BYTES, FRAGMENT_BYTES + 1, 2 * FRAGMENT_BYTES, 2 * FRAGMENT_BYTES + 7] {
-            let message: Vec<u8> = (0..length).map(|at| at as u8).collect();
+        for length in
+            [FRAGMENT_BYTES, FRAGMENT_BYTES + 1, 2 * FRAGMENT_BYTES, 2 * FRAGMENT_BYTES + 7, 5 * FRAGMENT_BYTES - 1]
+        {
+            let message: Vec<u8> = (0..length).map(|at| (at % 251) as u8).collect();
             let mut whole = vec![];
             put_message(&mut whole, &message);
             assert_eq!(whole, in_place(&message));

@@ -18,7 +18,7 @@ use crate::{
         pace::{Pace, Turn},
         signature::EncodeItem,
     },
-    codec::SentLists,
+    codec::{SentLists, lend},
     proto::{Encoding, Status, begin_message, end_message, put_message, started},
     sys::{
         RECHECK_INTERVAL, release_woken_task,
@@ -252,7 +252,7 @@ fn put_item(
 /// Empties `frame`. A small buffer is kept for the next item.
 fn take_frames(frame: &mut Vec<u8>) -> Bytes {
     if frame.capacity() > KEPT_BYTES_MAX {
-        return mem::take(frame).into();
+        return lend(mem::take(frame));
     }
     let frames = Bytes::copy_from_slice(frame);
     frame.clear();

@@ -133,6 +133,17 @@ impl<'a, 'b> CountedContainer<'a, 'b> {
         Ok(Self { encoder, kind, start, expected, written: 0, repeats_outside })
     }
 
+    /// Returns the buffer, for elements that the caller encodes and then passes to [`Self::count`].
+    #[inline]
+    pub(super) fn out(&mut self) -> &mut Vec<u8> {
+        self.encoder.out
+    }
+
+    #[inline]
+    pub(super) fn count(&mut self, elements: usize) {
+        self.written += elements;
+    }
+
     #[inline]
     fn finish(self) -> Result<(), EncodeError> {
         self.encoder.repeats = self.repeats_outside;
