@@ -150,5 +150,6 @@ pub(in crate::carrier) mod arrived {
     }
 }
 
-/// The number of bytes that a connection reads or writes at a time.
-pub(in crate::carrier) const BUFFER_BYTES: usize = 128 * 1024;
+/// The number of bytes that a connection reads or writes at a time. These are nine records: with eight, the headers of
+/// a message whose size is a power of two would need a system call of their own.
+pub(in crate::carrier) const BUFFER_BYTES: usize = 144 * 1024;

@@ -5,7 +5,8 @@
 
 use std::{
     future::{Future, poll_fn},
-    io, mem,
+    io::{self, IoSlice},
+    mem,
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, Waker, ready},
@@ -17,6 +18,7 @@ use tokio::io::AsyncWriteExt;
 
 use super::{
     UNCOUNTED_BYTES,
+    batch::Batch,
     in_flight::InFlight,
     mux::{Mux, register},
     shared::{Shared, State},
@@ -215,11 +217,15 @@ impl Driver {
     /// Completes the previous batch, and writes the next one.
     fn poll_write(&mut self, shared: &Shared, now: Instant, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if let Some(unsent) = &mut self.unsent {
-            ready!(poll_write_all(&mut self.socket, unsent, cx))?;
+            let mut rest = &mut [IoSlice::new(unsent)][..];
+            let written = poll_write_all(&mut self.socket, &mut rest, cx);
+            let left = rest.first().map_or(0, |slice| slice.len());
+            unsent.advance(unsent.len() - left);
+            ready!(written)?;
             self.unsent = None;
             shared.with(Mux::written);
         }
-        let mut batch = spare::take();
+        let mut batch = Batch::new(spare::take(), self.socket.is_write_vectored());
         shared.with(|mux| {
             if !mux.may_transmit() {
                 return;
@@ -240,14 +246,25 @@ impl Driver {
         if !batch.is_empty() {
             self.timers.on_sent(now);
             self.path.record_activity(now - self.started_at);
-            let mut rest = &batch[..];
-            written = poll_write_all(&mut self.socket, &mut rest, cx);
-            match written {
-                Poll::Ready(Ok(())) => shared.with(Mux::written),
-                _ => self.unsent = Some(Bytes::copy_from_slice(rest)),
+            written = match batch.as_slice() {
+                Some(whole) => self.poll_write_batch(&mut [IoSlice::new(whole)], cx),
+                None => self.poll_write_batch(&mut batch.slices(), cx),
+            };
+            if self.unsent.is_none() {
+                shared.with(Mux::written);
             }
         }
-        spare::put(batch);
+        spare::put(batch.into_buffer());
+        written
+    }
+
+    /// Writes and flushes a batch. If that is not complete, the rest becomes `unsent`.
+    fn poll_write_batch(&mut self, mut slices: &mut [IoSlice<'_>], cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let written = poll_write_all(&mut self.socket, &mut slices, cx);
+        if !matches!(written, Poll::Ready(Ok(()))) {
+            let rest: Vec<&[u8]> = slices.iter().map(|slice| &**slice).collect();
+            self.unsent = Some(rest.concat().into());
+        }
         written
     }
 
@@ -259,11 +276,16 @@ impl Driver {
     }
 }
 
-fn poll_write_all(socket: &mut Socket, bytes: &mut impl Buf, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-    while bytes.has_remaining() {
-        match ready!(socket.as_mut().poll_write(cx, bytes.chunk()))? {
+/// Writes and flushes `slices`, which keeps the bytes that were not written.
+fn poll_write_all(socket: &mut Socket, slices: &mut &mut [IoSlice<'_>], cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    while slices.iter().any(|slice| !slice.is_empty()) {
+        let written = match &**slices {
+            [only] => socket.as_mut().poll_write(cx, only),
+            several => socket.as_mut().poll_write_vectored(cx, several),
+        };
+        match ready!(written)? {
             0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-            length => bytes.advance(length),
+            length => IoSlice::advance_slices(slices, length),
         }
     }
     socket.as_mut().poll_flush(cx)

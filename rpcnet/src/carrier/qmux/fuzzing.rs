@@ -5,10 +5,11 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 
 use super::{
+    batch::Batch,
     frame::{BIDIRECTIONAL, Frame, Parameters, UNIDIRECTIONAL},
     in_flight::Budget,
     mux::Mux,
-    record::{Batch, RECORD_BYTES, Splitter},
+    record::{RECORD_BYTES, Splitter},
 };
 
 const PARAMETERS: Parameters =
@@ -24,11 +25,10 @@ pub(crate) fn records(data: &[u8]) {
     let mut mux = Mux::new(choices & 1 == 1, PARAMETERS);
     let mut open = Vec::new();
     if choices & 2 == 0 {
-        let mut first = Vec::new();
-        let mut batch = Batch(&mut first);
+        let mut batch = Batch::default();
         batch.put(Frame::Parameters(PARAMETERS));
         batch.finish();
-        mux.receive(&first);
+        mux.receive(&batch.into_buffer());
     }
     open.extend(mux.open(BIDIRECTIONAL).and_then(Result::ok));
     let cx = Context::from_waker(Waker::noop());
@@ -48,10 +48,10 @@ pub(crate) fn records(data: &[u8]) {
                 false
             }
         });
-        let mut sent = Vec::new();
+        let mut sent = Batch::default();
         mux.transmit(&mut sent, Budget::of_batch(RECORD_BYTES));
         mux.written();
-        let (records, is_valid) = split([&sent[..]]);
+        let (records, is_valid) = split([&sent.into_buffer()[..]]);
         assert!(is_valid);
         for mut frames in records.iter().map(Vec::as_slice) {
             while !frames.is_empty() {

@@ -7,6 +7,7 @@
 //! QMux has no acknowledgements. Data counts as acknowledged when the socket has taken it, and
 //! [`Connection::delivered`] confirms with a ping that it has arrived.
 
+mod batch;
 mod driver;
 mod frame;
 #[cfg(any(test, feature = "fuzzing"))]

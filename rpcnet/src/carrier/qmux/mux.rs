@@ -155,7 +155,7 @@ impl Mux {
                 self.schedule(id);
             }
             self.release(chunk.len());
-            return Poll::Ready(Ok(Some(chunk.into())));
+            return Poll::Ready(Ok(Some(chunk)));
         }
         if receiving.end == Some(End::Finished) {
             return Poll::Ready(Ok(None));
@@ -287,5 +287,5 @@ pub(super) fn register(slot: &mut Option<Waker>, cx: &Context<'_>) {
     }
 }
 
-/// The number of unsent bytes at which the sender of a stream waits. It is enough for two batches.
+/// The number of unsent bytes at which the sender of a stream waits. It is more than a batch.
 const QUEUED_BYTES_MAX: usize = 256 * 1024;

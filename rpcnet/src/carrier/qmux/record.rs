@@ -1,6 +1,6 @@
 //! Divides a byte stream into records. A record is its size, followed by whole frames.
 
-use super::frame::{Frame, Violation, number};
+use super::frame::{Violation, number};
 
 /// Finds the records in the received bytes.
 #[derive(Debug, Default)]
@@ -50,40 +50,6 @@ fn bounds(bytes: &[u8]) -> Result<Option<(usize, usize)>, Violation> {
     if size > FRAMES_BYTES_MAX as u64 { Err(Violation::RECORD_SIZE) } else { Ok(Some((start, start + size as usize))) }
 }
 
-/// Writes frames as records. All but the last one take exactly [`RECORD_BYTES`], like a full record of TLS. So the peer
-/// finds each of them whole in the output of its decryption.
-pub(super) struct Batch<'a>(pub(super) &'a mut Vec<u8>);
-
-impl Batch<'_> {
-    /// Starts a record if the current one is nearly full. Returns the number of bytes that are left in it.
-    pub(super) fn room(&mut self) -> usize {
-        let end = self.0.len().next_multiple_of(RECORD_BYTES);
-        if end - self.0.len() < ROOM_MIN {
-            // Zeros are padding frames. The last two are replaced with the size of the new record.
-            self.0.resize(end + SIZE_BYTES, 0);
-        }
-        RECORD_BYTES - self.0.len() % RECORD_BYTES
-    }
-
-    /// Appends a frame without stream data.
-    pub(super) fn put(&mut self, frame: Frame<'_>) {
-        self.room();
-        frame.put(self.0);
-    }
-
-    /// Returns whether another frame may need a record that ends beyond `bytes`.
-    pub(super) fn is_full(&self, bytes: usize) -> bool {
-        self.0.len() + 4 * ROOM_MIN > bytes
-    }
-
-    pub(super) fn finish(self) {
-        for record in self.0.chunks_mut(RECORD_BYTES) {
-            let size = size_prefix(record.len() - SIZE_BYTES);
-            record[..SIZE_BYTES].copy_from_slice(&size);
-        }
-    }
-}
-
 /// Encodes the size of a record's frames, which is at most [`FRAMES_BYTES_MAX`].
 pub(in crate::carrier) fn size_prefix(bytes: usize) -> [u8; SIZE_BYTES] {
     (bytes as u16 | 1 << 14).to_be_bytes()
@@ -94,6 +60,3 @@ pub(in crate::carrier) const SIZE_BYTES: usize = 2;
 
 /// The default of the transport parameter `max_record_size`.
 pub(in crate::carrier) const FRAMES_BYTES_MAX: usize = RECORD_BYTES - SIZE_BYTES;
-
-/// More than the size of any frame without data, except for the parameters, which start a record.
-const ROOM_MIN: usize = 32;

@@ -2,12 +2,14 @@
 
 use std::{collections::VecDeque, task::Waker};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 
 use super::{
-    frame::{Frame, Violation, put_stream_head, stream_head_bytes},
-    record::{Batch, RECORD_BYTES},
+    batch::Batch,
+    frame::{Frame, Violation, stream_head_bytes},
+    record::RECORD_BYTES,
 };
+use crate::codec::Spare;
 
 /// A limit that the peer has granted, of bytes or of streams.
 #[derive(Debug, Default)]
@@ -147,7 +149,7 @@ impl Sending {
     }
 
     /// Writes the next frame, if [`Sending::has_frame`], with up to `length_max` bytes of data. Returns their number.
-    pub(super) fn transmit(&mut self, id: u64, length_max: usize, batch: &mut Batch<'_>) -> usize {
+    pub(super) fn transmit(&mut self, id: u64, length_max: usize, batch: &mut Batch) -> usize {
         let offset = self.credit.used;
         if self.end == Some(End::Reset) {
             batch.put(Frame::Reset { id, final_size: offset });
@@ -159,13 +161,11 @@ impl Sending {
         self.queued -= length;
         self.credit.used += length as u64;
         self.is_end_sent = self.queued == 0 && self.end.is_some();
-        put_stream_head(batch.0, id, offset, length, self.is_end_sent);
-        let end = batch.0.len() + length;
+        batch.put_stream_head(id, offset, length, self.is_end_sent);
+        let end = batch.len() + length;
         while let Some(chunk) = self.queue.front_mut() {
-            let part = chunk.len().min(end - batch.0.len());
-            batch.0.extend_from_slice(&chunk[..part]);
-            if part < chunk.len() {
-                chunk.advance(part);
+            batch.put_data(chunk, chunk.len().min(end - batch.len()));
+            if !chunk.is_empty() {
                 break;
             }
             self.queue.pop_front();
@@ -196,13 +196,20 @@ impl Receiving {
     pub(super) fn push(&mut self, data: &[u8]) {
         match self.chunks.back_mut() {
             Some(last) if last.len() + data.len() <= RECORD_BYTES => last.extend_from_slice(data),
-            _ => self.chunks.push_back(data.to_vec()),
+            _ if data.len() < BLOCK_DATA_BYTES_MIN => self.chunks.push_back(data.to_vec()),
+            _ => {
+                let mut block = BLOCKS.take(RECORD_BYTES).unwrap_or_else(|| Vec::with_capacity(RECORD_BYTES));
+                block.extend_from_slice(data);
+                self.chunks.push_back(block);
+            }
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn pop(&mut self) -> Option<Bytes> {
         shrink_if_empty(&mut self.chunks);
-        self.chunks.pop_front()
+        let chunk = self.chunks.pop_front()?;
+        let is_block = chunk.capacity() == RECORD_BYTES;
+        Some(if is_block { BLOCKS.lend(chunk) } else { chunk.into() })
     }
 
     /// Discards the unread data, and returns its size.
@@ -219,6 +226,13 @@ impl Receiving {
         }
     }
 }
+
+/// The buffers for the data of full records. A large message keeps its buffers until it is decoded, and the allocator
+/// would then return them to the system.
+static BLOCKS: Spare = Spare::new(4 << 20);
+
+/// The smallest size of data that gets a buffer for a whole record.
+const BLOCK_DATA_BYTES_MIN: usize = RECORD_BYTES - 512;
 
 /// Frees the memory of a queue after a burst.
 pub(super) fn shrink_if_empty<T>(queue: &mut VecDeque<T>) {

@@ -12,9 +12,10 @@ use tokio::{
 };
 
 use super::{
+    batch::Batch,
     frame::{Frame, Violation},
     in_flight::Budget,
-    record::{Batch, RECORD_BYTES},
+    record::RECORD_BYTES,
     *,
 };
 use crate::{
@@ -28,11 +29,10 @@ const SMALL: Parameters =
 const LARGE: Parameters = Parameters { connection_window: 1 << 30, stream_windows: [1 << 30; 3], ..SMALL };
 
 fn encode(frames: &[Frame<'_>]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut batch = Batch(&mut bytes);
+    let mut batch = Batch::default();
     frames.iter().for_each(|frame| batch.put(*frame));
     batch.finish();
-    bytes
+    batch.into_buffer()
 }
 
 fn data(id: u64, offset: u64, data: &[u8]) -> Frame<'_> {
@@ -48,10 +48,10 @@ fn server(client: Parameters) -> Mux {
 }
 
 fn transmit(mux: &mut Mux) -> Vec<u8> {
-    let mut batch = Vec::new();
+    let mut batch = Batch::default();
     mux.transmit(&mut batch, Budget::of_batch(4 * RECORD_BYTES));
     mux.written();
-    batch
+    batch.into_buffer()
 }
 
 fn cx() -> Context<'static> {

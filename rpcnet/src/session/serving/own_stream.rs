@@ -60,7 +60,7 @@ pub(super) async fn serve(
     head.fields.metadata = Bytes::new();
     let admitted = match admitted {
         Ok(admitted) => admitted,
-        Err(refusal) => return respond(session, send, head.call_id, refusal).await.map(|()| None),
+        Err(refusal) => return respond(session, frames, send, head.call_id, refusal).await.map(|()| None),
     };
     // The call counts towards the limits from here on, because a partially received message takes memory as well.
     let permit = CallCharge::new(&session.share, is_streaming);
@@ -75,7 +75,7 @@ pub(super) async fn serve(
         Err(refusal) => {
             drop(forwarded);
             count_late_refusal(&session.share, &refusal);
-            return respond(session, send, head.call_id, refusal).await.map(|()| None);
+            return respond(session, frames, send, head.call_id, refusal).await.map(|()| None);
         }
     };
     // The handler shares the reservation of the stream, which includes the metadata, because it may outlive the stream.
@@ -91,7 +91,7 @@ pub(super) async fn serve(
     open.start(call.context());
     let CountedReply(reply, _memory) = run(session, &mut frames, call, permit, Arc::clone(&stream)).await;
     drop(forwarded);
-    respond(session, send, head.call_id, reply).await.map(|()| None)
+    respond(session, frames, send, head.call_id, reply).await.map(|()| None)
 }
 
 /// Reads the message and decompresses it, unless the deadline passes or the server stops. The inner error is a reply
@@ -183,12 +183,20 @@ async fn run(
 }
 
 /// Sends the response, ends the stream, and waits until the client has acknowledged everything.
-async fn respond(session: &Session, mut send: SendStream, call_id: u32, reply: Reply) -> Result<(), RpcError> {
+async fn respond(
+    session: &Session,
+    frames: FrameReceiver,
+    mut send: SendStream,
+    call_id: u32,
+    reply: Reply,
+) -> Result<(), RpcError> {
     let reply = reply.bounded(session.response_bytes_max());
     let mut head = BytesMut::new();
     reply.head(call_id).put(&mut head, &[]);
     let last = send_until_last(session, &mut send, head.freeze(), reply.message.into_bytes()).await?;
     send.message(last).await?;
+    // The frame that stops the client's half then shares a write with the response.
+    drop(frames);
     send.close().await;
     Ok(())
 }

@@ -6,7 +6,7 @@
 use std::mem;
 
 use super::Mux;
-use crate::carrier::qmux::{frame::Frame, in_flight::Budget, record::Batch, stream::shrink_if_empty};
+use crate::carrier::qmux::{batch::Batch, frame::Frame, in_flight::Budget, stream::shrink_if_empty};
 
 impl Mux {
     /// Returns whether [`Mux::transmit`] may have something to write.
@@ -14,13 +14,12 @@ impl Mux {
         (self.has_work || !self.blocked.is_empty()) && self.end.is_none()
     }
 
-    /// Writes a batch of records to the empty `out`. Returns the size of their stream data.
+    /// Writes records to the empty `batch`. Returns the size of their stream data.
     /// If there are any records, [`Mux::written`] must follow before the next batch.
-    pub(in crate::carrier::qmux) fn transmit(&mut self, out: &mut Vec<u8>, budget: Budget) -> usize {
+    pub(in crate::carrier::qmux) fn transmit(&mut self, batch: &mut Batch, budget: Budget) -> usize {
         if !self.may_transmit() {
             return 0;
         }
-        let mut batch = Batch(out);
         if !mem::replace(&mut self.are_parameters_sent, true) {
             batch.put(Frame::Parameters(self.own));
         }
@@ -41,8 +40,8 @@ impl Mux {
         while !batch.is_full(budget.batch_bytes)
             && let Some(id) = self.next_turn(stream_bytes < permitted)
         {
-            let room = budget.batch_bytes - batch.0.len();
-            stream_bytes += self.take_turn(id, room.min(permitted - stream_bytes), &mut batch);
+            let room = budget.batch_bytes - batch.len();
+            stream_bytes += self.take_turn(id, room.min(permitted - stream_bytes), batch);
         }
         self.sent.used += stream_bytes as u64;
         // The ping comes last, so that its answer confirms the whole batch.
@@ -53,7 +52,7 @@ impl Mux {
         shrink_if_empty(&mut self.scheduled);
         shrink_if_empty(&mut self.blocked);
         self.has_work |= !self.scheduled.is_empty() || !self.blocked.is_empty() && stream_bytes < permitted;
-        self.is_writing = !batch.0.is_empty();
+        self.is_writing = !batch.is_empty();
         batch.finish();
         stream_bytes
     }
@@ -71,7 +70,7 @@ impl Mux {
     }
 
     /// Writes the due frames of a stream, with up to `length_max` bytes of data. Returns their number.
-    fn take_turn(&mut self, id: u64, length_max: usize, batch: &mut Batch<'_>) -> usize {
+    fn take_turn(&mut self, id: u64, length_max: usize, batch: &mut Batch) -> usize {
         let Some(stream) = self.streams.get_mut(&id) else { return 0 };
         if let Some(frame) = stream.receiving.as_mut().and_then(|receiving| receiving.next_frame(id)) {
             batch.put(frame);
@@ -98,16 +97,15 @@ impl Mux {
 
     /// Returns the record with the close frame, which is empty if the peer gets none.
     pub(in crate::carrier::qmux) fn last_record(&mut self) -> Vec<u8> {
-        let mut record = Vec::new();
+        let mut batch = Batch::default();
         if let Some(farewell) = self.farewell {
-            let mut batch = Batch(&mut record);
             if !self.are_parameters_sent {
                 batch.put(Frame::Parameters(self.own));
             }
             batch.put(Frame::Close(farewell));
             batch.finish();
         }
-        record
+        batch.into_buffer()
     }
 
     /// Records that the socket has taken the whole batch.
