@@ -72,16 +72,20 @@ impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
         }
         // The constant keeps this from being compiled for most other types.
         if const { matches!(size_of::<T>(), 4 | 8) }
-            && let Some(float) = Float::of::<T>()
+            && let Some(marker) = float_marker::<T>()
         {
-            if let Some(item) = self.position.read_from_window(float) {
+            if let Some(item) = self.position.read_from_window(marker) {
                 return Ok(Some(item));
             }
-            // A reference to the position itself would keep it in memory.
-            let mut position = self.position;
-            let item = position.read_and_open_window(self.decoder);
-            self.position = position;
-            return item.map(Some);
+            // Python and JavaScript send an `f32` with 64 bits, for which a window would not help.
+            let has_marker = self.decoder.cursor.buffered().first() == Some(&marker);
+            if has_marker && self.position.items_left >= WINDOW_ITEMS_MIN {
+                // A reference to the position itself would keep it in memory.
+                let mut position = self.position;
+                let item = position.read_and_open_window(self.decoder);
+                self.position = position;
+                return item.map(Some);
+            }
         }
         self.position.read(self.decoder).map(Some)
     }
@@ -109,9 +113,9 @@ impl<'de> Position<'de> {
     }
 
     #[inline(always)]
-    fn read_from_window<T: Deserialize<'de>>(&mut self, float: Float) -> Option<T> {
+    fn read_from_window<T: Deserialize<'de>>(&mut self, marker: u8) -> Option<T> {
         let mut cursor = Cursor::from(self.unread);
-        let item = float.read(&mut cursor)?;
+        let item = read_float(&mut cursor, marker)?;
         self.unread = cursor.buffered();
         self.items_left -= 1;
         Some(item)
@@ -147,33 +151,30 @@ impl Window {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Float {
-    F32,
-    F64,
-}
-
-impl Float {
-    /// serde's types need not be `'static`, so only their name identifies them. Another name is only slower.
-    #[inline(always)]
-    fn of<T>() -> Option<Self> {
-        match type_name::<T>() {
-            "f32" => Some(Self::F32),
-            "f64" => Some(Self::F64),
-            _ => None,
-        }
-    }
-
-    /// Reads the next value if it has the usual encoding of this type.
-    #[inline(always)]
-    fn read<'de, T: Deserialize<'de>>(self, cursor: &mut Cursor<'_>) -> Option<T> {
-        let float: Result<T, DecodeError> = match self {
-            Self::F32 => T::deserialize(f32::from_be_bytes(cursor.after_marker(F32)?).into_deserializer()),
-            Self::F64 => T::deserialize(f64::from_be_bytes(cursor.after_marker(F64)?).into_deserializer()),
-        };
-        float.ok()
+/// Returns the marker of `T` if it is a float.
+///
+/// serde's types need not be `'static`, so only their name identifies them. Another name is only slower.
+#[inline(always)]
+fn float_marker<T>() -> Option<u8> {
+    match type_name::<T>() {
+        "f32" => Some(F32),
+        "f64" => Some(F64),
+        _ => None,
     }
 }
+
+/// Reads the next value if it has the `marker` of the float `T`.
+#[inline(always)]
+fn read_float<'de, T: Deserialize<'de>>(cursor: &mut Cursor<'_>, marker: u8) -> Option<T> {
+    let float: Result<T, DecodeError> = match marker {
+        F32 => T::deserialize(f32::from_be_bytes(cursor.after_marker(F32)?).into_deserializer()),
+        _ => T::deserialize(f64::from_be_bytes(cursor.after_marker(F64)?).into_deserializer()),
+    };
+    float.ok()
+}
+
+/// The number of remaining items from which on a window saves more than it costs.
+const WINDOW_ITEMS_MIN: u32 = 8;
 
 /// The size of a window, which bounds the memory that is not counted yet.
 const WINDOW_BYTES_MAX: u16 = 16 * 1024;
