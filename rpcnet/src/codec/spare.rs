@@ -4,15 +4,12 @@
 //! message on any thread, so all threads share the spare buffers. They are freed when no large message has needed one
 //! for [`IDLE_TIME`].
 
-use std::{collections::VecDeque, mem, time::Duration};
+use std::{collections::VecDeque, mem, thread, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{
-    proto::LANE_MESSAGE_BYTES_MAX,
-    sys::runtime::{sleep, spawn},
-};
+use crate::{proto::LANE_MESSAGE_BYTES_MAX, sys::runtime::try_thread};
 
 /// Makes room for `bytes` more bytes in `out`, which may move to a spare buffer for that.
 #[inline]
@@ -81,7 +78,8 @@ impl Spare {
         let mut state = self.state.lock();
         if mem::replace(&mut state.demand, Demand::Recent) == Demand::None {
             drop(state);
-            spawn(Timer(self).run());
+            let timer = Timer(self);
+            try_thread("rpcnet-spare", || timer.run(|| thread::sleep(IDLE_TIME)));
             return None;
         }
         let fitting = needed..=needed.saturating_mul(2);
@@ -139,13 +137,16 @@ impl Drop for Lent {
     }
 }
 
-/// Frees the spare buffers when it is dropped, also by the end of its runtime.
+/// Frees the spare buffers when it is dropped, also if it cannot start.
+///
+/// It runs on a thread, because the runtime that happens to need the first buffer may be idle, or have no timers.
 struct Timer(&'static Spare);
 
 impl Timer {
-    async fn run(self) {
+    /// Returns after a `pause` in which no buffer was needed.
+    fn run(self, mut pause: impl FnMut()) {
         while mem::replace(&mut self.0.state.lock().demand, Demand::Earlier) == Demand::Recent {
-            sleep(IDLE_TIME).await;
+            pause();
         }
     }
 }
@@ -168,8 +169,11 @@ mod tests {
     const MEBIBYTE: usize = 1 << 20;
     const SPARE_BYTES_MAX: usize = 8 * MEBIBYTE;
 
+    /// Returns a set that keeps buffers, and starts no thread.
     fn new_spare() -> &'static Spare {
-        Box::leak(Box::new(Spare::new(SPARE_BYTES_MAX)))
+        let spare = Box::leak(Box::new(Spare::new(SPARE_BYTES_MAX)));
+        spare.state.lock().demand = Demand::Recent;
+        spare
     }
 
     /// Encodes a message with a head and `bytes` more bytes.
@@ -181,8 +185,8 @@ mod tests {
         spare.lend(out)
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn buffer_is_reused_after_its_last_slice_was_dropped() {
+    #[test]
+    fn buffer_is_reused_after_its_last_slice_was_dropped() {
         let spare = new_spare();
         let first = message(spare, MEBIBYTE);
         let address = first.as_ptr();
@@ -198,39 +202,30 @@ mod tests {
         assert_eq!(third, second);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn message_does_not_occupy_a_much_larger_buffer() {
+    #[test]
+    fn message_does_not_occupy_a_much_larger_buffer() {
         let spare = new_spare();
         drop(message(spare, 4 * MEBIBYTE));
         let _small = message(spare, MEBIBYTE);
         assert!(spare.state.lock().bytes > 4 * MEBIBYTE);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn spare_buffers_are_limited_and_freed_when_idle() {
+    #[test]
+    fn spare_buffers_are_limited_and_freed_when_idle() {
         let spare = new_spare();
         let burst: Vec<_> = (0..20).map(|_| message(spare, MEBIBYTE)).collect();
         let late = message(spare, MEBIBYTE);
         drop(burst);
-        for _ in 0..10 {
-            sleep(IDLE_TIME / 2).await;
-            drop(message(spare, MEBIBYTE));
+        let mut pauses = 0;
+        Timer(spare).run(|| {
             assert!((SPARE_BYTES_MAX / 2..=SPARE_BYTES_MAX).contains(&spare.state.lock().bytes));
-        }
-        sleep(3 * IDLE_TIME).await;
+            pauses += 1;
+            if pauses < 10 {
+                drop(message(spare, MEBIBYTE));
+            }
+        });
+        assert_eq!(pauses, 10);
         drop(late);
         assert_eq!(spare.state.lock().bytes, 0);
-    }
-
-    #[test]
-    fn end_of_the_runtime_frees_the_buffers() {
-        let spare = new_spare();
-        for _ in 0..2 {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
-            runtime.block_on(async { drop(message(spare, MEBIBYTE)) });
-            assert!(spare.state.lock().bytes > MEBIBYTE);
-            drop(runtime);
-            assert_eq!(spare.state.lock().bytes, 0);
-        }
     }
 }

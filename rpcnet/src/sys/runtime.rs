@@ -79,6 +79,11 @@ pub(crate) fn spawn<F: Future<Output: Send> + Send + 'static>(task: F) -> JoinHa
     tokio::spawn(task)
 }
 
+/// Runs `work` on a new thread, or drops it if none can start.
+pub(crate) fn try_thread(name: &str, work: impl FnOnce() + Send + 'static) {
+    let _ = thread::Builder::new().name(name.into()).spawn(work);
+}
+
 /// Returns the fallback runtime, which starts at its first use and lasts as long as the process. If it cannot start,
 /// the next use tries again.
 #[cold]

@@ -25,6 +25,9 @@ pub(crate) fn is_elsewhere(_: &Runtime) -> bool {
 /// Does nothing: there is one thread.
 pub(crate) fn release_woken_task() {}
 
+/// Drops `work`: there is one thread.
+pub(crate) fn try_thread(_name: &str, _work: impl FnOnce() + Send + 'static) {}
+
 /// Returns `None`: the event loop always exists.
 pub(crate) fn ensure_runtime() -> Option<Runtime> {
     None
