@@ -1,5 +1,8 @@
 //! Starts a worker with the settings that `deploy/` contains for systemd and Kubernetes.
 
+// The settings are for Linux, and `create-secrets` needs its tools.
+#![cfg(target_os = "linux")]
+
 use std::{
     error::Error,
     fs,
