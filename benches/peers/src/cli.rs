@@ -121,6 +121,8 @@ pub(crate) enum Part {
     Stream,
     /// Messages of 1 MiB in one direction and in both directions.
     Large,
+    /// Requests and responses of 128 KiB and 1 MiB on several connections, and a stream of chunks.
+    Transfers,
     /// Small calls with background traffic of large messages on the same connection.
     Mixed,
     /// Memory per idle connection and per open stream.
@@ -132,7 +134,7 @@ pub(crate) enum Part {
 
 impl Part {
     /// The parts of a run without `--parts`.
-    const DEFAULT: [Self; 9] = [
+    const DEFAULT: [Self; 10] = [
         Self::Service,
         Self::Grid,
         Self::Records,
@@ -140,6 +142,7 @@ impl Part {
         Self::Mtu,
         Self::Stream,
         Self::Large,
+        Self::Transfers,
         Self::Mixed,
         Self::Idle,
     ];

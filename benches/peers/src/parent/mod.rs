@@ -16,6 +16,7 @@ mod report;
 mod scenarios;
 mod serial;
 mod stats;
+mod transfers;
 
 use anyhow::{Context, Result, ensure};
 

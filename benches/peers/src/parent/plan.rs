@@ -7,6 +7,7 @@ use clap::ValueEnum;
 use serde::Serialize;
 
 use super::scenarios::{self, Backend, Scenario};
+use super::transfers;
 use crate::cli::{Flavor, Layers, Options, Part, Work};
 use crate::placement::Placement;
 use crate::systems::SystemName;
@@ -48,6 +49,7 @@ pub(super) enum Section {
     Mtu,
     Stream,
     Large,
+    Transfers,
     Mixed,
     Layers,
     #[serde(rename = "growth-connections")]
@@ -58,7 +60,7 @@ pub(super) enum Section {
 }
 
 impl Section {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::Service,
         Self::Grid,
         Self::Records,
@@ -66,12 +68,18 @@ impl Section {
         Self::Mtu,
         Self::Stream,
         Self::Large,
+        Self::Transfers,
         Self::Mixed,
         Self::Layers,
         Self::Connections,
         Self::Payloads,
         Self::Baseline,
     ];
+
+    /// Returns whether the ratios compare the servers' CPU time instead of the throughput.
+    pub(super) fn compares_cpu_time(self) -> bool {
+        matches!(self, Self::Service | Self::Transfers)
+    }
 }
 
 /// A system with the parameters of a measurement.
@@ -243,6 +251,9 @@ fn comparison(options: &Options) -> Vec<Comparison> {
     if options.parts.contains(&Part::Large) {
         comparisons.extend(large(options));
     }
+    if options.parts.contains(&Part::Transfers) {
+        comparisons.extend(transfers::comparisons(options));
+    }
     if options.parts.contains(&Part::Mixed) {
         comparisons.extend(mixed(options));
     }
@@ -287,6 +298,7 @@ fn records(options: &Options) -> Vec<Comparison> {
         (Work::Orders, 2_000, 8),
         (Work::Document, 10, 64),
         (Work::Embedding, 1_536, 64),
+        (Work::Embedding, 32 * 1_536, 8),
         (Work::Ticks, 0, 1),
     ];
     // A quick run only measures 100 orders.
@@ -498,14 +510,14 @@ mod tests {
     }
 
     #[test]
-    fn the_service_is_compared_with_its_peers_and_bare_quic() {
-        use SystemName::{Quic, Rpcnet, RpcnetTcp, Tarpc, Tonic};
+    fn the_service_is_compared_with_its_peers_and_bare_sockets() {
+        use SystemName::{Quic, Rpcnet, RpcnetTcp, Tarpc, Tls, Tonic};
         let plan = plan(&["--parts", "service"]);
         let systems = |name| {
             let is_of_scenario = |cell: &&Cell| cell.scenario.is_some_and(|scenario| scenario.name == name);
             plan.cells().filter(is_of_scenario).map(|cell| cell.system).collect::<Vec<_>>()
         };
-        assert_eq!(systems("redis-paced"), [Rpcnet, RpcnetTcp, Tonic, Tarpc, Quic]);
+        assert_eq!(systems("redis-paced"), [Rpcnet, RpcnetTcp, Tonic, Tarpc, Quic, Tls]);
         assert_eq!(systems("tokens-8x100"), [Rpcnet, RpcnetTcp, Tonic, Quic]);
         assert_eq!(systems("director-3"), [Rpcnet, RpcnetTcp]);
     }

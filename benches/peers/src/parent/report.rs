@@ -49,7 +49,7 @@ pub(super) fn section(section: Section, outcomes: &[Outcome]) {
         }
     }
     println!("\n{}\n\n{table}", title(section));
-    if section == Section::Service {
+    if section.compares_cpu_time() {
         return println!("Ratios: calls or items per second of the servers' CPU time. Median (lowest to highest).");
     }
     println!(
@@ -121,9 +121,9 @@ impl<'a> Row<'a> {
 
     /// Compares a variant of rpcnet with another system of its comparison.
     fn over(&self, system: SystemName) -> String {
-        let merit: Merit = match self.outcome.section {
-            Section::Service => stats::calls_per_server_cpu_second,
-            _ => stats::calls_per_second,
+        let merit: Merit = match self.outcome.section.compares_cpu_time() {
+            true => stats::calls_per_server_cpu_second,
+            false => stats::calls_per_second,
         };
         let other = self.outcome.contenders.iter().find(|other| other.cell.system == system);
         let own = self.measured.cell.system;
@@ -151,15 +151,18 @@ fn columns(section: Section) -> Vec<Column> {
         column("system", |row| row.measured.cell.name()),
         column("runtime", |row| runtime(row.measured.arrangement)),
     ];
-    if matches!(section, Section::Service | Section::Grid | Section::Records | Section::Stream | Section::Large) {
+    if section.compares_cpu_time()
+        || matches!(section, Section::Grid | Section::Records | Section::Stream | Section::Large)
+    {
         columns.extend([
             column("over tonic", |row| row.over(SystemName::Tonic)),
             column("over tarpc", |row| row.over(SystemName::Tarpc)),
             column("over bare QUIC", |row| row.over(SystemName::Quic)),
         ]);
     }
-    if section == Section::Service {
+    if section.compares_cpu_time() {
         columns.extend([
+            column("over bare TLS", |row| row.over(SystemName::Tls)),
             column("calls/s", |row| figure(row.medians.calls_per_second)),
             column("p50 us", |row| figure(row.medians.p50_us)),
             column("p99 us", |row| figure(row.medians.p99_us)),
@@ -244,6 +247,7 @@ fn setting(section: Section, cell: &Cell) -> String {
         Section::Baseline if cell.work == Work::Orders => records(cell),
         Section::Stream => format!("{} items", size(cell.payload_bytes)),
         Section::Large => format!("{} of {}, {} in flight", large(cell.work), size(cell.payload_bytes), cell.in_flight),
+        Section::Transfers => format!("{} of {}", large(cell.work), size(cell.payload_bytes)),
         Section::Grid | Section::Mtu | Section::Mixed | Section::Layers | Section::Payloads | Section::Baseline => {
             format!("{}, {} in flight", size(cell.payload_bytes), cell.in_flight)
         }
@@ -267,6 +271,7 @@ pub(super) fn large(work: Work) -> &'static str {
     match work {
         Work::Upload => "requests",
         Work::Download => "answers",
+        Work::Items => "items",
         _ => "both",
     }
 }
@@ -280,6 +285,7 @@ fn title(section: Section) -> &'static str {
         Section::Mtu => "Echo on one connection. The names of rpcnet's variants contain the path MTU",
         Section::Stream => "One stream of items from the server",
         Section::Large => "Large messages, one connection; MB/s counts both directions",
+        Section::Transfers => "Large messages in one direction, one call in flight on each connection",
         Section::Mixed => "Small calls, with and without background traffic of large messages on the same connection",
         Section::Layers => "Echo with and without an interceptor, metrics and spans on the server",
         Section::Connections => "Scaling: 64 B, 1,000 calls in flight on an increasing number of connections",

@@ -42,7 +42,7 @@ impl Scenario {
             (SystemName::Rpcnet | SystemName::RpcnetTcp, _) => true,
             (_, Backend::Workers(_)) => false,
             (SystemName::Tonic | SystemName::Quic, _) => true,
-            (SystemName::Tarpc, _) => self.work == Work::Find,
+            (SystemName::Tarpc | SystemName::Tls, _) => self.work == Work::Find,
             _ => false,
         }
     }
@@ -59,11 +59,13 @@ const SCENARIOS: [Scenario; 8] = [
     Scenario::calls("director-3", Backend::Workers(3), 16, 0),
 ];
 
-/// Returns a comparison for each scenario, with bare QUIC as the bound for rpcnet over QUIC.
+/// Returns a comparison for each scenario, with a bare socket as the bound for each transport of rpcnet.
 pub(super) fn comparisons(options: &Options) -> Vec<Comparison> {
     let mut systems = options.systems.clone();
-    if systems.contains(&SystemName::Rpcnet) && !systems.contains(&SystemName::Quic) && !options.quick {
-        systems.push(SystemName::Quic);
+    for (own, bound) in [(SystemName::Rpcnet, SystemName::Quic), (SystemName::RpcnetTcp, SystemName::Tls)] {
+        if systems.contains(&own) && !systems.contains(&bound) && !options.quick {
+            systems.push(bound);
+        }
     }
     let comparison = |scenario: &Scenario| {
         let cell = |system| Cell {

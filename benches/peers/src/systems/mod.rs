@@ -1,5 +1,6 @@
 //! The measured systems, each with a good configuration for this benchmark.
 
+mod bare_tls;
 #[cfg(feature = "more-peers")]
 mod connectrpc;
 #[cfg(feature = "more-peers")]
@@ -31,6 +32,7 @@ use crate::message::Message;
 use crate::records::{Document, Embedding, Orders, Tick};
 use crate::service::{Backend, Pace, Page, Query, Token};
 
+pub(crate) use self::bare_tls::BareTls;
 #[cfg(feature = "more-peers")]
 pub(crate) use self::connectrpc::Connectrpc;
 #[cfg(feature = "more-peers")]
@@ -191,12 +193,14 @@ pub(crate) enum SystemName {
     Udp,
     /// Streams of rpcnet's QUIC library without a framework, as an upper bound for the throughput.
     Quic,
+    /// A TLS socket without a framework, as an upper bound for one call at a time.
+    Tls,
 }
 
 impl SystemName {
     /// Returns whether the system is a framework, and not a lower or upper bound for the comparison.
     pub(crate) fn is_framework(self) -> bool {
-        !matches!(self, Self::Udp | Self::Quic)
+        !matches!(self, Self::Udp | Self::Quic | Self::Tls)
     }
 
     /// Returns whether the system is rpcnet, on any carrier.
@@ -277,6 +281,10 @@ macro_rules! with_system {
             }
             $crate::systems::SystemName::Quic => {
                 type $S = $crate::systems::Quic;
+                $body
+            }
+            $crate::systems::SystemName::Tls => {
+                type $S = $crate::systems::BareTls;
                 $body
             }
         }

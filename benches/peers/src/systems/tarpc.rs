@@ -19,7 +19,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::{Caller, Setup, System, tls};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
-use crate::message::{Message, compute};
+use crate::message::{Message, compute, payload};
 use crate::records::{Document, Embedding, Orders};
 use crate::service::{self, Page, Query};
 
@@ -28,6 +28,8 @@ use crate::service::{self, Page, Query};
 pub(crate) trait Echo {
     async fn echo(message: Message) -> Message;
     async fn compute(micros: u64) -> u64;
+    async fn upload(message: Message) -> u64;
+    async fn download(bytes: u64) -> Message;
     async fn orders(orders: Orders) -> Orders;
     async fn document(document: Document) -> Document;
     async fn embedding(embedding: Embedding) -> Embedding;
@@ -72,6 +74,14 @@ impl Caller for EchoClient {
         let answer = Self::compute(self, context::current(), micros).await?;
         ensure!(answer == micros, "response to another call");
         Ok(())
+    }
+
+    async fn upload(&mut self, message: Message) -> Result<u64> {
+        Ok(Self::upload(self, context::current(), message).await?)
+    }
+
+    async fn download(&mut self, bytes: u64) -> Result<Message> {
+        Ok(Self::download(self, context::current(), bytes).await?)
     }
 
     async fn orders(&mut self, orders: Orders) -> Result<Orders> {
@@ -146,6 +156,14 @@ impl Echo for Handler {
     async fn compute(self, _: context::Context, micros: u64) -> u64 {
         compute(micros);
         micros
+    }
+
+    async fn upload(self, _: context::Context, message: Message) -> u64 {
+        message.payload.len() as u64
+    }
+
+    async fn download(self, _: context::Context, bytes: u64) -> Message {
+        Message { id: 0, payload: payload(bytes) }
     }
 
     async fn orders(self, _: context::Context, orders: Orders) -> Orders {
