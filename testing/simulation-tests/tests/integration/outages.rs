@@ -3,10 +3,10 @@
 use std::{error::Error, time::Duration};
 
 use rpcnet::{AnyChannel, prelude::*};
-use rpcnet_cluster::{ClusterClient, StaticWorkers, TestNode};
+use rpcnet_cluster::{ClusterClient, StaticWorkers, TestCluster, TestNode};
 use tokio::time::{Instant, sleep};
 
-use crate::tokens::{TokensClient, workers};
+use crate::tokens::{MyTokens, TokensClient, TokensServer, workers};
 
 #[test]
 fn first_call_after_a_silent_outage_succeeds_soon() {
@@ -31,7 +31,12 @@ fn first_call_after_a_silent_outage_succeeds_soon() {
 
 #[test]
 fn connection_that_is_closed_during_an_outage_ends_soon() {
-    workers(1).run(async move |cluster| {
+    // The test's `ClusterClient` would reconnect to a member, with tasks of its own.
+    let server = async |node: TestNode| {
+        let server = Server::builder(node.server_config().build()?).service(TokensServer::new(MyTokens("a".into())));
+        node.serve(&server.start().await?).await
+    };
+    TestCluster::builder().with_node("a", server).run(async move |cluster| {
         let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
         let before = tasks();
         let client = Client::connect(cluster.node().addr_of("a"), cluster.node().client_config().build()?).await?;
