@@ -55,6 +55,11 @@ pub(crate) fn payload(bytes: u64) -> Bytes {
     Bytes::from(vec![0xa5; usize::try_from(bytes).unwrap_or_default()])
 }
 
+/// Encodes a number for the systems without a codec, in little-endian order.
+pub(crate) fn number(number: u64) -> Bytes {
+    Bytes::copy_from_slice(&number.to_le_bytes())
+}
+
 /// The processor time that a handler should use, as a gRPC message.
 #[derive(Clone, Copy, PartialEq, prost::Message)]
 pub(crate) struct Micros {

@@ -8,15 +8,11 @@ use std::sync::Arc;
 use anyhow::{Result, bail, ensure};
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{Caller, Setup, System, tls};
-use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
-use crate::message::{Message, payload};
+use crate::message::{Message, number, payload};
 use crate::service::{self, Page, Query};
 
 /// tokio-rustls on tokio's sockets.
@@ -26,36 +22,23 @@ impl System for BareTls {
     type Client = TlsClient;
 
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
-        let acceptor = TlsAcceptor::from(Arc::new(tls::server(&setup.certificates)?));
-        let listener = TcpListener::bind(setup.local).await?;
-        let address = listener.local_addr()?;
         let work = setup.work;
-        tokio::spawn(async move {
-            while let Ok((tcp, _)) = listener.accept().await {
-                // Each connection ends with an error, when its client exits.
-                tokio::spawn(answer_all(tcp, acceptor.clone(), work));
-            }
-        });
-        Ok(address)
+        // Each connection ends with an error, when its client exits.
+        tls::listen(setup, move |socket| answer_all(socket, work)).await
     }
 
     async fn connect(server: SocketAddr, setup: &Setup) -> Result<TlsClient> {
-        let tcp = TcpStream::connect(server).await?;
-        tcp.set_nodelay(true)?;
-        let connector = TlsConnector::from(Arc::new(tls::client(&setup.certificates)?));
-        let socket = connector.connect(SERVER_NAME.try_into()?, tcp).await?;
+        let socket = tls::connect(server, setup).await?;
         Ok(TlsClient(Arc::new(Mutex::new(socket))))
     }
 }
 
-async fn answer_all(tcp: TcpStream, acceptor: TlsAcceptor, work: Work) -> Result<()> {
-    tcp.set_nodelay(true)?;
-    let mut socket = acceptor.accept(tcp).await?;
+async fn answer_all(mut socket: tls::ServerSocket, work: Work) -> Result<()> {
     loop {
         let mut request = read(&mut socket).await?;
         let response = match work {
             Work::Upload => number(request.len() as u64),
-            Work::Download => payload(request.try_get_u64()?),
+            Work::Download => payload(request.try_get_u64_le()?),
             Work::Find => bincode::serialize(&service::find(bincode::deserialize(&request)?).await)?.into(),
             _ => request,
         };
@@ -65,7 +48,7 @@ async fn answer_all(tcp: TcpStream, acceptor: TlsAcceptor, work: Work) -> Result
 
 /// A connection, on which concurrent calls wait for each other.
 #[derive(Clone)]
-pub(crate) struct TlsClient(Arc<Mutex<TlsStream<TcpStream>>>);
+pub(crate) struct TlsClient(Arc<Mutex<tls::ClientSocket>>);
 
 impl TlsClient {
     async fn call(&self, request: Bytes) -> Result<Bytes> {
@@ -85,7 +68,7 @@ impl Caller for TlsClient {
     }
 
     async fn upload(&mut self, message: Message) -> Result<u64> {
-        Ok(self.call(message.payload).await?.try_get_u64()?)
+        Ok(self.call(message.payload).await?.try_get_u64_le()?)
     }
 
     async fn download(&mut self, bytes: u64) -> Result<Message> {
@@ -111,8 +94,4 @@ async fn read(socket: &mut (impl AsyncRead + Unpin)) -> Result<Bytes> {
         ensure!(socket.read_buf(&mut message).await? > 0, "the connection has ended within a message");
     }
     Ok(message.into())
-}
-
-fn number(number: u64) -> Bytes {
-    Bytes::copy_from_slice(&number.to_be_bytes())
 }

@@ -24,7 +24,7 @@ use super::quic_service::{Frames, answer_queries, send_tokens};
 use super::{Caller, Setup, System};
 use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
-use crate::message::{Message, payload};
+use crate::message::{Message, number, payload};
 use crate::service::{Pace, Page, Query, Token};
 
 /// s2n-quic 1.91 with rustls, and with the same windows, buffers and packet sizes as rpcnet.
@@ -212,10 +212,6 @@ async fn echo(request: &mut ReceiveStream, answer: &mut SendStream) -> Result<()
             return Ok(());
         }
     }
-}
-
-fn number(number: u64) -> Bytes {
-    Bytes::copy_from_slice(&number.to_le_bytes())
 }
 
 async fn read_number(stream: &mut ReceiveStream) -> Result<u64> {

@@ -1,9 +1,8 @@
 //! tarpc with bincode in length-delimited frames over TLS, like in its TLS example.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use futures::StreamExt;
 use tarpc::serde_transport;
 use tarpc::server::{BaseChannel, Channel};
@@ -12,12 +11,8 @@ use tarpc::tokio_util::codec::Framed;
 use tarpc::tokio_util::codec::length_delimited::LengthDelimitedCodec;
 use tarpc::{client, context, server};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::{Caller, Setup, System, tls};
-use crate::certificates::SERVER_NAME;
 use crate::cli::Work;
 use crate::message::{Message, compute, payload};
 use crate::records::{Document, Embedding, Orders};
@@ -43,20 +38,12 @@ impl System for Tarpc {
     type Client = EchoClient;
 
     async fn serve(setup: &Setup) -> Result<SocketAddr> {
-        let acceptor = TlsAcceptor::from(Arc::new(tls::server(&setup.certificates)?));
-        let listener = TcpListener::bind(setup.local).await?;
-        let address = listener.local_addr()?;
-        tokio::spawn(accept(listener, acceptor, matches!(setup.work, Work::Compute | Work::Find)));
-        Ok(address)
+        let spawns = matches!(setup.work, Work::Compute | Work::Find);
+        tls::listen(setup, move |socket| serve_connection(socket, spawns)).await
     }
 
     async fn connect(server: SocketAddr, setup: &Setup) -> Result<EchoClient> {
-        let tcp = TcpStream::connect(server).await?;
-        tcp.set_nodelay(true)?;
-        let stream = TlsConnector::from(Arc::new(tls::client(&setup.certificates)?))
-            .connect(ServerName::try_from(SERVER_NAME)?, tcp)
-            .await
-            .context("TLS handshake of tarpc's client")?;
+        let stream = tls::connect(server, setup).await?;
         let transport = serde_transport::new(framed(stream), Bincode::default());
         let mut config = client::Config::default();
         config.max_in_flight_requests = CALLS_MAX;
@@ -101,28 +88,11 @@ impl Caller for EchoClient {
     }
 }
 
-/// Spawns a task for each connection.
-async fn accept(listener: TcpListener, acceptor: TlsAcceptor, spawns: bool) {
-    loop {
-        let Ok((tcp, _)) = listener.accept().await else {
-            continue;
-        };
-        let acceptor = acceptor.clone();
-        tokio::spawn(async move {
-            if let Err(error) = serve_connection(tcp, acceptor, spawns).await {
-                eprintln!("tarpc's server lost a connection: {error:#}");
-            }
-        });
-    }
-}
-
 /// Handles the requests of a connection. Handlers that compute or wait are spawned, like in tarpc's examples.
 /// Echo handlers run on the task of the connection, which increases the throughput by up to 20%. At most
 /// `HANDLERS_POLLED_MAX` of them run concurrently. Without this limit, the p99 latency with 512 calls in flight is 15
 /// ms, compared to 3 ms with the limit or with spawned handlers.
-async fn serve_connection(tcp: TcpStream, acceptor: TlsAcceptor, spawns: bool) -> Result<()> {
-    tcp.set_nodelay(true)?;
-    let stream = acceptor.accept(tcp).await?;
+async fn serve_connection(stream: tls::ServerSocket, spawns: bool) {
     let transport = serde_transport::new(framed(stream), Bincode::default());
     let config = server::Config { pending_response_buffer: CALLS_MAX };
     let requests = BaseChannel::new(config, transport).execute(Handler.serve());
@@ -135,7 +105,6 @@ async fn serve_connection(tcp: TcpStream, acceptor: TlsAcceptor, spawns: bool) -
     } else {
         requests.for_each_concurrent(HANDLERS_POLLED_MAX, |request| request).await;
     }
-    Ok(())
 }
 
 /// Creates a transport with a larger write buffer and maximum frame size than the defaults.

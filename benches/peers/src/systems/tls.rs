@@ -1,12 +1,61 @@
-//! The TLS configuration of the systems that use TCP.
+//! TLS for the systems that use TCP.
 
-use anyhow::Result;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
-use crate::certificates::CertificatePaths;
+use super::Setup;
+use crate::certificates::{CertificatePaths, SERVER_NAME};
+
+pub(super) type ClientSocket = client::TlsStream<TcpStream>;
+pub(super) type ServerSocket = server::TlsStream<TcpStream>;
+
+/// Listens, and runs `serve` in a task for each connection.
+pub(super) async fn listen<F>(
+    setup: &Setup,
+    serve: impl Fn(ServerSocket) -> F + Copy + Send + 'static,
+) -> Result<SocketAddr>
+where
+    F: Future<Output: Send> + Send,
+{
+    let acceptor = TlsAcceptor::from(Arc::new(server(&setup.certificates)?));
+    let listener = TcpListener::bind(setup.local).await?;
+    let address = listener.local_addr()?;
+    tokio::spawn(async move {
+        loop {
+            let Ok((tcp, _)) = listener.accept().await else {
+                continue;
+            };
+            let acceptor = acceptor.clone();
+            tokio::spawn(async move {
+                match accept(tcp, acceptor).await {
+                    Ok(socket) => drop(serve(socket).await),
+                    Err(error) => eprintln!("a server could not accept a connection: {error:#}"),
+                }
+            });
+        }
+    });
+    Ok(address)
+}
+
+async fn accept(tcp: TcpStream, acceptor: TlsAcceptor) -> Result<ServerSocket> {
+    tcp.set_nodelay(true)?;
+    Ok(acceptor.accept(tcp).await?)
+}
+
+pub(super) async fn connect(server: SocketAddr, setup: &Setup) -> Result<ClientSocket> {
+    let tcp = TcpStream::connect(server).await?;
+    tcp.set_nodelay(true)?;
+    let connector = TlsConnector::from(Arc::new(client(&setup.certificates)?));
+    connector.connect(SERVER_NAME.try_into()?, tcp).await.context("TLS handshake of a client")
+}
 
 /// Returns the configuration of a server with the certificate of this run.
 pub(super) fn server(files: &CertificatePaths) -> Result<ServerConfig> {
