@@ -34,12 +34,6 @@ impl<'de> Cursor<'de> {
         self.current
     }
 
-    /// Skips `length` bytes, which must be [buffered](Self::buffered).
-    #[inline(always)]
-    pub(super) fn skip_buffered(&mut self, length: usize) {
-        self.current = &self.current[length..];
-    }
-
     /// Returns the next byte without consuming it.
     #[inline(always)]
     pub(super) fn peek(&mut self) -> Result<u8, DecodeError> {

@@ -303,7 +303,9 @@ const RAW_JSON_REFUSED: &str = "a `RawValue` can only be encoded as JSON: use a 
 #[inline]
 fn write_string(out: &mut Vec<u8>, text: &str) -> Result<(), EncodeError> {
     write_string_header(out, text.len())?;
-    spare::reserve(out, text.len());
+    if text.len() > usize::from(u8::MAX) {
+        spare::reserve(out, text.len());
+    }
     out.extend_from_slice(text.as_bytes());
     Ok(())
 }

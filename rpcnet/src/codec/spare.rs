@@ -103,9 +103,12 @@ impl Spare {
         }
         state.bytes += buffer.capacity();
         state.buffers.push_back(buffer);
+        let mut evicted = Vec::new();
         while state.bytes > self.bytes_max {
-            state.remove(0);
+            evicted.push(state.remove(0));
         }
+        // Freeing a large buffer is a system call, for which other threads must not wait.
+        drop(state);
     }
 }
 
@@ -153,7 +156,8 @@ impl Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        *self.0.state.lock() = State::UNUSED;
+        let buffers = mem::replace(&mut *self.0.state.lock(), State::UNUSED);
+        drop(buffers);
     }
 }
 

@@ -15,7 +15,7 @@ use super::Socket;
 use crate::sys::yield_task;
 
 pin_project_lite::pin_project! {
-    /// A stream that borrows the [`spare`] buffer of its thread while it has data. It yields to other tasks after each
+    /// A stream that borrows the [`thread_buffer`] while it has data. It yields to other tasks after each
     /// [`BUFFER_BYTES`], so a reader can simply read until it gets `Pending`.
     struct Buffered<S> {
         #[pin]
@@ -37,7 +37,7 @@ impl<S: AsyncRead> AsyncBufRead for Buffered<S> {
         let mut this = self.project();
         if *this.position == this.buffer.len() {
             if this.buffer.capacity() == 0 {
-                *this.buffer = spare::take();
+                *this.buffer = thread_buffer::take();
             }
             this.buffer.clear();
             *this.position = 0;
@@ -49,7 +49,7 @@ impl<S: AsyncRead> AsyncBufRead for Buffered<S> {
             };
             if read.is_pending() {
                 *this.in_turn = 0;
-                spare::put(mem::take(this.buffer));
+                thread_buffer::put(mem::take(this.buffer));
             }
             let length = ready!(read)?;
             *this.in_turn += length;
@@ -113,7 +113,7 @@ pub(in crate::carrier) fn read_buffered(
 }
 
 /// A buffer for each thread, which its connections use in turn.
-pub(in crate::carrier) mod spare {
+pub(in crate::carrier) mod thread_buffer {
     use std::cell::Cell;
 
     thread_local!(static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) });

@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWrite, AsyncWriteExt};
 pub(crate) use buffered::buffered;
 #[cfg(any(websocket, browser))]
 pub(super) use buffered::read_buffered;
-pub(super) use buffered::{BUFFER_BYTES, arrived, spare};
+pub(super) use buffered::{BUFFER_BYTES, arrived, thread_buffer};
 
 #[cfg(browser)]
 use super::browser::explain;

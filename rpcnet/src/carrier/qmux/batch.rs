@@ -113,7 +113,7 @@ impl Batch {
 /// More than the size of any frame without data, except for the parameters, which start a record.
 const ROOM_MIN: usize = 32;
 
-/// The size from which on a slice of stream data costs less than a copy.
+/// Smaller stream data is copied, which keeps the slices of a write far below the system's limit of 1,024.
 const SHARED_BYTES_MIN: usize = 4096;
 
 #[cfg(test)]

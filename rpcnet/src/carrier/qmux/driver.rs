@@ -27,7 +27,7 @@ use super::{
 use crate::{
     carrier::{
         Path,
-        byte_stream::{LINGER_TIME, Socket, arrived, linger, socket_error, spare},
+        byte_stream::{LINGER_TIME, Socket, arrived, linger, socket_error, thread_buffer},
         errors::lost,
     },
     sys::runtime::{Instant, Sleep, sleep, timeout},
@@ -225,7 +225,7 @@ impl Driver {
             self.unsent = None;
             shared.with(Mux::written);
         }
-        let mut batch = Batch::new(spare::take(), self.socket.is_write_vectored());
+        let mut batch = Batch::new(thread_buffer::take(), self.socket.is_write_vectored());
         shared.with(|mux| {
             if !mux.may_transmit() {
                 return;
@@ -254,7 +254,7 @@ impl Driver {
                 shared.with(Mux::written);
             }
         }
-        spare::put(batch.into_buffer());
+        thread_buffer::put(batch.into_buffer());
         written
     }
 
@@ -279,11 +279,7 @@ impl Driver {
 /// Writes and flushes `slices`, which keeps the bytes that were not written.
 fn poll_write_all(socket: &mut Socket, slices: &mut &mut [IoSlice<'_>], cx: &mut Context<'_>) -> Poll<io::Result<()>> {
     while slices.iter().any(|slice| !slice.is_empty()) {
-        let written = match &**slices {
-            [only] => socket.as_mut().poll_write(cx, only),
-            several => socket.as_mut().poll_write_vectored(cx, several),
-        };
-        match ready!(written)? {
+        match ready!(socket.as_mut().poll_write_vectored(cx, slices))? {
             0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
             length => IoSlice::advance_slices(slices, length),
         }

@@ -11,7 +11,6 @@ use super::{DEPTH_MAX, DecodeError, Decoder, access::size_hint};
 use crate::codec::{
     cursor::Cursor,
     marker::{F32, F64},
-    value_memory::OutOfMemory,
 };
 
 /// The remaining items of an array.
@@ -106,7 +105,7 @@ impl<'de> Position<'de> {
 
     /// Prepares the decoder for the next item, and returns the number of the items after it.
     #[inline(always)]
-    fn begin_item(&mut self, decoder: &mut Decoder<'_>) -> Result<u32, OutOfMemory> {
+    fn begin_item(&mut self, decoder: &mut Decoder<'_>) -> Result<u32, DecodeError> {
         self.close_window(decoder)?;
         self.items_left -= 1;
         Ok(self.items_left)
@@ -134,7 +133,7 @@ impl<'de> Position<'de> {
     }
 
     #[inline(always)]
-    fn close_window(&mut self, decoder: &mut Decoder<'_>) -> Result<(), OutOfMemory> {
+    fn close_window(&mut self, decoder: &mut Decoder<'_>) -> Result<(), DecodeError> {
         match self.window.take() {
             Some(window) => window.close(decoder, mem::take(&mut self.unread).len(), self.items_left),
             None => Ok(()),
@@ -145,9 +144,10 @@ impl<'de> Position<'de> {
 impl Window {
     /// Moves the decoder to the unread bytes, and counts the memory of the floats before them.
     #[inline(never)]
-    fn close(self, decoder: &mut Decoder<'_>, unread_bytes: usize, items_left: u32) -> Result<(), OutOfMemory> {
-        decoder.cursor.skip_buffered(usize::from(self.bytes) - unread_bytes);
-        decoder.memory.add((self.items_left - items_left) as usize * usize::from(self.float_bytes))
+    fn close(self, decoder: &mut Decoder<'_>, unread_bytes: usize, items_left: u32) -> Result<(), DecodeError> {
+        decoder.cursor.skip(usize::from(self.bytes) - unread_bytes)?;
+        let floats = (self.items_left - items_left) as usize;
+        Ok(decoder.memory.add(floats * usize::from(self.float_bytes))?)
     }
 }
 
@@ -173,7 +173,7 @@ fn read_float<'de, T: Deserialize<'de>>(cursor: &mut Cursor<'_>, marker: u8) -> 
     float.ok()
 }
 
-/// The number of remaining items from which on a window saves more than it costs.
+/// Shorter lists, such as coordinates, are read without a window.
 const WINDOW_ITEMS_MIN: u32 = 8;
 
 /// The size of a window, which bounds the memory that is not counted yet.
