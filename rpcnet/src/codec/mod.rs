@@ -39,7 +39,9 @@ pub(crate) use one_argument::decode_argument;
 pub(crate) use payload::Payload;
 pub use payload::Wire;
 pub(crate) use scratch::Scratch;
-pub(crate) use spare::{Spare, lend};
+#[cfg(qmux)]
+pub(crate) use spare::Spare;
+pub(crate) use spare::lend;
 pub(crate) use value_memory::ValueMemory;
 
 use std::error::Error;
