@@ -143,7 +143,8 @@ impl<S: WorkerSource> ClusterClientBuilder<S> {
     /// Sets the timeout for connecting to a worker, if it should be shorter than the one in the client configuration.
     ///
     /// Calls that have no other worker wait this long for one that does not answer. They also wait this long for one
-    /// that refuses connections, because it may be starting. For that, the default is 2 s.
+    /// that refuses connections, because it may be starting. For that, the default is 2 s, and
+    /// [`with_fail_fast`](rpcnet::ClientConfigBuilder::with_fail_fast) turns it off.
     pub fn with_connect_timeout(mut self, timeout: Duration) -> Self {
         self.settings.connect_timeout = Some(timeout);
         self

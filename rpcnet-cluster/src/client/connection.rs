@@ -206,7 +206,7 @@ impl Connector {
         let listener = || Arc::clone(&self.listener) as _;
         let dialed_in = self.endpoint.dialed_in.as_ref().and_then(|peer| peer.0.reverse_connection(listener()));
         let first = dialed_in.map(|connection| Established { connection, handshake: Duration::ZERO });
-        let restart_time = self.connect_timeout.unwrap_or(RESTART_TIME);
+        let restart_time = self.config.restart_time(self.connect_timeout.unwrap_or(RESTART_TIME));
         let backoff = self.config.backoff_within(BACKOFF_MIN, BACKOFF_MAX);
         let machine = StateMachine::new(backoff, restart_time, Instant::now());
         match keep_connected(self, machine, first).await {}

@@ -80,7 +80,7 @@ impl Shared {
         Self {
             hedging: settings.hedging.then(|| HedgingByMethod::new(settings.hedge_share)),
             queue: Queue::of(&config),
-            hedge_permits: HedgePermits::default(),
+            hedge_permits: HedgePermits::new(&config),
             properties: Properties::of(&config),
             config,
             settings,

@@ -63,6 +63,8 @@ use reconnect::{ManagedConnection, ReconnectTask, Status};
 /// - After that, and after any other failure to connect, each call waits for one more attempt, which takes at most 1 s
 ///   plus two handshakes. It then fails with the error of that attempt and [`Executed::No`](crate::Executed::No). With
 ///   [`with_wait_for_ready`](crate::ClientConfigBuilder::with_wait_for_ready), calls wait until their deadline.
+/// - With [`with_fail_fast`](crate::ClientConfigBuilder::with_fail_fast), calls fail at once from the first failed
+///   attempt on.
 ///
 /// A server that stops answering may only be busy or paused. Its calls continue until the [silence
 /// timeout](crate::ClientConfigBuilder::with_silence_timeout). New calls wait until it answers, or until another
@@ -222,7 +224,7 @@ impl Client {
         first: FirstConnection,
     ) -> Self {
         let nowhere = (SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)), Carrier::Quic);
-        let managed = Arc::new(ManagedConnection::new(nowhere, config.wait_for_ready()));
+        let managed = Arc::new(ManagedConnection::new(nowhere, config.settings().while_down));
         match &first {
             FirstConnection::Open(first) => managed.set(Status::Ready(Arc::clone(&first.connection))),
             FirstConnection::AtOnce => {}

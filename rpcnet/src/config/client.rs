@@ -28,13 +28,23 @@ pub(crate) struct ClientSettings {
     pub(crate) message_bytes_max: usize,
     /// The minimum and maximum delay between attempts to connect.
     pub(crate) reconnect_backoff: (Duration, Duration),
-    pub(crate) wait_for_ready: bool,
+    pub(crate) while_down: WhileDown,
     pub(crate) queue: QueueLimits,
     /// The number of lanes (QUIC streams that carry small calls), or `None` to choose it based on the round-trip time.
     pub(crate) lanes: Option<usize>,
     pub(crate) probing: Probing,
     pub(crate) connection: ConnectionSettings,
     pub(crate) transport: TransportSettings,
+}
+
+/// The treatment of a new call while the server is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WhileDown {
+    /// It waits until its deadline.
+    Wait,
+    /// It waits for one attempt to connect.
+    Try,
+    Fail,
 }
 
 /// How a connection probes its peer.
@@ -78,6 +88,7 @@ impl ClientConfig {
             message_bytes_max: MESSAGE_BYTES_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
+            fail_fast: false,
             queued_calls_max: None,
             queued_bytes_max: None,
             transport: TransportDraft::default(),
@@ -114,7 +125,13 @@ impl ClientConfig {
 
     /// Returns whether calls [wait for a connection](ClientConfigBuilder::with_wait_for_ready).
     pub fn wait_for_ready(&self) -> bool {
-        self.0.wait_for_ready
+        self.0.while_down == WhileDown::Wait
+    }
+
+    /// Returns how long a server may refuse connections before it counts as down, which is usually `default`.
+    #[doc(hidden)]
+    pub fn restart_time(&self, default: Duration) -> Duration {
+        if self.0.while_down == WhileDown::Fail { Duration::ZERO } else { default }
     }
 
     pub(crate) fn settings(&self) -> &ClientSettings {
@@ -137,7 +154,7 @@ impl ClientConfig {
 /// | **start here** | [`with_ca_cert`](Self::with_ca_cert), [`with_server_name`](Self::with_server_name), [`with_timeout`](Self::with_timeout), [`with_max_message_size`](Self::with_max_message_size) |
 /// | trusted servers and TLS | [`with_trust_domain`](Self::with_trust_domain), `with_system_roots`, [`with_cipher_suites`](Self::with_cipher_suites) |
 /// | the client's certificate | [`with_cert_and_key`](Self::with_cert_and_key), [`with_identity`](Self::with_identity), [`with_certificate_reload_interval`](Self::with_certificate_reload_interval) |
-/// | connecting | [`with_wait_for_ready`](Self::with_wait_for_ready), [`with_connect_timeout`](Self::with_connect_timeout), [`with_reconnect_backoff`](Self::with_reconnect_backoff), [`with_max_connection_age`](Self::with_max_connection_age), [`with_bind_addr`](Self::with_bind_addr), `with_tcp_fallback` |
+/// | connecting | [`with_wait_for_ready`](Self::with_wait_for_ready), [`with_fail_fast`](Self::with_fail_fast), [`with_connect_timeout`](Self::with_connect_timeout), [`with_reconnect_backoff`](Self::with_reconnect_backoff), [`with_max_connection_age`](Self::with_max_connection_age), [`with_bind_addr`](Self::with_bind_addr), `with_tcp_fallback` |
 /// | WebSocket (`websocket`) | `with_websocket_header`, `with_websocket_proxy`, `with_websocket_tls12` |
 /// | silent servers | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_in_flight_probe_interval`](Self::with_in_flight_probe_interval) |
 /// | limits of calls | [`with_max_queued_calls`](Self::with_max_queued_calls), [`with_max_queued_bytes`](Self::with_max_queued_bytes), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection) |
@@ -154,6 +171,7 @@ pub struct ClientConfigBuilder {
     message_bytes_max: usize,
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
+    fail_fast: bool,
     queued_calls_max: Option<usize>,
     queued_bytes_max: Option<usize>,
     /// `None` unless the program has set it.
@@ -221,6 +239,17 @@ impl ClientConfigBuilder {
         /// [`Client::connect`](crate::Client::connect) then also waits for the server, up to the connect timeout.
         pub fn with_wait_for_ready(wait: bool) => wait_for_ready = wait;
 
+        /// Sets whether calls fail at once while the server is known to be down (default: `false`). Use this for
+        /// callers that retry by themselves, or can call another server.
+        ///
+        /// A server is down from a refused or failed attempt to connect until one succeeds. Calls then fail with
+        /// [`Executed::No`](crate::Executed::No), also during a short restart. The client keeps connecting at the
+        /// [short delay](Self::with_reconnect_backoff) of waiting calls.
+        ///
+        /// Calls still wait for the first attempt after a loss, and for a silent server, which may only be slow.
+        /// Cannot be combined with [`with_wait_for_ready`](Self::with_wait_for_ready).
+        pub fn with_fail_fast(fail: bool) => fail_fast = fail;
+
         /// Sets how many calls may wait for a [slot](crate::ServerBuilder::slots) (default: 10,000). Further calls fail
         /// at once with [`ErrorKind::Overloaded`](crate::ErrorKind::Overloaded).
         ///
@@ -285,6 +314,7 @@ impl ClientConfigBuilder {
         optional_in_range("with_max_queued_calls", self.queued_calls_max, 1..=u32::MAX as usize)?;
         optional_in_range("with_unary_stream_count", self.lanes, limits::LANES)?;
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
+        let while_down = self.while_down()?;
         // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
         // also shorter than the usual UDP timeout of firewalls.
         let follows_server = self.connection.timeout.is_none();
@@ -299,7 +329,7 @@ impl ClientConfigBuilder {
             connect_timeout: self.connect_timeout,
             message_bytes_max: self.message_bytes_max,
             reconnect_backoff: self.reconnect_backoff,
-            wait_for_ready: self.wait_for_ready,
+            while_down,
             queue: QueueLimits { calls_max: self.queued_calls_max, bytes_max: self.queued_bytes_max },
             probing: match self.probe_interval {
                 Some(interval) => Probing::Strict { interval },
@@ -308,6 +338,18 @@ impl ClientConfigBuilder {
             lanes: self.lanes,
             connection,
         })))
+    }
+
+    fn while_down(&self) -> Result<WhileDown, ConfigError> {
+        match (self.wait_for_ready, self.fail_fast) {
+            (false, false) => Ok(WhileDown::Try),
+            (true, false) => Ok(WhileDown::Wait),
+            (false, true) => Ok(WhileDown::Fail),
+            (true, true) => {
+                let reason = "`with_wait_for_ready` makes calls wait instead: remove one of the two settings";
+                Err(ConfigError::setting("with_fail_fast", reason))
+            }
+        }
     }
 }
 
@@ -383,6 +425,7 @@ mod tests {
                 .starts_with("with_in_flight_probe_interval: 0ns")
         );
         assert!(message(base().with_unary_stream_count(17)).starts_with("with_unary_stream_count: 17"));
+        assert!(message(base().with_fail_fast(true).with_wait_for_ready(true)).starts_with("with_fail_fast: "));
         assert!(message(base().with_bind_addr("x")).starts_with("with_bind_addr: `x`"));
     }
 

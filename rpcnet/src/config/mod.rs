@@ -44,7 +44,7 @@ pub use places::Places;
 #[cfg(not(browser))]
 pub use server::{ServerConfig, ServerConfigBuilder};
 
-pub(crate) use client::{ClientSettings, KEEP_ALIVE_INTERVAL, Probing, QueueLimits};
+pub(crate) use client::{ClientSettings, KEEP_ALIVE_INTERVAL, Probing, QueueLimits, WhileDown};
 pub(crate) use connection::{ConnectionSettings, Timeout};
 pub(crate) use limits::CALL_TIMEOUT;
 #[cfg(not(browser))]

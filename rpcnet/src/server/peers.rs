@@ -163,7 +163,7 @@ impl ServerMonitor {
     #[doc(hidden)]
     pub fn start_client(&self, target: Target, config: ClientConfig) -> Client {
         self.shared.add_open_entrance(DIALED);
-        let attempts = Attempts::Few(HedgePermits::default());
+        let attempts = Attempts::Few(HedgePermits::new(&config));
         Client::start(target, config, Some(Arc::clone(&self.shared.host) as _), attempts, FirstConnection::AtOnce)
     }
 

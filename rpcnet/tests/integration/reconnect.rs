@@ -77,6 +77,24 @@ async fn calls_fail_at_once_while_the_server_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fail_fast_does_not_wait_for_a_restart() {
+    let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
+    let addr = server.local_addr();
+    let config = ClientConfig::development().with_fail_fast(true).with_connect_timeout(Duration::from_hours(1));
+    let client = Client::connect(addr, config.build().expect("valid")).await.expect("the server is there");
+    server.shutdown_now().await;
+    disconnected(&client).await;
+    let probe = ProbeClient::new(client.clone());
+    let std::task::Poll::Ready(result) = futures::poll!(Box::pin(probe.echo("?".into()))) else { panic!("it waits") };
+    let error = rpc(result);
+    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
+    let config = development().with_bind_addr(addr).build().expect("valid");
+    let _again = Server::builder(config).service(common::probe().0).start().await.expect("the port is free");
+    assert!(client.watch_connection().wait_until_connected().await);
+    probe.echo("after".into()).await.expect("a response");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wait_for_ready_waits_for_the_server_or_the_deadline() {
     let (server, _observer, _) = serve(development().with_bind_addr(common::own_addr())).await;
     let addr = server.local_addr();

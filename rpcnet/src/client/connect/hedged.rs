@@ -32,9 +32,14 @@ pub enum Attempts {
 #[derive(Clone, Debug)]
 pub struct HedgePermits(Arc<Semaphore>);
 
-impl Default for HedgePermits {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(HEDGES_MAX)))
+impl HedgePermits {
+    /// Creates the permits for [`HEDGED_SERVERS_MAX`] servers. A server needs several if the backoff is so short that
+    /// its next attempt starts while earlier ones still have their sockets.
+    pub fn new(config: &ClientConfig) -> Self {
+        let (_, pause_max) = config.settings().reconnect_backoff;
+        let interval = pause_max.max(SECOND_ATTEMPT_DELAY);
+        let per_server = CLOSING_TIME.as_millis().div_ceil(interval.as_millis()) as usize;
+        Self(Arc::new(Semaphore::new(HEDGED_SERVERS_MAX * per_server)))
     }
 }
 
@@ -109,8 +114,8 @@ async fn overlapping<F: Future>(attempt: impl Fn() -> F, interval: Duration) -> 
 /// The number of later attempts that [`Attempts::Many`] runs at once.
 const OVERLAPPING_MAX: u32 = 3;
 
-/// The number of [`HedgePermits`].
-const HEDGES_MAX: usize = 8;
+/// The number of silent servers that get additional attempts without waiting for [`HedgePermits`].
+const HEDGED_SERVERS_MAX: usize = 8;
 
 /// The interval of [`Attempts::Few`], which is long enough for a handshake that loses a packet.
 const RARE_ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);

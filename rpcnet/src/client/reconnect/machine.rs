@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::{
+    config::WhileDown,
     sys::runtime::Instant,
     timing::backoff::{Backoff, Pause},
 };
@@ -52,12 +53,15 @@ pub(super) enum CallDisposition {
 }
 
 impl State {
-    pub(super) fn admission(self, waits_for_ready: bool) -> CallDisposition {
+    pub(super) fn admission(self, while_down: WhileDown) -> CallDisposition {
         match self {
             Self::Ready | Self::Unauthenticated => CallDisposition::Send,
             Self::Connecting | Self::Silent => CallDisposition::Wait,
-            Self::Down if waits_for_ready => CallDisposition::Wait,
-            Self::Down => CallDisposition::Try,
+            Self::Down => match while_down {
+                WhileDown::Wait => CallDisposition::Wait,
+                WhileDown::Try => CallDisposition::Try,
+                WhileDown::Fail => CallDisposition::Fail,
+            },
             Self::Closed => CallDisposition::Fail,
         }
     }
@@ -183,7 +187,8 @@ mod tests {
     #[test]
     fn new_calls_match_the_shared_cases() {
         for case in cases("new_calls") {
-            let admission = state_of(&case["state"]).admission(case["wait_for_ready"] == true);
+            let while_down = if case["wait_for_ready"] == true { WhileDown::Wait } else { WhileDown::Try };
+            let admission = state_of(&case["state"]).admission(while_down);
             assert_eq!(case["action"], format!("{admission:?}").to_lowercase(), "{case}");
         }
     }

@@ -20,6 +20,7 @@ use crate::{
     Carrier, ErrorKind, Executed, RpcError,
     call::owner::{CallOwner, LoginHistory},
     client::connect::OPEN_DELAY_MAX,
+    config::WhileDown,
     lifecycle::CountGuard,
     session::calling::{Connection, silent_error},
     sys::runtime::{Instant, timeout_at},
@@ -37,7 +38,7 @@ pub(in crate::client) struct ManagedConnection {
     demand: Notify,
     /// The number of calls that wait for a connection.
     waiting: AtomicUsize,
-    wait_for_ready: bool,
+    while_down: WhileDown,
     remote: Mutex<(SocketAddr, Carrier)>,
     /// The duration of the last handshake.
     handshake: Mutex<Duration>,
@@ -93,7 +94,7 @@ impl Status {
 
 impl ManagedConnection {
     /// Creates the state of a client whose calls wait for its first connection.
-    pub(in crate::client) fn new(remote: (SocketAddr, Carrier), wait_for_ready: bool) -> Self {
+    pub(in crate::client) fn new(remote: (SocketAddr, Carrier), while_down: WhileDown) -> Self {
         let reason = RpcError::new(ErrorKind::Connection, Executed::No, "the peer's hello has not arrived");
         Self {
             remote: Mutex::new(remote),
@@ -105,7 +106,7 @@ impl ManagedConnection {
             failure: watch::Sender::new(None),
             demand: Notify::new(),
             waiting: AtomicUsize::new(0),
-            wait_for_ready,
+            while_down,
         }
     }
 
@@ -140,7 +141,7 @@ impl ManagedConnection {
         let admission = |status: &Status| match status {
             // The task has not noticed yet that the connection is lost.
             Status::Ready(connection) if !connection.is_open() => CallDisposition::Wait,
-            _ => status.state().admission(self.wait_for_ready),
+            _ => status.state().admission(self.while_down),
         };
         if admission(&status.borrow()) == CallDisposition::Try {
             return self.try_once(deadline).await;

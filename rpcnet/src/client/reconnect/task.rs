@@ -1,6 +1,6 @@
 //! The task that opens the connections of a [`Client`](crate::Client).
 
-use std::{any::Any, sync::Arc, time::Duration};
+use std::{any::Any, sync::Arc};
 
 use super::{
     Change, Established, History, ManagedConnection, Owner, State, StateMachine, Status, keep_connected,
@@ -12,6 +12,7 @@ use crate::{
         connect::{Attempts, connect_hedged},
         offer::Services,
     },
+    config::WhileDown,
     session::calling::{LoadReports, tasks_dropped},
     sys::runtime::{Instant, sleep, timeout},
     timing::{
@@ -63,7 +64,8 @@ impl ReconnectTask {
         };
         let settings = self.config.settings();
         let (min, max) = settings.reconnect_backoff;
-        let machine = StateMachine::new(Backoff::new(min, max), settings.connect_timeout, Instant::now());
+        let restart_time = self.config.restart_time(settings.connect_timeout);
+        let machine = StateMachine::new(Backoff::new(min, max), restart_time, Instant::now());
         let services = self.services.clone();
         let stopped = async {
             match services {
@@ -126,8 +128,12 @@ impl ReconnectTask {
 
 impl Owner for &mut ReconnectTask {
     async fn pause(&mut self, Pause { wanted, idle }: Pause, _: History) {
-        if idle > Duration::ZERO {
-            sleep(wanted).await;
+        if idle.is_zero() {
+            return;
+        }
+        sleep(wanted).await;
+        // Calls that fail fast rely on the last attempt, which must therefore be recent.
+        if self.config.settings().while_down != WhileDown::Fail {
             let _ = timeout(idle.saturating_sub(wanted), self.managed.wait_for_demand()).await;
         }
     }

@@ -64,6 +64,7 @@ section! { "client", ClientConfig, ClientConfigBuilder, [
         Ok(builder.with_reconnect_backoff(min.duration()?, max.duration()?))
     }),
     ("wait_for_ready", |builder, value| Ok(builder.with_wait_for_ready(value.parse()?))),
+    ("fail_fast", |builder, value| Ok(builder.with_fail_fast(value.parse()?))),
     ("max_queued_calls", |builder, value| Ok(builder.with_max_queued_calls(value.parse::<usize>()?))),
     ("max_queued_bytes", |builder, value| Ok(builder.with_max_queued_bytes(value.bytes::<usize>()?))),
     ("in_flight_probe_interval", |builder, value| {

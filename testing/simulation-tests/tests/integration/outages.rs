@@ -94,6 +94,15 @@ fn maximum_backoff_bounds_the_wait_for_a_rebooted_server() {
 }
 
 #[test]
+fn shortest_backoff_of_a_cluster_client_leaves_no_gaps_between_attempts() {
+    const BACKOFF_MAX: Duration = Duration::from_millis(50);
+    check_return(3 * BACKOFF_MAX, move |node| {
+        let config = node.client_config().with_reconnect_backoff(BACKOFF_MAX, BACKOFF_MAX).build()?;
+        Ok(AnyChannel::new(ClusterClient::new(StaticWorkers::from_iter([node.addr_of("a")]), config).channel("")))
+    });
+}
+
+#[test]
 fn call_fails_after_one_attempt_while_the_server_is_down() {
     workers(1).run(async |cluster| {
         let config = cluster.node().client_config().build()?;
