@@ -34,6 +34,7 @@
 //! | `driver` | connects the protocol to the socket, the clock and DNS, and publishes the view |
 //! | `bulk` | exchange of state that is too large for datagrams, over rpcnet connections |
 //! | `registry` | nodes and workers by their tags |
+//! | `ownership` | the nodes to which a key belongs |
 //! | `server` | servers that are members of a cluster |
 //! | `discovery` | sources of workers: gossip, static lists, DNS |
 //! | `dial_in` | workers that connect to their directors, because they cannot be reached |
@@ -59,6 +60,7 @@ mod health;
 pub mod metrics;
 mod node;
 mod node_state;
+mod ownership;
 mod quorum;
 mod registry;
 mod server;
@@ -82,6 +84,7 @@ pub use error::{JoinError, LeftError, ResyncError, StartError};
 pub use events::{ClusterEvent, Events};
 pub use health::{ClusterHealth, NodeHealth};
 pub use node::Node;
+pub use ownership::{key_owner, key_owners};
 pub use quorum::Quorum;
 pub use registry::{Filter, FilterError, IntoFilter, NodeRegistry, SelectError, WorkerRegistry};
 pub use rpcnet_membership as membership;

@@ -97,7 +97,7 @@ async fn apply(cluster: &ClusterMembership, client: ClusterClient, leader_until:
         let requested = Instant::now();
         let mut votes = JoinSet::new();
         for voter in alive {
-            votes.spawn(VoterClient::new(client.channel(&*format!("name={}", voter.id))).grant(name.clone()));
+            votes.spawn(VoterClient::new(client.channel_to(&voter.id)).grant(name.clone()));
         }
         let votes = votes.join_all().await.into_iter().filter(|vote| matches!(vote, Ok(true))).count();
         if quorum.is_reached_by(votes) {

@@ -12,8 +12,7 @@ use rpcnet_cluster::{
 
 pub(crate) type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// Configures a node and its server. The tag `name` contains the node's name. The node joins the cluster through
-/// `seed`.
+/// Configures a node and its server. The node joins the cluster through `seed`.
 pub(crate) fn node(
     name: &str,
     tags: &[(&str, &str)],
@@ -21,7 +20,6 @@ pub(crate) fn node(
 ) -> Outcome<ClusterServerBuilder> {
     let mut config = ClusterConfig::builder()
         .with_node_id(name)
-        .with_tag("name", name)
         .with_profile(Profile::Local)
         .with_seeds(seed.map(|member| member.to_seed().to_string()));
     for (tag, value) in tags {

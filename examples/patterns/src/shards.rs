@@ -1,10 +1,9 @@
 //! The keys of a store are distributed over nodes that all have the same role. Each key belongs to one node, and a
 //! leaving node hands its keys over to the others.
 //!
-//! The owner of a key is chosen by rendezvous hashing, so adding or removing a node moves only that node's share of the
-//! keys. Nodes learn about changes at different times. Until all nodes know about a change, some may look for a key on
-//! its former owner, and not find it. That is acceptable for a cache. A database needs replicas and a consensus
-//! protocol.
+//! With `key_owner`, adding or removing a node moves only that node's share of the keys. Nodes learn about changes at
+//! different times. Until all nodes know about a change, some may look for a key on its former owner, and not find it.
+//! That is acceptable for a cache. A database needs replicas and a consensus protocol: see `examples/replicated-store`.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -16,7 +15,7 @@ use std::{
 };
 
 use rpcnet_cluster::{
-    ClusterChannel, ClusterClient, ClusterEvent, ClusterMembership, ClusterServer, balance::affinity_key,
+    ClusterChannel, ClusterClient, ClusterEvent, ClusterMembership, ClusterServer, NodeId, key_owner,
 };
 
 use crate::node::{Outcome, client, node, say, text};
@@ -78,30 +77,32 @@ impl Store for Shard {
 impl Shard {
     /// Returns a client for the node that owns a key.
     fn owner(&self, key: &str) -> Result<StoreClient<ClusterChannel>, String> {
-        let (_, client) = self.0.cluster.get().ok_or("the node is starting")?;
-        Ok(StoreClient::new(client.channel(&*format!("name={}", self.owner_name(key)?))))
+        self.client_of(&self.owner_id(key)?)
     }
 
-    fn owner_name(&self, key: &str) -> Result<String, String> {
+    fn client_of(&self, node: &NodeId) -> Result<StoreClient<ClusterChannel>, String> {
+        let (_, client) = self.0.cluster.get().ok_or("the node is starting")?;
+        Ok(StoreClient::new(client.channel_to(node)))
+    }
+
+    fn owner_id(&self, key: &str) -> Result<NodeId, String> {
         let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
         let is_leaving = self.0.is_leaving.load(Ordering::Acquire);
-        let nodes = cluster.nodes().into_iter();
-        let staying = nodes.filter(|node| !(node.draining || is_leaving && node.id == *cluster.local_node_id()));
-        let owner = staying.max_by_key(|node| affinity_key(format!("{} {key}", node.id)));
-        owner.map(|node| node.id.to_string()).ok_or_else(|| "no node is left".to_owned())
+        let view = cluster.view();
+        let staying = view.members().filter(|node| !(node.draining || is_leaving && node.id == view.local().id));
+        key_owner(key, staying.map(|node| &node.id)).cloned().ok_or_else(|| "no node is left".to_owned())
     }
 
     /// Sends all entries that belong to other nodes to their owners.
     async fn hand_over(&self) -> Result<(), String> {
         let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
-        let mut moved = BTreeMap::<String, Entries>::new();
+        let mut moved = BTreeMap::<NodeId, Entries>::new();
         for (key, value) in self.entries().clone() {
-            moved.entry(self.owner_name(&key)?).or_default().insert(key, value);
+            moved.entry(self.owner_id(&key)?).or_default().insert(key, value);
         }
-        moved.remove(&cluster.local_node_id().to_string());
-        for entries in moved.into_values() {
-            let Some(first) = entries.keys().next() else { continue };
-            self.owner(first)?.put_here(entries.clone()).await.map_err(text)?;
+        moved.remove(cluster.local_node_id());
+        for (owner, entries) in moved {
+            self.client_of(&owner)?.put_here(entries.clone()).await.map_err(text)?;
             // Entries that were written in the meantime stay until the next hand-over.
             self.entries().retain(|key, entry| entries.get(key) != Some(entry));
         }

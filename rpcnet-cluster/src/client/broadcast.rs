@@ -44,7 +44,7 @@ impl ClusterChannel {
         let workers = self.matching_workers().await?;
         let mut calls = Vec::with_capacity(workers.len());
         for worker in &workers {
-            calls.push(call(Self::new(Arc::clone(self.handle()), Ok(Filter::of_worker(worker.clone())))));
+            calls.push(call(Self::new(Arc::clone(self.handle()), Ok(Filter::of_worker(worker.as_str())))));
         }
         let results = join_all(calls).await;
         Ok(workers.into_iter().zip(results).collect())

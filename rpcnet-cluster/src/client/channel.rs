@@ -50,7 +50,7 @@ impl ClusterChannel {
         Self::of(handle, group)
     }
 
-    /// Creates a channel for a single call.
+    /// Creates a channel that may be used for a single call.
     pub(super) fn for_call(handle: Arc<Handle>, filter: Result<Filter, FilterError>) -> Self {
         let group = filter.map(|filter| handle.shared.group_for_call(filter));
         Self::of(handle, group)

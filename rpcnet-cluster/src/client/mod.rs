@@ -35,7 +35,7 @@ pub use channel::ClusterChannel;
 pub use observer::{AttemptEvent, AttemptResult, ClientObserver, WorkerEvent};
 
 use crate::{
-    IntoFilter, NodeId,
+    Filter, IntoFilter, NodeId,
     balance::{Worker, WorkerTracker},
     discovery::{WorkerSink, WorkerSource},
     environment::random,
@@ -178,6 +178,26 @@ impl ClusterClient {
     /// [`ErrorKind::Configuration`].
     pub fn channel(&self, filter: impl IntoFilter) -> ClusterChannel {
         ClusterChannel::new(Arc::clone(&self.handle), filter.into_filter())
+    }
+
+    /// Returns a channel to the worker with the id `node`. Its calls never go to another worker.
+    ///
+    /// The channel follows the address that the source reports for this id, and shares its connection with the other
+    /// channels of this client. While the node is unreachable, or the source does not list it, calls fail with
+    /// [`ErrorKind::NoWorker`] as described for [retries](Self#retries). A call that loses the node is not retried.
+    ///
+    /// If the source is gossip, the client rejects another node that has taken over the address. With other sources,
+    /// let TLS check that: set the worker's [`server_name`](crate::WorkerInfo::server_name).
+    ///
+    /// ```
+    /// # #[rpcnet::service]
+    /// # pub trait Peer { async fn ping(&self); }
+    /// # async fn example(cluster: rpcnet_cluster::ClusterClient) -> Result<(), Box<dyn std::error::Error>> {
+    /// PeerClient::new(cluster.channel_to("node-2")).ping().await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn channel_to(&self, node: impl AsRef<str>) -> ClusterChannel {
+        ClusterChannel::for_call(Arc::clone(&self.handle), Ok(Filter::of_worker(node.as_ref())))
     }
 
     /// Calls `method` with encoded arguments at a worker that matches `filter`, and returns the encoded response.

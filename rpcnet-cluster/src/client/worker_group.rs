@@ -209,8 +209,17 @@ impl Unconnected {
     /// Returns the reason why no worker is available.
     pub(super) fn reason(&self, filter: &Filter, problem: Option<String>) -> String {
         let advice = |default: &str| problem.clone().unwrap_or_else(|| default.to_owned());
+        if !self.known {
+            return "the source has not reported its workers yet".to_owned();
+        }
+        if let Some(node) = filter.only_worker() {
+            return match (self.matching, &self.failure) {
+                (0, _) => format!("the node {node:?} is unknown: {}", advice("check its id, and that it is running")),
+                (_, Some(failure)) => format!("cannot reach the node {node:?}: {failure}"),
+                (_, None) => format!("the node {node:?} does not answer"),
+            };
+        }
         match (self.matching, &self.failure) {
-            _ if !self.known => "the source has not reported its workers yet".to_owned(),
             (0, _) if *filter == Filter::any() => {
                 format!("there are no workers: {}", advice("check that one is running"))
             }

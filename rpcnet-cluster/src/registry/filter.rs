@@ -30,8 +30,8 @@ use crate::{NodeId, Tags, balance::Worker};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
     terms: Arc<[Term]>,
-    /// The only worker that matches, in the filter of a broadcast's channel.
-    worker: Option<NodeId>,
+    /// The id of the only worker that matches, in the filter of a channel to one node.
+    worker: Option<Arc<str>>,
 }
 
 /// The reason why a [`Filter`] is invalid.
@@ -93,12 +93,19 @@ impl Filter {
         Self { terms: self.terms.iter().cloned().chain([term]).collect(), worker: self.worker.clone() }
     }
 
-    pub(crate) fn of_worker(worker: NodeId) -> Self {
-        Self { worker: Some(worker), ..Self::default() }
+    pub(crate) fn of_worker(id: &str) -> Self {
+        // As in `with_tag`, an id that is cut is still too long for any node.
+        let id = &id[..id.ceil_char_boundary(NodeId::MAX_BYTES + 1)];
+        Self { worker: Some(id.into()), ..Self::default() }
+    }
+
+    /// Returns the id of the only worker that matches, if that is the whole filter.
+    pub(crate) fn only_worker(&self) -> Option<&str> {
+        self.worker.as_deref().filter(|_| self.terms.is_empty())
     }
 
     pub(crate) fn matches_worker(&self, worker: &Worker) -> bool {
-        self.worker.as_ref().is_none_or(|id| id == worker.id()) && self.matches(worker.tags())
+        self.worker.as_deref().is_none_or(|id| id == worker.id().as_str()) && self.matches(worker.tags())
     }
 }
 
@@ -162,10 +169,10 @@ impl FromStr for Filter {
 impl fmt::Display for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(worker) = &self.worker {
-            return write!(f, "worker {worker}");
+            write!(f, "worker {}", worker.replace(char::is_control, " "))?;
         }
         for (index, Term { name, test }) in self.terms.iter().enumerate() {
-            f.write_str(if index == 0 { "" } else { "," })?;
+            f.write_str(if index == 0 && self.worker.is_none() { "" } else { "," })?;
             match test {
                 Test::Present => f.write_str(name)?,
                 Test::Absent => write!(f, "!{name}")?,

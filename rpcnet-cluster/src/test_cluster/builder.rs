@@ -3,13 +3,9 @@
 use std::{env, error::Error, fmt, rc::Rc, time::Duration};
 
 use futures::future::LocalBoxFuture;
-use rpcnet::{Identity, Server, ServerBuilder, interceptors::Interceptor};
+use rpcnet::{Server, ServerBuilder, interceptors::Interceptor};
 
-use super::{
-    TestCluster, TestNode, TestResult,
-    faults::Links,
-    node::{SERVER_NAME, World},
-};
+use super::{TestCluster, TestNode, TestResult, certificates::Certificates, faults::Links, node::World};
 use crate::{ClusterClient, ClusterKey, ClusterMembership, ServerBuilderExt, environment, membership::random::Random};
 
 type Program = Box<dyn Fn(TestNode) -> LocalBoxFuture<'static, TestResult>>;
@@ -21,11 +17,12 @@ pub struct TestClusterBuilder {
     workers: usize,
     seed: Option<u64>,
     time_limit: Duration,
+    has_mutual_tls: bool,
 }
 
 impl TestClusterBuilder {
     pub(super) fn new() -> Self {
-        Self { nodes: Vec::new(), workers: 0, seed: None, time_limit: Duration::from_mins(5) }
+        Self { nodes: Vec::new(), workers: 0, seed: None, time_limit: Duration::from_mins(5), has_mutual_tls: false }
     }
 
     /// Adds `count` members with the tag `role=worker`, named `worker-1`, `worker-2` and so on. `configure` adds the
@@ -63,6 +60,16 @@ impl TestClusterBuilder {
             Box::pin(async move { program(node).await })
         });
         self.nodes.push((name.into(), program));
+        self
+    }
+
+    /// Gives each host a certificate with its name, and makes servers require one (default: all servers share one
+    /// certificate, and clients have none).
+    ///
+    /// The name is the host's identity for `allow` and [`Context::peer_identity`](rpcnet::Context::peer_identity):
+    /// `test` for the test, and `worker-1` for the first worker. It must be a DNS name.
+    pub fn with_mutual_tls(mut self) -> Self {
+        self.has_mutual_tls = true;
         self
     }
 
@@ -108,9 +115,6 @@ impl TestClusterBuilder {
         }
         let mut links = vec![Links::default(); names.len()];
         let draining = names.iter().map(|_| Default::default()).collect();
-        let identity = Identity::self_signed([SERVER_NAME])?;
-        let key = ClusterKey::generate()?;
-        let world = Rc::new(World { names, draining, faults: Default::default(), identity, key });
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .enable_random_order()
@@ -119,6 +123,12 @@ impl TestClusterBuilder {
             .max_message_latency(Duration::from_millis(3))
             .udp_capacity(4096)
             .build();
+        let certificates = match self.has_mutual_tls {
+            true => Certificates::mutual(names.iter().map(|name| (name.as_str(), sim.lookup(name.as_str()))))?,
+            false => Certificates::shared()?,
+        };
+        let key = ClusterKey::generate()?;
+        let world = Rc::new(World { names, draining, faults: Default::default(), certificates, key });
         for (index, program) in programs.into_iter().enumerate() {
             let shared = Rc::clone(&world);
             sim.host(world.names[index].as_str(), move || {

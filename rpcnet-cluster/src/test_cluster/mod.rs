@@ -4,6 +4,7 @@
 //! applies the test's [`faults`] between them.
 
 mod builder;
+mod certificates;
 mod faults;
 mod node;
 

@@ -2,10 +2,10 @@
 
 use std::{cell::RefCell, fmt, net::SocketAddr, rc::Rc, time::Duration};
 
-use rpcnet::{ClientConfig, ClientConfigBuilder, Identity, Server, ServerConfig, ServerConfigBuilder};
+use rpcnet::{ClientConfigBuilder, Server, ServerConfigBuilder};
 use tokio::sync::{oneshot, watch};
 
-use super::{TestResult, faults::Fault};
+use super::{TestResult, certificates::Certificates, faults::Fault};
 use crate::{ClusterConfig, ClusterConfigBuilder, ClusterKey};
 
 /// The state that all hosts share.
@@ -16,7 +16,7 @@ pub(super) struct World {
     pub(super) draining: Vec<watch::Sender<bool>>,
     /// The faults to apply after the current step. Dropping the sender tells the test that this has happened.
     pub(super) faults: RefCell<Vec<(Fault, oneshot::Sender<()>)>>,
-    pub(super) identity: Identity,
+    pub(super) certificates: Certificates,
     pub(super) key: ClusterKey,
 }
 
@@ -34,8 +34,9 @@ impl World {
     }
 }
 
-/// A host of a [`TestCluster`](super::TestCluster). Its builders contain the settings for the simulated network, and a
-/// certificate and a cluster key that all hosts share.
+/// A host of a [`TestCluster`](super::TestCluster). Its builders contain the settings for the simulated network, the
+/// cluster key and certificates. For client certificates with the host's name, see
+/// [`with_mutual_tls`](super::TestClusterBuilder::with_mutual_tls).
 pub struct TestNode {
     pub(super) world: Rc<World>,
     pub(super) index: usize,
@@ -58,13 +59,13 @@ impl TestNode {
 
     /// Returns the settings for this host's server.
     pub fn server_config(&self) -> ServerConfigBuilder {
-        let config = ServerConfig::builder().with_simulated_network().with_bind_addr(([0, 0, 0, 0], PORT));
-        config.with_identity(self.world.identity.clone())
+        let config = self.world.certificates.server_config(self.index);
+        config.with_simulated_network().with_bind_addr(([0, 0, 0, 0], PORT))
     }
 
     /// Returns the settings for a client of any host.
     pub fn client_config(&self) -> ClientConfigBuilder {
-        ClientConfig::trusting(&self.world.identity).with_server_name(SERVER_NAME).with_simulated_network()
+        self.world.certificates.client_config(self.index).with_simulated_network()
     }
 
     /// Returns the settings for [`enable_cluster`](crate::ServerBuilderExt::enable_cluster), with all hosts as seeds.
@@ -95,5 +96,3 @@ impl fmt::Debug for TestNode {
 }
 
 const PORT: u16 = 7443;
-/// The name in the certificate of all hosts.
-pub(super) const SERVER_NAME: &str = "cluster.test";

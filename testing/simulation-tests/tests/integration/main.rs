@@ -6,6 +6,7 @@ mod dial_in;
 mod directors;
 mod forward;
 mod long_path;
+mod nodes;
 mod outages;
 mod own_slot;
 mod poison;
