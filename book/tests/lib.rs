@@ -76,6 +76,7 @@ chapters! {
     clusters_load_balancing: "clusters/load-balancing.md",
     clusters_failures: "clusters/failures.md",
     clusters_events: "clusters/events.md",
+    clusters_equal_nodes: "clusters/equal-nodes.md",
     interceptors: "interceptors.md",
     testing: "testing.md",
     performance: "performance.md",

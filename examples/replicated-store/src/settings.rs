@@ -1,0 +1,34 @@
+//! The timing of openraft, and the settings of rpcnet that suit it.
+
+use std::time::Duration;
+
+use rpcnet::{ClientConfigBuilder, ServerConfigBuilder};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time for a batch of entries, and for installing a snapshot that has arrived.
+const BULK_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) fn raft() -> openraft::Config {
+    openraft::Config {
+        heartbeat_interval: HEARTBEAT_INTERVAL.as_millis() as u64,
+        election_timeout_min: 150,
+        election_timeout_max: 300,
+        // A batch of the largest entries stays below rpcnet's maximum message size.
+        max_payload_entries: 32,
+        install_snapshot_timeout: 600_000,
+        backoff: Some("50ms ...200ms".to_owned()),
+        ..openraft::Config::default()
+    }
+}
+
+/// Finds a restarted node before its election timer ends, and does not wait for one that is down.
+pub(crate) fn client(config: ClientConfigBuilder) -> ClientConfigBuilder {
+    let config = config.with_reconnect_backoff(HEARTBEAT_INTERVAL / 2, HEARTBEAT_INTERVAL);
+    config.with_fail_fast(true).with_timeout(BULK_TIMEOUT)
+}
+
+/// Ends the old connections to a node at their first packet after a reboot. Each node has a key of its own.
+pub(crate) fn server(config: ServerConfigBuilder) -> ServerConfigBuilder {
+    config.with_shared_reset_secret(true)
+}
