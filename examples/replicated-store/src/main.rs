@@ -1,6 +1,6 @@
 //! Starts three nodes, kills their leader, and lets it catch up through a snapshot.
 
-use std::{env, path::Path};
+use std::{env, path::Path, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -9,6 +9,9 @@ use replicated_store::{
     scenes::{Failover, catch_up, kill_leader, outgrow},
 };
 use rpcnet::prelude::*;
+use tokio::time::timeout;
+
+const TIME_LIMIT: Duration = Duration::from_secs(180);
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -22,6 +25,10 @@ async fn main() -> Result<()> {
 }
 
 async fn demonstrate(transport: Transport) -> Result<()> {
+    timeout(TIME_LIMIT, run_scenes(transport)).await.context("a node does not answer: see its error above")?
+}
+
+async fn run_scenes(transport: Transport) -> Result<()> {
     let mut processes = Processes::start(env::current_exe()?, transport)?;
     let mut session = processes.session()?;
     let (leader, [follower, _]) = session.roles().await?;
@@ -44,5 +51,7 @@ async fn demonstrate(transport: Transport) -> Result<()> {
     let index = outgrow(killed, &mut session).await?;
     let duration = catch_up(killed, index, &mut processes, &session).await?;
     println!("{killed} has restarted, and has installed the snapshot after {duration:.1?}");
+    let mut copy = session.node(killed).watch("file-0".into(), 0).await?;
+    println!("its copy of `file-0` has {} bytes", copy.next().await.context("the watch has ended")??.value.len());
     Ok(())
 }

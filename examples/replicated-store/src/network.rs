@@ -11,7 +11,7 @@ use openraft::{
 use rpcnet::{HandlerError, prelude::*, stream};
 use rpcnet_cluster::{ClusterChannel, ClusterClient};
 
-use crate::{Raft, Types};
+use crate::{Raft, Types, settings::ELECTION_TIMEOUT_MAX};
 
 const CHUNK_BYTES: usize = 16 * 1024;
 
@@ -64,7 +64,7 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Link;
 
     async fn new_client(&mut self, node: String, _: &EmptyNode) -> Link {
-        let control = PeerClient::new(self.control.channel_to(&node));
+        let control = PeerClient::new(self.control.channel_to(&node)).with_timeout(ELECTION_TIMEOUT_MAX);
         let bulk = PeerClient::new(self.bulk.channel_to(&node));
         Link { control, bulk }
     }
@@ -76,10 +76,10 @@ impl RaftNetworkV2<Types> for Link {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let response = match request.entries.is_empty() {
-            true => self.control.with_timeout(option.hard_ttl()).append(request).await,
+            true => self.control.append(request).await,
             false => self.bulk.append(request).await,
         };
         Ok(response.map_err(unreachable)?.map_err(Into::into))
@@ -88,9 +88,9 @@ impl RaftNetworkV2<Types> for Link {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.control.with_timeout(option.hard_ttl()).request_vote(request).await.map_err(unreachable)?)
+        Ok(self.control.request_vote(request).await.map_err(unreachable)?)
     }
 
     async fn full_snapshot(

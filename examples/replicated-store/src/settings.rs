@@ -5,6 +5,9 @@ use std::time::Duration;
 use rpcnet::{ClientConfigBuilder, ServerConfigBuilder};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(150);
+/// openraft also takes this as the leader's lease, after which a follower's election timeout starts.
+pub(crate) const ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(300);
 
 /// The time for a batch of entries, and for installing a snapshot that has arrived.
 const BULK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -12,8 +15,8 @@ const BULK_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) fn raft() -> openraft::Config {
     openraft::Config {
         heartbeat_interval: HEARTBEAT_INTERVAL.as_millis() as u64,
-        election_timeout_min: 150,
-        election_timeout_max: 300,
+        election_timeout_min: ELECTION_TIMEOUT_MIN.as_millis() as u64,
+        election_timeout_max: ELECTION_TIMEOUT_MAX.as_millis() as u64,
         // A batch of the largest entries stays below rpcnet's maximum message size.
         max_payload_entries: 32,
         install_snapshot_timeout: 600_000,

@@ -184,7 +184,9 @@ impl ClusterClient {
     ///
     /// The channel follows the address that the source reports for this id, and shares its connection with the other
     /// channels of this client. While the node is unreachable, or the source does not list it, calls fail with
-    /// [`ErrorKind::NoWorker`] as described for [retries](Self#retries). A call that loses the node is not retried.
+    /// [`ErrorKind::NoWorker`] as described for [retries](Self#retries). A unary call that was sent is not repeated.
+    ///
+    /// Keep the channel. A client with more than 128 different channels closes the connections that none of them uses.
     ///
     /// If the source is gossip, the client rejects another node that has taken over the address. With other sources,
     /// let TLS check that: set the worker's [`server_name`](crate::WorkerInfo::server_name).

@@ -24,8 +24,11 @@ impl Certificates {
     pub(super) fn mutual<'a>(hosts: impl Iterator<Item = (&'a str, IpAddr)>) -> Result<Self, String> {
         let mut identities = Vec::new();
         for (name, address) in hosts {
+            if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) {
+                return Err(format!("the host `{name}` needs a DNS name: use only letters, digits, `-` and `.`"));
+            }
             let identity = Identity::self_signed([name.to_owned(), address.to_string()]);
-            identities.push(identity.map_err(|error| format!("the host `{name}` needs a DNS name: {error}"))?);
+            identities.push(identity.map_err(|error| format!("the host `{name}` gets no certificate: {error}"))?);
         }
         let trusted = identities.iter().map(Identity::certificate_pem).collect();
         Ok(Self::Mutual { identities, trusted })

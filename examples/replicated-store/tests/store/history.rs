@@ -3,6 +3,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::HashSet,
+    fmt,
 };
 
 use bytes::Bytes;
@@ -104,5 +105,14 @@ impl History {
             Access::Read(_) => true,
         });
         porcupine_rs::check_operations(&operations)
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Operation { call_time, return_time, op, .. } in self.operations.borrow().iter() {
+            writeln!(f, "{call_time}..{return_time}: {op:?}")?;
+        }
+        Ok(())
     }
 }

@@ -6,13 +6,14 @@ use anyhow::{Result, ensure};
 use openraft::{Vote, raft::VoteRequest};
 use replicated_store::{
     NODES,
+    client::Session,
     network::PeerClient,
     processes::{Processes, Transport},
     scenes::{catch_up, kill_leader, outgrow},
 };
 use rpcnet::prelude::*;
 use rpcnet_cluster::ClusterClient;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_replicated-store");
 const TRANSPORTS: [Transport; 2] = [Transport::Quic, Transport::Tcp];
@@ -20,7 +21,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(180);
 
 #[test]
 fn demonstration_runs_to_its_end() -> Result<()> {
-    ensure!(Command::new(PROGRAM).status()?.success());
+    let output = Command::new(PROGRAM).output()?;
+    ensure!(String::from_utf8_lossy(&output.stdout).ends_with("its copy of `file-0` has 80000 bytes\n"), "{output:?}");
     Ok(())
 }
 
@@ -43,6 +45,9 @@ async fn writes_resume_soon_after_the_election() -> Result<()> {
             let failover = timeout(TIME_LIMIT, kill_leader(&mut processes, &mut session)).await??;
             println!("{transport:?}: {failover:?}");
             assert!(failover.first_write < failover.election + Duration::from_millis(500), "{failover:?}");
+            // rpcnet's default wait for a restart would take at least this long.
+            assert!(failover.first_write < Duration::from_secs(2), "{failover:?}");
+            assert_eq!(session.get("counter").await?.expect("a value").value, "after the failover");
             processes.restart(failover.killed)?;
             timeout(TIME_LIMIT, session.wait_for(failover.killed, |status| status.applied > 0)).await?;
         }
@@ -55,6 +60,13 @@ const IS_ISOLATED: &str = "STORE_TEST_IS_ISOLATED";
 
 fn run(command: &str) -> Result<()> {
     ensure!(Command::new("sh").args(["-c", command]).status()?.success(), "`{command}` has failed");
+    Ok(())
+}
+
+async fn write_and_read_later(mut session: Session) -> Result<()> {
+    sleep(Duration::from_secs(20)).await;
+    let index = session.put("during", "the snapshot".into()).await?;
+    ensure!(session.get("during").await?.is_some_and(|version| version.index == index));
     Ok(())
 }
 
@@ -80,7 +92,10 @@ async fn snapshot_on_a_slow_link_causes_no_election() -> Result<()> {
 
         // All nodes share this link, and its queue of 100 ms.
         run("tc qdisc add dev lo root tbf rate 10mbit burst 16kb latency 100ms")?;
-        let duration = timeout(TIME_LIMIT, catch_up(absent, index, &mut processes, &session)).await??;
+        let catching_up = timeout(TIME_LIMIT, catch_up(absent, index, &mut processes, &session));
+        let (duration, served) = tokio::join!(catching_up, write_and_read_later(session.clone()));
+        served?;
+        let duration = duration??;
         run("tc qdisc del dev lo root")?;
         println!("{transport:?}: the snapshot has taken {duration:.1?}");
         assert!(duration >= Duration::from_secs(40), "50 MB cannot pass in {duration:?}");

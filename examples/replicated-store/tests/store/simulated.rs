@@ -192,7 +192,7 @@ fn histories_with_partitions_kills_and_restarts_are_linearizable() {
         let (known, unknown) = history.counts();
         println!("STORE_SEED={seed}: {known} operations, and {unknown} writes with an unknown outcome");
         assert!(known >= 50, "STORE_SEED={seed} has too few operations");
-        assert!(history.is_linearizable(), "STORE_SEED={seed} is not linearizable");
+        assert!(history.is_linearizable(), "STORE_SEED={seed} is not linearizable:\n{history}");
     }
 }
 

@@ -39,7 +39,7 @@ impl HedgePermits {
         let (_, pause_max) = config.settings().reconnect_backoff;
         let interval = pause_max.max(SECOND_ATTEMPT_DELAY);
         let per_server = CLOSING_TIME.as_millis().div_ceil(interval.as_millis()) as usize;
-        Self(Arc::new(Semaphore::new(HEDGED_SERVERS_MAX * per_server)))
+        Self(Arc::new(Semaphore::new(HEDGES_MAX.min(HEDGED_SERVERS_MAX * per_server))))
     }
 }
 
@@ -116,6 +116,9 @@ const OVERLAPPING_MAX: u32 = 3;
 
 /// The number of silent servers that get additional attempts without waiting for [`HedgePermits`].
 const HEDGED_SERVERS_MAX: usize = 8;
+
+/// The most [`HedgePermits`]. Each stands for up to two sockets, and macOS permits 256 open files.
+const HEDGES_MAX: usize = 40;
 
 /// The interval of [`Attempts::Few`], which is long enough for a handshake that loses a packet.
 const RARE_ATTEMPT_INTERVAL: Duration = Duration::from_secs(2);

@@ -75,7 +75,7 @@ pub struct StateMachine {
     /// The state while the latest connection answers.
     answering: State,
     backoff: Backoff,
-    /// How long a server may refuse connections before it counts as down.
+    /// How long a server may refuse connections before it counts as down. Zero if calls fail fast.
     restart_time: Duration,
     connected_at: Instant,
     /// When the connection has ended or become silent.
@@ -125,7 +125,10 @@ impl StateMachine {
 
     /// Returns the pause before the next attempt. `random` is between 0 and 1.
     pub(super) fn pause(&mut self, now: Instant, random: f64) -> Pause {
-        self.backoff.next(now.saturating_duration_since(self.outage_start), random)
+        let pause = self.backoff.next(now.saturating_duration_since(self.outage_start), random);
+        // Calls that fail fast rely on the last attempt, which must therefore be recent.
+        let fails_calls = self.state == State::Down && self.restart_time.is_zero();
+        if fails_calls { Pause { idle: pause.wanted, ..pause } } else { pause }
     }
 
     fn begin_outage(&mut self, now: Instant) {
@@ -182,6 +185,22 @@ mod tests {
                 assert_eq!(state, state_of(&step["state"]), "{}: {step}", case["name"]);
             }
         }
+    }
+
+    #[test]
+    fn failing_fast_shortens_the_pauses_only_while_the_server_is_down() {
+        let now = Instant::now();
+        let last_pause = |events: &[Event]| {
+            let backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(10));
+            let mut machine = StateMachine::new(backoff, Duration::ZERO, now);
+            let pauses = (0..20).map(|_| {
+                events.iter().for_each(|event| _ = machine.on(*event, now));
+                machine.pause(now, 0.0)
+            });
+            pauses.collect::<Vec<_>>().pop().expect("a pause").idle
+        };
+        assert!(last_pause(&[Event::Refused]) <= Duration::from_millis(20));
+        assert!(last_pause(&[Event::Connected, Event::Lost]) >= Duration::from_secs(5));
     }
 
     #[test]

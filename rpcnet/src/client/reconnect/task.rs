@@ -1,6 +1,6 @@
 //! The task that opens the connections of a [`Client`](crate::Client).
 
-use std::{any::Any, sync::Arc};
+use std::{any::Any, sync::Arc, time::Duration};
 
 use super::{
     Change, Established, History, ManagedConnection, Owner, State, StateMachine, Status, keep_connected,
@@ -12,7 +12,6 @@ use crate::{
         connect::{Attempts, connect_hedged},
         offer::Services,
     },
-    config::WhileDown,
     session::calling::{LoadReports, tasks_dropped},
     sys::runtime::{Instant, sleep, timeout},
     timing::{
@@ -128,12 +127,8 @@ impl ReconnectTask {
 
 impl Owner for &mut ReconnectTask {
     async fn pause(&mut self, Pause { wanted, idle }: Pause, _: History) {
-        if idle.is_zero() {
-            return;
-        }
-        sleep(wanted).await;
-        // Calls that fail fast rely on the last attempt, which must therefore be recent.
-        if self.config.settings().while_down != WhileDown::Fail {
+        if idle > Duration::ZERO {
+            sleep(wanted).await;
             let _ = timeout(idle.saturating_sub(wanted), self.managed.wait_for_demand()).await;
         }
     }
