@@ -2,7 +2,7 @@
 
 use std::{io, path::Path, sync::Arc};
 
-use redb::{Database, ReadableDatabase, TableDefinition, backends::InMemoryBackend};
+use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, backends::InMemoryBackend};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// The log's entries by their index.

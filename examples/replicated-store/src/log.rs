@@ -4,8 +4,8 @@ use std::{io, ops::RangeBounds};
 
 use openraft::{
     LogState, RaftLogReader,
-    alias::{EntryOf, LogIdOf, VoteOf},
     storage::{IOFlushed, RaftLogStorage},
+    type_config::alias::{EntryOf, LogIdOf, VoteOf},
 };
 use redb::ReadableTable;
 

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use openraft::{
     EmptyNode, RaftNetworkFactory, RaftNetworkV2, Snapshot,
-    alias::{SnapshotMetaOf, SnapshotOf, VoteOf},
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse},
+    type_config::alias::{SnapshotMetaOf, SnapshotOf, VoteOf},
 };
 use rpcnet::{HandlerError, prelude::*, stream};
 use rpcnet_cluster::{ClusterChannel, ClusterClient};

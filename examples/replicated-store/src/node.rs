@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, fmt::Display, sync::Arc};
 use bytes::Bytes;
 use openraft::{
     LogIdOptionExt, ReadPolicy,
-    alias::LogIdOf,
     async_runtime::WatchReceiver,
     errors::{ForwardToLeader, InitializeError, RaftError},
+    type_config::alias::LogIdOf,
 };
 use rpcnet::{ClientConfigBuilder, ServerConfigBuilder, prelude::*, stream};
 use rpcnet_cluster::{ClusterClient, StaticWorkers};

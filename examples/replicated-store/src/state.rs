@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use openraft::{
     EntryPayload, RaftSnapshotBuilder, Snapshot, StoredMembership,
-    alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf},
     storage::{EntryResponder, RaftStateMachine},
+    type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf},
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
