@@ -13,8 +13,8 @@ use crate::{
     settings,
 };
 
-/// The time for one node's answer. A node without power gives none.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time for one node's answer, a little more than an election takes. A node without power gives none.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(750);
 /// How long a call looks for the leader.
 const SEARCH_TIME: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(10);

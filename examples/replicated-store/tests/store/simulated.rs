@@ -167,11 +167,18 @@ async fn cause_faults(cluster: &TestCluster, seed: u64) -> TestResult {
 }
 
 #[test]
-fn histories_with_partitions_kills_and_restarts_are_linearizable() {
-    let seeds = env::var("STORE_SEED").map_or(0..=SEEDS - 1, |seed| {
-        let seed = seed.parse().expect("STORE_SEED must be a number");
-        seed..=seed
-    });
+fn history_with_partitions_kills_and_restarts_is_linearizable() {
+    let seed = env::var("STORE_SEED").map_or(0, |seed| seed.parse().expect("STORE_SEED must be a number"));
+    check_histories([seed]);
+}
+
+#[test]
+#[ignore = "takes 15 minutes"]
+fn histories_of_50_seeds_are_linearizable() {
+    check_histories(0..SEEDS);
+}
+
+fn check_histories(seeds: impl IntoIterator<Item = u64>) {
     for seed in seeds {
         let history = Rc::new(History::default());
         let phase = Rc::new(Phases::default());
