@@ -120,10 +120,7 @@ fn mutual_tls_gives_each_host_its_name() {
     workers.with_mutual_tls().run(async |cluster| {
         let names = NamesClient::new(cluster.channel("role=worker"));
         assert_eq!(names.of_caller().await?, ["test"]);
-        assert_eq!(
-            names.for_workers().await.expect_err("another name").rpc_error().map(RpcError::kind),
-            Some(ErrorKind::PermissionDenied)
-        );
+        assert_eq!(names.for_workers().await.expect_err("another name").kind(), ErrorKind::PermissionDenied);
 
         let impostor = cluster.node().client_config().with_server_name("worker-2").build()?;
         let error = Client::connect(cluster.node().addr_of("worker-1"), impostor).await.expect_err("another name");

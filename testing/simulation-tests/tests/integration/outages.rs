@@ -96,7 +96,8 @@ fn maximum_backoff_bounds_the_wait_for_a_rebooted_server() {
 #[test]
 fn shortest_backoff_of_a_cluster_client_leaves_no_gaps_between_attempts() {
     const BACKOFF_MAX: Duration = Duration::from_millis(50);
-    check_return(3 * BACKOFF_MAX, move |node| {
+    // With too few permits, there are gaps of 600 ms. A slow handshake and the move of the call take up to 300 ms.
+    check_return(Duration::from_millis(450), move |node| {
         let config = node.client_config().with_reconnect_backoff(BACKOFF_MAX, BACKOFF_MAX).build()?;
         Ok(AnyChannel::new(ClusterClient::new(StaticWorkers::from_iter([node.addr_of("a")]), config).channel("")))
     });
