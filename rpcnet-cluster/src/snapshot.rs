@@ -6,6 +6,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use rpcnet::__internal::input::without_mark;
 use serde::{Deserialize, Serialize};
 
 use crate::{DatagramCounters, MemberState, Seed, View};
@@ -95,13 +96,13 @@ impl ClusterSnapshot {
         serde_json::to_string_pretty(self).unwrap_or_default()
     }
 
-    /// Parses a snapshot. Unknown fields are ignored.
+    /// Parses a snapshot. Unknown fields and a byte order mark are ignored.
     ///
     /// # Errors
     ///
     /// Returns an error if the text is not valid JSON or lacks a field.
     pub fn from_json(text: &str) -> Result<Self, ParseSnapshotError> {
-        serde_json::from_str(text).map_err(ParseSnapshotError)
+        serde_json::from_str(without_mark(text)).map_err(ParseSnapshotError)
     }
 
     /// Returns the gossip addresses of the other nodes as seeds. Excludes nodes that were suspected, or had failed or

@@ -76,7 +76,7 @@ pub mod input {
     pub use crate::{
         certificates::{PemRole, PemText},
         config::{Places, in_range},
-        input::files::{read_bytes, read_text, secret_file_name, text_of},
+        input::files::{read_bytes, read_text, secret_file_name, text_of, without_mark},
         target::split_host_and_port,
     };
 

@@ -8,6 +8,7 @@ use crate::{
     PeerIdentity, RpcError, Service,
     call::{AnyRequest, ConnectionData, Origin, Raw, Response, StreamingCall, UnaryCall, User},
     channel::{Availability, Channel, Halves, Pending, Properties, RawChannel},
+    codec::ResponseLimits,
     dispatch::{LocalSession, Router},
     proto::Outlook,
 };
@@ -59,7 +60,7 @@ impl InProcess {
         // This fails only for duplicate services or methods, and there is only one service, whose methods are unique.
         let added = router.add_service(service);
         debug_assert!(added.is_ok(), "a single service can't be a duplicate: {added:?}");
-        let properties = Properties::new(usize::MAX);
+        let properties = Properties::new(ResponseLimits { message_bytes_max: usize::MAX, ..ResponseLimits::DEFAULT });
         Self { router: Arc::new(router), properties, identity: None, user: None, data: ConnectionData::new() }
     }
 

@@ -69,9 +69,9 @@ export function truncated_messages_are_refused() {
   }
 }
 
-export function values_nest_up_to_128_levels() {
+export function values_nest_up_to_1024_levels() {
   const nested = (levels) => range(levels).reduce((inner) => [inner], 0);
   const encoded = (levels) => Uint8Array.of(...Array(levels).fill(0x91), 0);
-  equal([pack(nested(128)), unpack(encoded(128))], [encoded(128), nested(128)]);
-  ensure(isRefused(() => pack(nested(129))) && isRefused(() => unpack(encoded(129))), "129 levels were accepted");
+  equal([pack(nested(1024)), pack(unpack(encoded(1024)))], [encoded(1024), encoded(1024)]);
+  ensure(isRefused(() => pack(nested(1025))) && isRefused(() => unpack(encoded(1025))), "1025 levels were accepted");
 }

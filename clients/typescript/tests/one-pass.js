@@ -113,13 +113,13 @@ export function items_share_their_lists_until_these_exceed_8_kib() {
   refuses(read, "list of names");
 }
 
-export function recursive_types_nest_up_to_128_levels() {
+export function recursive_types_nest_up_to_1024_levels() {
   const chain = lazy(() => struct([{ name: "next", codec: option(chain) }]));
   const nested = (levels) => range(levels).reduce((next) => ({ next }), null);
-  const deepest = pack(nested(128), chain);
-  equal(unpack(deepest, chain), nested(128));
-  refuses(() => pack(nested(129), chain), "128 levels");
-  refuses(() => unpack(message(0x81, ...pack("next"), ...deepest), chain), "128 levels");
+  const deepest = pack(nested(1024), chain);
+  equal(pack(unpack(deepest, chain), chain), deepest);
+  refuses(() => pack(nested(1025), chain), "1024 levels");
+  refuses(() => unpack(message(0x81, ...pack("next"), ...deepest), chain), "1024 levels");
 }
 
 export function a_getter_may_encode_another_message() {

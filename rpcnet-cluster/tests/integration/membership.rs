@@ -222,7 +222,7 @@ async fn snapshot_round_trips_through_json_and_has_seeds() {
         .await
         .expect("the node runs");
     let snapshot = nodes[0].snapshot();
-    let again = ClusterSnapshot::from_json(&snapshot.to_json()).expect("it is one");
+    let again = ClusterSnapshot::from_json(&format!("\u{feff}{}", snapshot.to_json())).expect("it is one");
     assert_eq!(again, snapshot);
     assert_eq!((again.nodes.len(), again.nodes[0].tags["role"].as_str()), (3, "director"));
     let late = start(config("late")).await;

@@ -6,7 +6,10 @@ use std::{
 };
 
 use super::{ByteBudget, Context};
-use crate::{RpcError, codec::ValueMemory};
+use crate::{
+    RpcError,
+    codec::{DEPTH_DEFAULT, ValueMemory},
+};
 
 /// The memory budget that all calls of a client share.
 pub(crate) trait ClientMemory: Send + Sync {
@@ -21,6 +24,9 @@ pub(crate) trait ClientMemory: Send + Sync {
 
     /// Counts a request for whose `bytes` there is no room, and returns its error.
     fn refuse(&self, bytes: usize) -> RpcError;
+
+    /// Returns how deeply the values of a request may be nested.
+    fn depth_max(&self) -> u16;
 }
 
 /// The memory that is reserved for a decoded request. `None` if the request is small or was made in process.
@@ -39,7 +45,8 @@ pub(crate) fn decode_counted<T>(
     decode: impl FnOnce(&ValueMemory<'_>) -> Result<T, RpcError>,
 ) -> Result<(T, ReservedMemory), RpcError> {
     let reservation = Reservation { client, reserved: RefCell::new(None), refused_bytes: Cell::new(0) };
-    let decoded = decode(&ValueMemory::new(&|bytes| reservation.resize(bytes)));
+    let depth_max = || reservation.client().map_or(DEPTH_DEFAULT, |client| client.depth_max());
+    let decoded = decode(&ValueMemory::new(&|bytes| reservation.resize(bytes)).with_depth_max(&depth_max));
     if reservation.refused_bytes.get() > 0 {
         reservation.refuse(&message_bytes)?;
     }

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     Method, RpcError,
-    codec::{self, Arguments, Cursor, Payload, ReceivedLists, SentLists},
+    codec::{self, Arguments, Cursor, Payload, ReceivedLists, ResponseLimits, SentLists},
     proto::{Encoding, Status},
     reflection::internal::Described,
 };
@@ -171,7 +171,7 @@ pub trait WireOutcome: MethodResult + Declared<Returned = Self, Result = Self> {
     fn decode_value(
         message: Cursor<'_>,
         lists: &mut ReceivedLists,
-        message_bytes_max: usize,
+        limits: ResponseLimits,
     ) -> Result<Self::Ok, RpcError>;
 
     /// Decodes the application's error.
@@ -214,8 +214,8 @@ impl<T: Payload, E: Payload + 'static> WireOutcome for Result<T, E> {
         Reply::encode(Status::Application(error_traits::class(&error)), &error, encoding)
     }
 
-    fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, message_bytes_max: usize) -> Result<T, RpcError> {
-        codec::decode_response(message, lists, message_bytes_max)
+    fn decode_value(message: Cursor<'_>, lists: &mut ReceivedLists, limits: ResponseLimits) -> Result<T, RpcError> {
+        codec::decode_response(message, lists, limits)
     }
 
     fn decode_error(body: &[u8]) -> Result<E, RpcError> {

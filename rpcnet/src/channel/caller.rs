@@ -184,7 +184,7 @@ impl<C: Channel> Caller<C> {
     }
 
     fn decode<R: WireOutcome>(&self, message: Cursor<'_>) -> Result<R::Ok, RpcError> {
-        R::decode_value(message, &mut ReceivedLists::default(), self.channel.properties().response_bytes_max)
+        R::decode_value(message, &mut ReceivedLists::default(), self.channel.properties().response_limits())
     }
 
     fn convert<R: WireOutcome>(&self, error: RpcError, register: fn()) -> CallError<R::Error> {
@@ -203,8 +203,8 @@ impl<C: Channel> Caller<C> {
             ApplicationErrors::Decoded => |error| typed_error::<OutputOf<S, METHOD>>(error, S::register_errors),
             ApplicationErrors::Encoded => CallError::Rpc,
         };
-        let bytes_max = self.channel.properties().response_bytes_max;
-        ResponseStream::new(responses, OutputOf::<S, METHOD>::decode_value, bytes_max, convert)
+        let limits = self.channel.properties().response_limits();
+        ResponseStream::new(responses, OutputOf::<S, METHOD>::decode_value, limits, convert)
     }
 }
 

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     CallError, CapturedMetadata, Metadata, Requests, RpcError,
     call::{Callee, Raw, StreamingCall, UnaryCall},
+    codec::ResponseLimits,
     proto::Encoding,
 };
 
@@ -97,7 +98,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         let resumer = || Resumer::new(AnyChannel::new(self.channel.clone()), name(), call.clone());
         let resumer = position.map(|position| Resume::new(resumer(), position));
         let items = server_streaming(self.channel, name(), call, arguments).await;
-        let items = ResponseStream::new(items, decoders.item, 0, decoders.error)?;
+        let items = ResponseStream::new(items, decoders.item, ResponseLimits::DEFAULT, decoders.error)?;
         Ok(match resumer {
             Some(resumer) => items.with_resume(resumer),
             None => items,
@@ -133,7 +134,7 @@ impl<'a, C: Channel> DynamicClient<'a, C> {
         let name = self.name.to_owned().into();
         let requests = encoded(requests, put_bytes);
         let items = bidirectional(self.channel, name, self.streaming_call(), Some(arguments), requests).await;
-        ResponseStream::new(items, decoders.item, 0, decoders.error)
+        ResponseStream::new(items, decoders.item, ResponseLimits::DEFAULT, decoders.error)
     }
 
     fn streaming_call(&self) -> StreamingCall {

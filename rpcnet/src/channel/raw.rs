@@ -8,6 +8,7 @@ use super::{RemoteCaller, RequestSink, ResponseReceiver};
 use crate::{
     ClientConfig, RpcError,
     call::{AnyRequest, HttpRequest, Response, StreamingCall, UnaryCall, Verdict, debug_fields},
+    codec::ResponseLimits,
     config::DEFAULT_TIMEOUT,
     interceptors::InterceptorChain,
     proto::Outlook,
@@ -52,6 +53,7 @@ pub struct Properties {
     pub(crate) timeout: Option<Duration>,
     /// The size of the largest response that the channel accepts.
     pub response_bytes_max: usize,
+    pub(crate) depth_max: u16,
     /// The host name or address of the server, if the channel has only one.
     pub(crate) server_address: Option<Arc<str>>,
     /// The state of the server, if it runs in this process.
@@ -61,15 +63,22 @@ pub struct Properties {
 }
 
 impl Properties {
-    pub(crate) fn new(response_bytes_max: usize) -> Self {
+    pub(crate) fn new(limits: ResponseLimits) -> Self {
+        let ResponseLimits { message_bytes_max: response_bytes_max, depth_max } = limits;
         let interceptors = InterceptorChain::default();
-        Self { timeout: None, response_bytes_max, server_address: None, server: None, interceptors }
+        Self { timeout: None, response_bytes_max, depth_max, server_address: None, server: None, interceptors }
     }
 
     /// Returns the properties of a channel whose connections have these settings.
     pub fn of(config: &ClientConfig) -> Self {
         let settings = config.settings();
-        Self { timeout: settings.timeout, ..Self::new(settings.message_bytes_max) }
+        let limits = ResponseLimits { message_bytes_max: settings.message_bytes_max, depth_max: settings.depth_max };
+        Self { timeout: settings.timeout, ..Self::new(limits) }
+    }
+
+    #[inline]
+    pub(crate) fn response_limits(&self) -> ResponseLimits {
+        ResponseLimits { message_bytes_max: self.response_bytes_max, depth_max: self.depth_max }
     }
 
     /// Returns the timeout of calls that do not set one.

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     CallError, CapturedMetadata, ErrorKind, Executed, MethodResult, RpcError,
     call::{CountedMessages, Response, StreamingCall, deadline_exceeded, debug_fields},
-    codec::{Body, Cursor, ReceivedLists, copy_if_small},
+    codec::{Body, Cursor, ReceivedLists, ResponseLimits, copy_if_small},
     error::executed_by,
     interceptors::{Interception, Success},
     proto::Status,
@@ -308,29 +308,29 @@ pub struct ResponseStream<T, E> {
     raw: RawResponseStream,
     decode: DecodeResponse<T>,
     lists: ReceivedLists,
-    message_bytes_max: usize,
+    limits: ResponseLimits,
     decode_error: fn(RpcError) -> CallError<E>,
     /// `None` if the stream is not resumable, or has ended. The mutex is never locked, and makes the stream `Sync`.
     resume: Option<Mutex<Box<Resume<T>>>>,
     resumptions: u32,
 }
 
-/// Decodes an item. The last argument is the size of the largest message that the client accepts.
-pub(super) type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, usize) -> Result<T, RpcError>;
+/// Decodes an item.
+pub(super) type DecodeResponse<T> = fn(Cursor<'_>, &mut ReceivedLists, ResponseLimits) -> Result<T, RpcError>;
 
 impl<T, E> ResponseStream<T, E> {
     /// Converts the result of a raw call. The given functions decode its items and errors.
     pub(super) fn new(
         raw: Result<RawResponseStream, RpcError>,
         decode: DecodeResponse<T>,
-        message_bytes_max: usize,
+        limits: ResponseLimits,
         decode_error: fn(RpcError) -> CallError<E>,
     ) -> Result<Self, CallError<E>> {
         Ok(Self {
             raw: raw.map_err(decode_error)?,
             decode,
             lists: ReceivedLists::default(),
-            message_bytes_max,
+            limits,
             decode_error,
             resume: None,
             resumptions: 0,
@@ -378,15 +378,14 @@ impl<T, E> ResponseStream<T, E> {
         cx: &mut task::Context<'_>,
         poll_body: impl FnOnce(&mut Self, &mut task::Context<'_>) -> PolledItem,
     ) -> Poll<Option<Result<T, CallError<E>>>> {
-        if let Some(item) =
-            self.raw.item_in_place(|item| (self.decode)(item.into(), &mut self.lists, self.message_bytes_max))
-        {
+        if let Some(item) = self.raw.item_in_place(|item| (self.decode)(item.into(), &mut self.lists, self.limits)) {
             return Poll::Ready(Some(item.map_err(|error| self.fail(error))));
         }
         poll_body(self, cx).map(|item| {
             item.map(|item| match item {
-                Ok(message) => (self.decode)((&message).into(), &mut self.lists, self.message_bytes_max)
-                    .map_err(|error| self.fail(error)),
+                Ok(message) => {
+                    (self.decode)((&message).into(), &mut self.lists, self.limits).map_err(|error| self.fail(error))
+                }
                 Err(error) => Err((self.decode_error)(error)),
             })
         })

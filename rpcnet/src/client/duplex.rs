@@ -10,6 +10,7 @@ use crate::{
     call::CallerHandle,
     carrier,
     channel::Properties,
+    codec::ResponseLimits,
     config::WhileDown,
     dispatch::Host,
     session::{
@@ -70,10 +71,10 @@ impl Client {
     }
 
     /// Creates a client for the peer that has opened `carrier`. Its calls wait for [`Client::use_reverse`].
-    pub(crate) fn reverse(carrier: &carrier::Connection, message_bytes_max: usize, load: Arc<LateListener>) -> Self {
+    pub(crate) fn reverse(carrier: &carrier::Connection, limits: ResponseLimits, load: Arc<LateListener>) -> Self {
         let managed = Arc::new(ManagedConnection::new((carrier.peer_addr(), carrier.carrier()), WhileDown::Try));
         let server_address = Some(carrier.peer_addr().ip().to_string().into());
-        let properties = Properties { server_address, ..Properties::new(message_bytes_max) };
+        let properties = Properties { server_address, ..Properties::new(limits) };
         let shared = Shared { managed, properties, upkeep: Upkeep::Reverse(load) };
         Self { shared: Arc::new(shared) }
     }

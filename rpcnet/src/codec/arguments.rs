@@ -257,7 +257,8 @@ pub(super) fn not_decoded(error: impl Undecodable) -> RpcError {
     if let Some(invalid) = error.invalid_argument() {
         return RpcError::of_invalid_argument(invalid);
     }
-    RpcError::new(ErrorKind::Serialization, Executed::No, "cannot decode the arguments").with_source(error)
+    let message = format!("cannot decode the arguments: {error}{}", error.advice());
+    RpcError::new(ErrorKind::Serialization, Executed::No, message)
 }
 
 #[cfg(test)]

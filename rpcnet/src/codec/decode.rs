@@ -48,7 +48,7 @@ pub(super) fn read<T>(
     let mut buffered = Buffered::Unseen;
     loop {
         let mut decoder =
-            Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: DEPTH_MAX, wrappers: WRAPPERS_MAX };
+            Decoder { cursor: cursor.clone(), lists, memory, buffered, depth: 0, variants: 0, wrappers: 0 };
         let result = read(&mut decoder);
         if result.is_ok() || decoder.buffered != Buffered::SomeNil {
             let result = result.map_err(|error| Decoder { cursor, ..decoder }.with_path(error));
@@ -97,10 +97,11 @@ pub(super) struct Decoder<'de> {
     lists: &'de ReceivedLists,
     memory: &'de ValueMemory<'de>,
     buffered: Buffered,
-    /// The remaining nesting depth for containers.
+    /// The number of containers around the current value.
     depth: u16,
-    /// The remaining nesting depth for newtypes and `Some`. They have no bytes in the message, so a type that only
-    /// contains itself would recurse forever.
+    /// How many of them hold the fields of a variant.
+    variants: u16,
+    /// The number of newtypes and `Some` around the current value.
     wrappers: u16,
 }
 
@@ -148,7 +149,7 @@ impl<'de> Decoder<'de> {
             // This may be binary data, because early versions of MessagePack had no type for it and used strings.
             Start::InvalidText(bytes) => visit_bytes(bytes, visitor).map_err(|_| DecodeError::NotUtf8),
             Start::Binary(bytes) if bytes_as_sequence => {
-                visitor.visit_seq(ByteSequence::new(&bytes, DEPTH_MAX - self.depth, self.memory))
+                visitor.visit_seq(ByteSequence::new(&bytes, self.depth, self.memory))
             }
             Start::Binary(bytes) => visit_bytes(bytes, visitor),
             Start::Scalar(scalar) => scalar.visit(visitor),
@@ -275,9 +276,10 @@ impl<'de> Decoder<'de> {
         mut length: u32,
         read: impl FnOnce(&mut Self, &mut u32) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
-        self.depth = self.depth.checked_sub(1).ok_or(DecodeError::TooDeep)?;
-        let result = read(self, &mut length);
+        self.memory.depth.enter_container(self.depth, self.variants)?;
         self.depth += 1;
+        let result = read(self, &mut length);
+        self.depth -= 1;
         if length > 0 && result.is_ok() {
             return Err(DecodeError::TooLong);
         }
@@ -318,9 +320,19 @@ impl<'de> Decoder<'de> {
 
     #[inline(always)]
     fn wrapped<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, DecodeError>) -> Result<T, DecodeError> {
-        self.wrappers = self.wrappers.checked_sub(1).ok_or(DecodeError::TooDeep)?;
-        let result = read(self);
+        self.memory.depth.enter_wrapper(self.wrappers)?;
         self.wrappers += 1;
+        let result = read(self);
+        self.wrappers -= 1;
+        result
+    }
+
+    /// Decodes the fields of a variant, which are on the level of its enum.
+    #[inline(always)]
+    fn fields_of_variant<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
+        self.variants += 1;
+        let result = read(self);
+        self.variants -= 1;
         result
     }
 }
@@ -488,13 +500,6 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
 
     forward_to_deserialize_any! { unit map char }
 }
-
-/// The maximum nesting depth of values, the same as in serde_json. Each level needs a few hundred bytes of stack.
-const DEPTH_MAX: u16 = 128;
-
-/// The maximum number of nested newtypes and options. This allows four of them around each container if [`DEPTH_MAX`]
-/// containers are nested.
-pub(super) const WRAPPERS_MAX: u16 = 4 * DEPTH_MAX;
 
 #[cfg(test)]
 mod tests;

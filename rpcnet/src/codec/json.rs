@@ -12,7 +12,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Deserializer, Error, de::SliceRead};
 
 use self::{representable::IsRepresentable, wrappers::Limited};
-use super::{Cursor, Payload, ReceivedLists, SentLists, ValueMemory, decode::WRAPPERS_MAX, undecodable};
+use super::{Cursor, Payload, ReceivedLists, ResponseLimits, SentLists, ValueMemory, undecodable};
 use crate::{ErrorKind, Executed, RpcError, proto::Encoding};
 
 /// The reason why a value has no form in JSON.
@@ -63,7 +63,7 @@ pub(crate) fn convert(message: &[u8], out: &mut Vec<u8>) -> Result<(), RpcError>
 }
 
 /// Returns the JSON text of a response without decoding its value.
-pub(crate) fn response_text(message: Cursor<'_>, _: &mut ReceivedLists, _: usize) -> Result<String, RpcError> {
+pub(crate) fn response_text(message: Cursor<'_>, _: &mut ReceivedLists, _: ResponseLimits) -> Result<String, RpcError> {
     json_text(message.into_vec().into())
 }
 
@@ -79,16 +79,17 @@ pub(crate) fn json_text(message: Bytes) -> Result<String, RpcError> {
     Ok(text)
 }
 
-/// Reads a value from `text`, which must not contain anything else. Values can be nested up to 128 levels deep, which
-/// is serde_json's limit.
+/// Reads a value from `text`, which must not contain anything else.
 pub(super) fn read<'de, T>(
     text: &'de [u8],
     memory: &ValueMemory<'_>,
     read: impl FnOnce(Limited<'_, &mut Deserializer<SliceRead<'de>>>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let mut deserializer = Deserializer::from_slice(text);
+    // `Limited` applies the limit of `memory` instead.
+    deserializer.disable_recursion_limit();
     let failed = RefCell::default();
-    let value = read(Limited::new(&mut deserializer, WRAPPERS_MAX, memory, &failed));
+    let value = read(Limited::new(&mut deserializer, memory, &failed));
     let value = value.map_err(|error| path::with_path(error, text, &failed.take()))?;
     deserializer.end()?;
     Ok(value)

@@ -15,6 +15,7 @@ mod compression;
 mod copy;
 mod cursor;
 mod decode;
+mod depth;
 mod encode;
 mod error_path;
 #[cfg(test)]
@@ -34,6 +35,7 @@ pub(crate) use body::{Body, BodyBuilder};
 pub(crate) use compression::{compress, decompress};
 pub(crate) use cursor::Cursor;
 pub(crate) use decode::ReceivedLists;
+pub(crate) use depth::{DEPTH, DEPTH_DEFAULT};
 pub(crate) use encode::SentLists;
 pub(crate) use one_argument::decode_argument;
 pub(crate) use payload::Payload;
@@ -42,9 +44,7 @@ pub(crate) use scratch::Scratch;
 #[cfg(qmux)]
 pub(crate) use spare::Spare;
 pub(crate) use spare::lend;
-pub(crate) use value_memory::ValueMemory;
-
-use std::error::Error;
+pub(crate) use value_memory::{ResponseLimits, ValueMemory};
 
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
@@ -78,19 +78,19 @@ pub(crate) fn encode_item<T: Serialize>(item: &T, lists: &mut SentLists, out: &m
 /// Fails if the value needs far more memory than its message. Otherwise, a server could exhaust the memory of its
 /// clients with a few responses.
 pub(crate) fn decode<'a, T: DeserializeOwned>(message: impl Into<Cursor<'a>>) -> Result<T, RpcError> {
-    decode_response(message.into(), &mut ReceivedLists::default(), 0)
+    decode_response(message.into(), &mut ReceivedLists::default(), ResponseLimits::DEFAULT)
 }
 
-/// Decodes a response or the next item of a stream of responses, like [`decode`]. `message_bytes_max` is the size of the
-/// largest message that the client accepts.
+/// Decodes a response or the next item of a stream of responses, like [`decode`].
 #[inline]
 pub(crate) fn decode_response<T: DeserializeOwned>(
     message: Cursor<'_>,
     lists: &mut ReceivedLists,
-    message_bytes_max: usize,
+    limits: ResponseLimits,
 ) -> Result<T, RpcError> {
-    let has_room = value_memory::limit_for(message.clone(), message_bytes_max);
-    decode_within(message, lists, &ValueMemory::new(&has_room)).map_err(undecodable::<T>)
+    let has_room = value_memory::limit_for(message.clone(), limits.message_bytes_max);
+    let depth_max = || limits.depth_max;
+    decode_within(message, lists, &ValueMemory::new(&has_room).with_depth_max(&depth_max)).map_err(undecodable::<T>)
 }
 
 /// Decodes a `T` like [`decode_response`], but fails if the value needs more than the available `memory`.
@@ -124,12 +124,9 @@ fn unencodable<T>(error: encode::EncodeError) -> RpcError {
 }
 
 #[cold]
-fn undecodable<T>(error: impl Error + Send + Sync + 'static) -> RpcError {
-    let message = format!(
-        "cannot decode a `{}`: check that client and server use compatible versions of the service",
-        std::any::type_name::<T>()
-    );
-    RpcError::new(ErrorKind::Serialization, Executed::Yes, message).with_source(error)
+fn undecodable<T>(error: impl Undecodable) -> RpcError {
+    let message = format!("cannot decode a `{}`: {error}{}", std::any::type_name::<T>(), error.advice());
+    RpcError::new(ErrorKind::Serialization, Executed::Yes, message)
 }
 
 #[cold]
@@ -217,7 +214,8 @@ mod tests {
         let message = [&[0xdf_u8][..], &300_000_u32.to_be_bytes(), &[0xc0_u8; 2].repeat(300_000)].concat();
         let decode = |message_bytes_max| {
             let lists = &mut ReceivedLists::default();
-            decode_response::<BTreeMap<Option<[u64; 32]>, ()>>((&*message).into(), lists, message_bytes_max)
+            let limits = ResponseLimits { message_bytes_max, ..ResponseLimits::DEFAULT };
+            decode_response::<BTreeMap<Option<[u64; 32]>, ()>>((&*message).into(), lists, limits)
         };
         assert!(decode(4 << 20).is_err());
         assert!(decode(8 << 20).is_ok());

@@ -14,7 +14,8 @@ use serde::{
 };
 
 use super::{
-    Cursor, ReceivedLists, SentLists, ValueMemory, decode, decode_response, decode_within, encode_as, encode_item,
+    Cursor, ReceivedLists, ResponseLimits, SentLists, ValueMemory, decode, decode_response, decode_within, encode_as,
+    encode_item,
 };
 use crate::proto::Encoding;
 
@@ -192,7 +193,7 @@ fn encoded_items(items: &[Sent]) -> Vec<Vec<u8>> {
 /// Decodes a message from buffers of `piece_bytes` bytes, and describes the value or the error.
 fn outcome<T: DeserializeOwned + Debug>(message: &[u8], piece_bytes: usize, lists: &mut ReceivedLists) -> String {
     let pieces: Vec<_> = message.chunks(piece_bytes).map(Bytes::copy_from_slice).collect();
-    match decode_response::<T>(Cursor::new(&[], &pieces), lists, 0) {
+    match decode_response::<T>(Cursor::new(&[], &pieces), lists, ResponseLimits::DEFAULT) {
         Ok(value) => format!("{value:?}"),
         Err(error) => error.to_string(),
     }
@@ -321,7 +322,9 @@ fn large_lists_are_not_kept_after_an_error() {
     let list = [&[0xc1, 0xff, 0xdc, 0x40, 0][..], &[0xa0; 0x4000]].concat();
     for rest in [&[][..], &[0xc1, 0xff], &[0xc1, 7]] {
         let mut lists = ReceivedLists::default();
-        assert!(decode_response::<()>((&*[&list[..], rest].concat()).into(), &mut lists, 0).is_err());
+        assert!(
+            decode_response::<()>((&*[&list[..], rest].concat()).into(), &mut lists, ResponseLimits::DEFAULT).is_err()
+        );
         assert_eq!(lists.bytes(), 0);
     }
 }

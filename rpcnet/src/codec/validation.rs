@@ -1,6 +1,6 @@
-//! Tells a value that its type refuses from a request that has the shape of another type.
+//! Tells the causes of a decoding error apart: a value that its type refuses, a limit, or the shape of another type.
 //!
-//! The caller's user can correct the first. The second means that the programs have different versions.
+//! The caller's user can correct the first. Only the last can mean that the programs have different versions.
 
 use super::decode::DecodeError;
 use crate::{InvalidArgument, input::peer_text::printable};
@@ -15,12 +15,27 @@ pub(super) trait Undecodable: std::error::Error + Send + Sync + 'static {
     /// Returns the value that its type has refused, if that is the cause.
     fn invalid_argument(&self) -> Option<InvalidArgument> {
         let invalid = InvalidArgument::from_path_and_reason(&printable(&self.path_and_reason()))?;
-        let has_other_shape = OTHER_SHAPES.iter().any(|start| invalid.reason().starts_with(start));
-        (!has_other_shape).then_some(invalid)
+        let is_at_limit = LIMITS.iter().any(|start| invalid.reason().starts_with(start));
+        (!is_at_limit && !is_other_shape(invalid.reason())).then_some(invalid)
+    }
+
+    /// Returns the remedy to append to the text, if the text has none.
+    fn advice(&self) -> &'static str {
+        ""
     }
 }
 
-impl Undecodable for DecodeError {}
+/// Programs write MessagePack from their types, whereas people also write JSON.
+impl Undecodable for DecodeError {
+    fn advice(&self) -> &'static str {
+        let text = self.to_string();
+        let located = InvalidArgument::from_path_and_reason(&text);
+        match is_other_shape(located.as_ref().map_or(&text, InvalidArgument::reason)) {
+            true => "; check that client and server use compatible versions of the service",
+            false => "",
+        }
+    }
+}
 
 #[cfg(feature = "json")]
 impl Undecodable for serde_json::Error {
@@ -30,15 +45,23 @@ impl Undecodable for serde_json::Error {
     }
 }
 
+fn is_other_shape(reason: &str) -> bool {
+    OTHER_SHAPES.iter().any(|start| reason.starts_with(start))
+}
+
+/// How the decoders start their errors about limits.
+const LIMITS: [&str; 2] = ["recursion limit exceeded", "the decoded value needs too much memory"];
+
 /// How serde and the decoders start their errors about shapes. serde_json's errors differ in nothing but their text.
-const OTHER_SHAPES: [&str; 10] = [
+const OTHER_SHAPES: [&str; 11] = [
+    "missing argument `",
+    "the value of the argument `",
     "invalid type: ",
     "missing field `",
     "unknown field `",
     "duplicate field `",
     "unknown variant `",
     "data did not match any variant",
-    "recursion limit exceeded",
     "unexpected byte 0x",
     "a container has more elements",
     "a string is not UTF-8",

@@ -5,7 +5,10 @@
 
 use std::cell::Cell;
 
-use super::Cursor;
+use super::{
+    Cursor,
+    depth::{DEPTH_DEFAULT, DepthLimit},
+};
 
 /// Estimates the memory for the values of one message, and reserves it.
 ///
@@ -18,14 +21,23 @@ pub struct ValueMemory<'a> {
     reserved: Cell<usize>,
     /// Changes the number of reserved bytes. Returns `false` if there is no room for them.
     resize: &'a dyn Fn(usize) -> bool,
+    pub(super) depth: DepthLimit<'a>,
 }
 
 impl<'a> ValueMemory<'a> {
+    #[inline]
     pub(crate) fn new(resize: &'a dyn Fn(usize) -> bool) -> Self {
-        Self { free: Cell::new(UNCOUNTED_BYTES), reserved: Cell::new(0), resize }
+        let depth = DepthLimit::new(&|| DEPTH_DEFAULT);
+        Self { free: Cell::new(UNCOUNTED_BYTES), reserved: Cell::new(0), resize, depth }
     }
 
-    /// Creates a `ValueMemory` without a limit.
+    /// Replaces the default maximum of the nesting depth.
+    #[inline]
+    pub(crate) fn with_depth_max(self, depth_max: &'a dyn Fn() -> u16) -> Self {
+        Self { depth: DepthLimit::new(depth_max), ..self }
+    }
+
+    /// Creates a `ValueMemory` that limits only the depth.
     #[cfg(any(test, feature = "json"))]
     pub(crate) fn unlimited() -> Self {
         Self::new(&|_| true)
@@ -93,8 +105,22 @@ impl<'a> ValueMemory<'a> {
 
 /// The error if a decoded value would exceed the memory limit.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("the decoded value needs too much memory")]
+#[error("the decoded value needs too much memory: send it in parts, or increase `with_max_message_size`")]
 pub(crate) struct OutOfMemory;
+
+/// The settings of a client that limit its decoded responses.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct ResponseLimits {
+    /// The size of the largest message that the client accepts.
+    pub(crate) message_bytes_max: usize,
+    pub(crate) depth_max: u16,
+}
+
+impl ResponseLimits {
+    /// The limits of a value that belongs to no client.
+    pub(crate) const DEFAULT: Self = Self { message_bytes_max: 0, depth_max: DEPTH_DEFAULT };
+}
 
 /// Returns the limit for the value of a response, or of another message that does not count towards the server's memory
 /// budget for a client. The result is an argument for [`ValueMemory::new`].

@@ -10,6 +10,7 @@ use super::limits::{self, in_range, optional_in_range};
 use super::macros::setters;
 use super::places::Places;
 use crate::ConfigError;
+use crate::codec::{DEPTH, DEPTH_DEFAULT};
 use crate::proto::MESSAGE_BYTES_DEFAULT;
 use crate::timing::backoff::Backoff;
 
@@ -26,6 +27,7 @@ pub(crate) struct ClientSettings {
     pub(crate) timeout: Option<Duration>,
     pub(crate) connect_timeout: Duration,
     pub(crate) message_bytes_max: usize,
+    pub(crate) depth_max: u16,
     /// The minimum and maximum delay between attempts to connect.
     pub(crate) reconnect_backoff: (Duration, Duration),
     pub(crate) while_down: WhileDown,
@@ -86,6 +88,7 @@ impl ClientConfig {
             timeout: None,
             connect_timeout: Duration::from_secs(10),
             message_bytes_max: MESSAGE_BYTES_DEFAULT,
+            depth_max: DEPTH_DEFAULT,
             reconnect_backoff: RECONNECT_BACKOFF_DEFAULT,
             wait_for_ready: false,
             fail_fast: false,
@@ -157,7 +160,7 @@ impl ClientConfig {
 /// | connecting | [`with_wait_for_ready`](Self::with_wait_for_ready), [`with_fail_fast`](Self::with_fail_fast), [`with_connect_timeout`](Self::with_connect_timeout), [`with_reconnect_backoff`](Self::with_reconnect_backoff), [`with_max_connection_age`](Self::with_max_connection_age), [`with_bind_addr`](Self::with_bind_addr), `with_tcp_fallback` |
 /// | WebSocket (`websocket`) | `with_websocket_header`, `with_websocket_proxy`, `with_websocket_tls12` |
 /// | silent servers | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_in_flight_probe_interval`](Self::with_in_flight_probe_interval) |
-/// | limits of calls | [`with_max_queued_calls`](Self::with_max_queued_calls), [`with_max_queued_bytes`](Self::with_max_queued_bytes), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection) |
+/// | limits of calls | [`with_max_depth`](Self::with_max_depth), [`with_max_queued_calls`](Self::with_max_queued_calls), [`with_max_queued_bytes`](Self::with_max_queued_bytes), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection) |
 /// | performance | [`with_unary_stream_count`](Self::with_unary_stream_count), [`with_connection_window_size`](Self::with_connection_window_size), [`with_stream_window_size`](Self::with_stream_window_size), [`with_max_mtu`](Self::with_max_mtu), [`with_congestion_controller`](Self::with_congestion_controller), [`with_busy_polling`](Self::with_busy_polling), `with_mutual_compression` |
 /// | tests (`simulation`) | `with_simulated_network` |
 ///
@@ -169,6 +172,7 @@ pub struct ClientConfigBuilder {
     timeout: Option<Duration>,
     connect_timeout: Duration,
     message_bytes_max: usize,
+    depth_max: u16,
     reconnect_backoff: (Duration, Duration),
     wait_for_ready: bool,
     fail_fast: bool,
@@ -215,6 +219,12 @@ impl ClientConfigBuilder {
         /// Sets the maximum size of an encoded request or response, in bytes (default: 4 MiB). Must be between 1 byte
         /// and 1 GiB.
         pub fn with_max_message_size(bytes: usize) => message_bytes_max = bytes;
+
+        /// Sets how deeply the values of a response may be nested (default: 256). Each struct, enum, list and map is a
+        /// level. Must be between 128 and 10,000.
+        ///
+        /// The calling thread should have 8 KiB of stack for each permitted level.
+        pub fn with_max_depth(levels: u16) => depth_max = levels;
 
         /// Sets the minimum and maximum delay between attempts to reconnect (default: 20 ms and 10 s).
         ///
@@ -314,6 +324,7 @@ impl ClientConfigBuilder {
         optional_in_range("with_max_queued_calls", self.queued_calls_max, 1..=u32::MAX as usize)?;
         optional_in_range("with_unary_stream_count", self.lanes, limits::LANES)?;
         in_range("with_max_message_size", self.message_bytes_max, limits::MESSAGE_BYTES)?;
+        in_range("with_max_depth", self.depth_max, DEPTH)?;
         let while_down = self.while_down()?;
         // With a third of the default idle timeout, the connection survives the loss of two keep-alive packets. It is
         // also shorter than the usual UDP timeout of firewalls.
@@ -328,6 +339,7 @@ impl ClientConfigBuilder {
             timeout: self.timeout,
             connect_timeout: self.connect_timeout,
             message_bytes_max: self.message_bytes_max,
+            depth_max: self.depth_max,
             reconnect_backoff: self.reconnect_backoff,
             while_down,
             queue: QueueLimits { calls_max: self.queued_calls_max, bytes_max: self.queued_bytes_max },

@@ -224,7 +224,7 @@ impl ServerConfig {
 /// | other carriers (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
 /// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
 /// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
-/// | limits of memory | [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
+/// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
 /// | timeouts | [`with_silence_timeout`](Self::with_silence_timeout), [`with_idle_timeout`](Self::with_idle_timeout), [`with_max_unary_timeout`](Self::with_max_unary_timeout), [`with_stall_timeout`](Self::with_stall_timeout), [`with_handshake_timeout`](Self::with_handshake_timeout), [`with_stuck_after`](Self::with_stuck_after), [`with_keep_alive_interval`](Self::with_keep_alive_interval), [`with_max_connection_age`](Self::with_max_connection_age) |
 /// | calls in both directions | [`with_calls_to_clients`](Self::with_calls_to_clients) |
 /// | restarts without downtime | [`with_handover_socket`](Self::with_handover_socket), [`with_shared_reset_secret`](Self::with_shared_reset_secret) |
@@ -294,6 +294,13 @@ impl ServerConfigBuilder {
         ///
         /// Must be between 1 byte and 1 GiB. The server refuses larger requests without buffering them.
         pub fn with_max_message_size(bytes: usize) => limits.message_bytes_max = bytes;
+
+        /// Sets how deeply the values of a request may be nested (default: 256). Each struct, enum, list and map is a
+        /// level, and so are the arguments together. Must be between 128 and 10,000.
+        ///
+        /// Decoding may use 6 KiB of stack for each permitted level, and the handler needs stack for the value too.
+        /// So give the runtime's threads at least 8 KiB for each level, with tokio's `thread_stack_size`.
+        pub fn with_max_depth(levels: u16) => limits.depth_max = levels;
 
         /// Sets the maximum number of concurrent unary calls on a connection (default: 4096).
         ///
@@ -674,12 +681,13 @@ mod tests {
     #[test]
     fn every_limit_is_validated() {
         type Change = fn(ServerConfigBuilder) -> ServerConfigBuilder;
-        let changes: [(&str, Change); 14] = [
+        let changes: [(&str, Change); 15] = [
             ("with_max_unary_timeout", |builder| builder.with_max_unary_timeout(Duration::ZERO)),
             ("with_stall_timeout", |builder| builder.with_stall_timeout(Duration::ZERO)),
             ("with_max_memory_per_connection", |builder| builder.with_max_memory_per_connection(1 << 20)),
             ("with_max_memory_for_messages", |builder| builder.with_max_memory_for_messages(1 << 20)),
             ("with_max_message_size", |builder| builder.with_max_message_size(0)),
+            ("with_max_depth", |builder| builder.with_max_depth(0)),
             ("with_max_unary_calls_per_connection", |builder| builder.with_max_unary_calls_per_connection(0)),
             ("with_max_concurrent_calls", |builder| builder.with_max_concurrent_calls(usize::MAX)),
             ("with_max_connections", |builder| builder.with_max_connections(0)),

@@ -1,11 +1,12 @@
 //! Validates the limits of a server.
 
 use super::limits::{CALL_TIMEOUT, CALLS_PER_CONNECTION, COUNT, MESSAGE_BYTES, TIMEOUT, in_range};
-use crate::{ConfigError, limits::ServerLimits};
+use crate::{ConfigError, codec::DEPTH, limits::ServerLimits};
 
 impl ServerLimits {
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         in_range("with_max_message_size", self.message_bytes_max, MESSAGE_BYTES)?;
+        in_range("with_max_depth", self.depth_max, DEPTH)?;
         in_range("with_max_unary_calls_per_connection", self.calls_per_connection_max, 1..=CALLS_PER_CONNECTION)?;
         in_range("with_max_concurrent_calls", self.max_calls, COUNT)?;
         in_range("with_max_connections", self.max_connections, COUNT)?;

@@ -65,7 +65,11 @@ impl From<Infallible> for ConfigError {
 
 impl From<ConfigError> for RpcError {
     fn from(error: ConfigError) -> Self {
-        Self::new(ErrorKind::Configuration, Executed::No, error.to_string())
+        let io_kind = match &error {
+            ConfigError::Unreadable { error, .. } => Some(error.kind()),
+            ConfigError::Certificate { .. } | ConfigError::Setting { .. } => None,
+        };
+        Self::new(ErrorKind::Configuration, Executed::No, error.to_string()).with_io_kind(io_kind)
     }
 }
 

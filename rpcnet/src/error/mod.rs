@@ -3,7 +3,7 @@
 mod config;
 mod invalid_argument;
 
-use std::{borrow::Cow, error::Error, fmt, sync::Arc};
+use std::{any::Any, borrow::Cow, error::Error, fmt, io, sync::Arc};
 
 use bytes::Bytes;
 
@@ -140,6 +140,7 @@ struct Inner {
     /// The handler's encoded error, or the server's report on how the time was spent if the deadline was missed.
     body: Bytes,
     source: Option<Arc<dyn Error + Send + Sync>>,
+    io_kind: Option<io::ErrorKind>,
     refused: bool,
     is_behind_director: bool,
     is_abandoned: bool,
@@ -238,6 +239,12 @@ impl RpcError {
         self.inner.invalid_argument.as_ref()
     }
 
+    /// Returns the kind of the IO error that has caused this error, such as `AddrInUse` for a server that cannot
+    /// listen, or `ConnectionRefused` for a closed port.
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        self.inner.io_kind
+    }
+
     /// Returns the status for this error of a handler or an interceptor, if the handler has started.
     pub(crate) fn status_after_start(&self) -> Status {
         // An error with a method comes from another call, so it is no refusal of this one.
@@ -296,6 +303,7 @@ impl RpcError {
                 message: message.into(),
                 body: Bytes::new(),
                 source: None,
+                io_kind: None,
                 refused: false,
                 is_behind_director: false,
                 is_abandoned: false,
@@ -320,15 +328,19 @@ impl RpcError {
         Self::new(kind, executed, message)
     }
 
+    /// Adds the cause, whose text follows the message.
     pub(crate) fn with_source(mut self, source: impl Error + Send + Sync + 'static) -> Self {
+        let any: &dyn Any = &source;
+        let of_io = any.downcast_ref().map(io::Error::kind);
+        self.inner.io_kind = of_io.or_else(|| any.downcast_ref().and_then(Self::io_kind));
         self.inner.source = Some(Arc::new(source));
         self
     }
 
-    /// Returns the kind of the IO error that caused this error, if there is one.
-    pub(crate) fn io_kind(&self) -> Option<std::io::ErrorKind> {
-        let source = self.inner.source.as_deref()?;
-        source.downcast_ref::<std::io::Error>().map(std::io::Error::kind)
+    /// Sets the kind of an IO error that the message already describes.
+    pub(crate) fn with_io_kind(mut self, kind: impl Into<Option<io::ErrorKind>>) -> Self {
+        self.inner.io_kind = kind.into();
+        self
     }
 
     /// Returns whether this error was caused by an `E`.
@@ -497,10 +509,8 @@ impl RpcError {
                 Kind::MessageTooLarge,
                 "the request exceeds the server's maximum message size: increase it with `with_max_message_size`",
             ),
-            Status::MalformedRequest => (
-                Kind::Serialization,
-                "the server could not decode the arguments: check that both sides use compatible versions of the service",
-            ),
+            // The description names the cause.
+            Status::MalformedRequest => (Kind::Serialization, "the server refused the request"),
             Status::Expired => (Kind::DeadlineExceeded, "the deadline had passed before the handler started"),
             Status::Unsupported => {
                 (Kind::Protocol, "the call requires a feature that the server does not support: update the server")

@@ -38,7 +38,12 @@ pub fn text_of(reader: impl Read) -> io::Result<String> {
         let line = 1 + bytes.iter().take(error.valid_up_to()).filter(|byte| **byte == b'\n').count();
         io::Error::new(io::ErrorKind::InvalidData, format!("line {line} is not valid UTF-8: save the file as UTF-8"))
     })?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    Ok(without_mark(text).to_owned())
+}
+
+/// Removes the byte order mark from the text of a file, which a program may have read itself.
+pub fn without_mark(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
 }
 
 fn open(path: &Path) -> io::Result<File> {

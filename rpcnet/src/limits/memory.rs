@@ -271,6 +271,10 @@ impl ClientMemory for Share {
         Box::new(credit)
     }
 
+    fn depth_max(&self) -> u16 {
+        self.limits().depth_max
+    }
+
     fn refuse(&self, bytes: usize) -> RpcError {
         // Other calls nearly always use some memory, so a request that needs almost the whole share never fits.
         let alone = LimitUsage::default().with(bytes + bytes / 8);

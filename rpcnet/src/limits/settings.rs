@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
-use crate::proto::MESSAGE_BYTES_DEFAULT;
+use crate::{
+    codec::{DEPTH_DEFAULT, ResponseLimits},
+    proto::MESSAGE_BYTES_DEFAULT,
+};
 
 /// The limits of a server, which restrict its memory usage.
 #[derive(Debug, Clone)]
 pub(crate) struct ServerLimits {
     pub(crate) message_bytes_max: usize,
+    pub(crate) depth_max: u16,
     pub(crate) calls_per_connection_max: u32,
     pub(crate) max_calls: usize,
     pub(crate) max_connections: usize,
@@ -33,6 +37,11 @@ impl ServerLimits {
         }
     }
 
+    /// Returns the limits for the responses to the server's own calls.
+    pub(crate) fn of_responses(&self) -> ResponseLimits {
+        ResponseLimits { message_bytes_max: self.message_bytes_max, depth_max: self.depth_max }
+    }
+
     pub(crate) fn has_default_memory(&self) -> bool {
         self.buffer_bytes_max.is_none() && self.buffer_bytes_per_connection_max.is_none()
     }
@@ -53,6 +62,7 @@ impl Default for ServerLimits {
     fn default() -> Self {
         Self {
             message_bytes_max: MESSAGE_BYTES_DEFAULT,
+            depth_max: DEPTH_DEFAULT,
             calls_per_connection_max: 4096,
             max_calls: 65_536,
             max_connections: 10_000,
@@ -65,8 +75,8 @@ impl Default for ServerLimits {
     }
 }
 
-/// The default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB, and keeps the memory
-/// usage of a server under attack below 300 MB.
+/// The default limit of buffered bytes. It is enough for thousands of responses of up to 64 KiB. `benches/attacks`
+/// measures the resulting memory of a server under attack.
 const BUFFER_BYTES: usize = 128 * 1024 * 1024;
 
 /// The default limit of buffered bytes has room for at least this many messages of the maximum size.

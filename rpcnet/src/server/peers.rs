@@ -193,7 +193,7 @@ pub(super) struct Reverse<'a> {
 impl<'a> Reverse<'a> {
     pub(super) fn new(server: &'a ServerShared, carrier: &carrier::Connection, identity: Option<PeerIdentity>) -> Self {
         let load = Arc::<LateListener>::default();
-        let client = Client::reverse(carrier, server.host.accounts.limits.message_bytes_max, Arc::clone(&load));
+        let client = Client::reverse(carrier, server.host.accounts.limits.of_responses(), Arc::clone(&load));
         Self { server, peer: Peer { client, identity, user: None }, load, key: None }
     }
 

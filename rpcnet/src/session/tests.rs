@@ -116,7 +116,8 @@ impl Caller {
 
 impl RawChannel for Caller {
     fn properties(&self) -> &Properties {
-        static PROPERTIES: LazyLock<Properties> = LazyLock::new(|| Properties::new(usize::MAX));
+        static PROPERTIES: LazyLock<Properties> =
+            LazyLock::new(|| Properties::new(crate::codec::ResponseLimits::DEFAULT));
         &PROPERTIES
     }
 

@@ -102,7 +102,7 @@ pub(crate) fn not_bound(addr: impl Display, error: io::Error) -> RpcError {
         _ => error.to_string(),
     };
     let message = format!("cannot listen on {addr}: {reason}");
-    RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
+    RpcError::new(ErrorKind::Io, Executed::No, message).with_io_kind(error.kind())
 }
 
 /// Binds one socket to `addr`, after `prepare` has set its options.

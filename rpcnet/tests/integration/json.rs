@@ -157,7 +157,7 @@ async fn an_invalid_request_ends_its_stream() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deeply_nested_input_is_refused() {
     let nested = |open: &str, close: &str, depth: usize| format!("{}1{}", open.repeat(depth), close.repeat(depth));
-    for depth in [129, 1_000_000] {
+    for depth in [257, 1_000_000] {
         for (method, argument) in [
             ("Hostile.tree", format!(r#"{{"tree":{}}}"#, nested(r#"{"Node":["#, "]}", depth))),
             ("Hostile.tree", format!(r#"{{"tree":{}}}"#, nested(r#"{"Next":"#, "}", depth))),

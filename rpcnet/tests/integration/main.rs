@@ -36,6 +36,7 @@ mod connection_data;
 mod cut_responses;
 mod deadline;
 mod decoded_size;
+mod depth;
 #[cfg(feature = "reflection")]
 mod descriptions;
 mod dial_attempts;

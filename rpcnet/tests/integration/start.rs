@@ -1,6 +1,6 @@
 //! Servers that fail to start release all resources.
 
-use std::{net::SocketAddr, pin::pin, sync::Arc};
+use std::{io, net::SocketAddr, pin::pin, sync::Arc};
 
 use futures::poll;
 use rpcnet::{ErrorKind, Server};
@@ -34,7 +34,8 @@ async fn second_server_on_a_port_fails_for_any_number_of_io_threads() {
         };
         let server = start(([127, 0, 0, 1], 0).into(), first).await.expect("a free port");
         let error = start(server.local_addr(), second).await.expect_err("the port is taken");
-        assert_eq!(error.kind(), ErrorKind::Io);
+        assert_eq!((error.kind(), error.io_kind()), (ErrorKind::Io, Some(io::ErrorKind::AddrInUse)));
+        assert!(!error.to_string().contains("os error"), "the cause is named twice: {error}");
         assert!(error.to_string().contains("the address is in use"), "{first} and {second} threads: {error}");
         server.shutdown_now().await;
     }
@@ -64,4 +65,19 @@ fn udp_sockets_on(addr: SocketAddr) -> usize {
     let SocketAddr::V4(addr) = addr else { panic!("{addr} is no IPv4 address") };
     let local = format!(": {:08X}:{:04X} ", u32::from_ne_bytes(addr.ip().octets()), addr.port());
     std::fs::read_to_string("/proc/net/udp").expect("a list").matches(&local).count()
+}
+
+#[cfg(feature = "tcp")]
+#[tokio::test]
+async fn closed_port_is_an_io_kind_that_the_text_names_once() {
+    let server = Server::builder(development().with_bind_addr(crate::common::own_addr()).build().expect("valid"));
+    let server = server.start().await.expect("a free port");
+    let addr = server.local_addr();
+    server.shutdown_now().await;
+    for target in [addr.to_string(), format!("tcp://{addr}")] {
+        let config = rpcnet::ClientConfig::development().build().expect("valid");
+        let error = rpcnet::Client::connect(target, config).await.expect_err("nothing listens");
+        assert_eq!(error.io_kind(), Some(io::ErrorKind::ConnectionRefused), "{error}");
+        assert!(error.to_string().matches("os error").count() <= 1, "{error}");
+    }
 }

@@ -9,6 +9,8 @@ from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+import msgpack  # type: ignore[import-not-found, import-untyped, unused-ignore]
+
 from ._errors import (
     ApplicationError,
     ErrorClass,
@@ -96,7 +98,7 @@ class Method(Generic[T]):
             return pack(codec(value, True))
         except _FAILURES as error:
             invalid = _invalid_argument(error) if codec in (self.arguments, self.requests) else None
-            text = f"cannot encode for {self.name}: {error}"
+            text = f"cannot encode for {self.name}: {_cause(error)}"
             raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, text, invalid) from None
 
     def decode(self, codec: Codec, message: bytes) -> Any:
@@ -106,8 +108,17 @@ class Method(Generic[T]):
             has_other_shape = type(error) is Mismatch
             if codec == self.arguments and not has_other_shape and (invalid := _invalid_argument(error)):
                 raise RpcError(ErrorKind.SERIALIZATION, Executed.NO, str(invalid), invalid) from None
-            text = f"cannot decode for {self.name}: {error}; check that both sides have compatible versions"
+            advice = "; check that both sides have compatible versions" if has_other_shape else ""
+            text = f"cannot decode for {self.name}: {_cause(error)}{advice}"
             raise RpcError(ErrorKind.SERIALIZATION, Executed.YES, text) from None
+
+
+def _cause(error: Exception) -> str:
+    if isinstance(error, RecursionError):
+        return "values are nested too deeply for Python: nest them less, or use `sys.setrecursionlimit`"
+    if isinstance(error, msgpack.StackError):
+        return "values are nested too deeply for the package msgpack: nest them less"
+    return str(error) or "the message is not MessagePack"
 
 
 def _invalid_argument(error: Exception) -> InvalidArgument | None:

@@ -135,7 +135,7 @@ _FAILURES: dict[int, tuple[ErrorKind, str]] = {
     Status.OVERLOADED: (ErrorKind.OVERLOADED, "the server is at its limit of calls or memory: retry later"),
     Status.DRAINING: (ErrorKind.DRAINING, "the server is shutting down: use another server"),
     Status.REQUEST_TOO_LARGE: (ErrorKind.MESSAGE_TOO_LARGE, "the request is too large for the server"),
-    Status.MALFORMED: (ErrorKind.SERIALIZATION, "the server could not decode the arguments: check its version"),
+    Status.MALFORMED: (ErrorKind.SERIALIZATION, "the server refused the request"),
     Status.EXPIRED: (ErrorKind.DEADLINE_EXCEEDED, "the deadline had passed before the handler started"),
     Status.UNSUPPORTED: (ErrorKind.PROTOCOL, "the server does not support a feature of the call: update it"),
     Status.CANCELLED_BEFORE_START: (ErrorKind.CANCELLED, "the call was cancelled before its handler ran"),

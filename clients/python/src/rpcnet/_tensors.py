@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy
 
-from ._messages import Mismatch
+from ._messages import Invalid, Mismatch
 
 _RANK_MAX = 32
 _ELEMENTS = {
@@ -54,7 +54,7 @@ class Layout:
         try:
             view = numpy.frombuffer(data, self._wire).reshape(shape)
         except (ValueError, OverflowError):
-            raise Mismatch("the tensor is empty, but its other dimensions are too large for NumPy") from None
+            raise Invalid("the tensor is empty, but its other dimensions are too large for NumPy") from None
         return view.astype(self._native)
 
     def _cast(self, array: Any) -> Any:
@@ -78,7 +78,7 @@ class Layout:
 
 def _check_rank(rank: int) -> None:
     if rank > _RANK_MAX:
-        raise Mismatch(f"a tensor has at most {_RANK_MAX} dimensions, got {rank}")
+        raise Invalid(f"a tensor has at most {_RANK_MAX} dimensions, got {rank}")
 
 
 def _is_in_range(array: Any, integer_type: Any) -> bool:

@@ -296,7 +296,7 @@ def set_of(inner: Codec, plain: Codec, is_received: bool = False) -> Codec:
         items = sequence(value, encodes)
         unique = set(items)
         if len(unique) < len(items):
-            raise Mismatch("the set has items that are equal in Python")
+            raise Invalid("the set has items that are equal in Python")
         return unique
 
     return convert

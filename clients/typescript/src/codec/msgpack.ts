@@ -69,7 +69,7 @@ const enum Extension {
 }
 /** The largest sizes and values. */
 const enum Max {
-  depth = 128,
+  depth = 1024,
   fixItems = 15,
   fixString = 31,
   ascii = 0x7f,

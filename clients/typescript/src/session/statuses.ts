@@ -8,7 +8,7 @@ const STATUSES = {
   0x11: ["overloaded", "the server is overloaded: retry later"],
   0x12: ["draining", "the server is shutting down"],
   0x13: ["messageTooLarge", "the request is too large"],
-  0x14: ["serialization", "the server cannot decode the request: compare the versions of the service"],
+  0x14: ["serialization", "the server refused the request"],
   0x15: ["deadlineExceeded", "the deadline passed before the handler started"],
   0x16: ["protocol", "the server does not support the request"],
   0x17: ["cancelled", "the call was cancelled before the handler started"],

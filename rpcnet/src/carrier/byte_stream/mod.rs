@@ -41,13 +41,14 @@ pub(super) fn socket_error(error: io::Error) -> RpcError {
     if let Some(error) = explain(&error) {
         return error;
     }
-    match error.kind() {
+    let failure = match error.kind() {
         UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe => lost(
             "connection lost: the peer or a proxy closed the socket; check that the peer runs, and is not at a limit",
         )
         .by_refusal(),
-        _ => lost(format!("connection lost: {error}")).with_source(error),
-    }
+        _ => lost(format!("connection lost: {error}")),
+    };
+    failure.with_io_kind(error.kind())
 }
 
 /// How long a closed connection waits for its peer to read the reason.

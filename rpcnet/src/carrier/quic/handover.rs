@@ -321,7 +321,7 @@ async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> 
 
 fn failed(path: &Path, error: io::Error) -> RpcError {
     let message = format!("hand-over through {} failed: {error}", crate::input::files::socket_name(path));
-    RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
+    RpcError::new(ErrorKind::Io, Executed::No, message).with_io_kind(error.kind())
 }
 
 /// The tag of a request from a process that knows [`Message::Streams`]. Earlier releases send zeros, and ignore it.

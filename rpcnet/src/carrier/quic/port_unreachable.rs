@@ -3,7 +3,7 @@
 //! After a process is killed or has crashed, its host answers packets with "port unreachable", long before a timeout
 //! would detect the failure.
 
-use std::{convert::Infallible, future::Future};
+use std::{convert::Infallible, future::Future, io};
 
 use tokio::time::timeout;
 
@@ -30,7 +30,9 @@ where
 /// Returns the error for an ICMP "port unreachable". `advice` is appended to its message.
 pub(super) fn port_unreachable_error(advice: &str) -> RpcError {
     let message = format!("port unreachable: {advice}");
-    RpcError::new(ErrorKind::Connection, Executed::Maybe, message).by_refusal()
+    RpcError::new(ErrorKind::Connection, Executed::Maybe, message)
+        .with_io_kind(io::ErrorKind::ConnectionRefused)
+        .by_refusal()
 }
 
 async fn forever<F: Future<Output = ()>>(refused: impl Fn() -> F) -> Infallible {

@@ -75,9 +75,10 @@ fn not_opened(carrier: Carrier, error: io::Error) -> RpcError {
         _ => "",
     };
     let message = format!("cannot connect: {error}{advice}");
-    match error.kind() {
-        InvalidInput | Unsupported => RpcError::new(ErrorKind::Configuration, Executed::No, message).with_source(error),
-        PermissionDenied => RpcError::new(ErrorKind::Connection, Executed::No, message).with_source(error),
-        _ => RpcError::new(ErrorKind::Connection, Executed::No, message).with_source(error).by_refusal(),
-    }
+    let failure = match error.kind() {
+        InvalidInput | Unsupported => RpcError::new(ErrorKind::Configuration, Executed::No, message),
+        PermissionDenied => RpcError::new(ErrorKind::Connection, Executed::No, message),
+        _ => RpcError::new(ErrorKind::Connection, Executed::No, message).by_refusal(),
+    };
+    failure.with_io_kind(error.kind())
 }

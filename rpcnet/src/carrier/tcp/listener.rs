@@ -36,7 +36,7 @@ pub(crate) fn bind(
         ListenAddr::Unix(path) => unix::listen(path).map_err(|error| {
             let message =
                 format!("cannot listen on the Unix socket {}: {error}", crate::input::files::socket_name(path));
-            RpcError::new(ErrorKind::Io, Executed::No, message).with_source(error)
+            RpcError::new(ErrorKind::Io, Executed::No, message).with_io_kind(error.kind())
         }),
         _ => sockets::listen(ip_addr).map_err(|error| not_bound(format_args!("{ip_addr} (TCP)"), error)),
     };

@@ -125,7 +125,11 @@ async fn after_tcp_failed<T>(
     over_quic: impl Future<Output = Result<T, RpcError>>,
     failures: &Mutex<RaceFailures>,
 ) -> Result<T, RpcError> {
-    if tcp_error.io_kind().is_none_or(|kind| kind == io::ErrorKind::PermissionDenied) {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, PermissionDenied, UnexpectedEof};
+    // A server need not listen on TCP, so a failure to reach that port is not worth reporting.
+    let is_telling =
+        |kind| [PermissionDenied, UnexpectedEof, ConnectionReset, ConnectionAborted, BrokenPipe].contains(&kind);
+    if tcp_error.io_kind().is_none_or(is_telling) {
         failures.lock().tcp = Some(tcp_error.clone());
     }
     match over_quic.await {

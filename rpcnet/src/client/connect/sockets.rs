@@ -181,7 +181,7 @@ fn all_failed(target: &Target, failures: &[(SocketAddr, RpcError)], pending: Opt
     if let Some(pending) = pending {
         let _ = write!(message, "; other addresses: {pending}");
     }
-    let error = RpcError::new(first.kind(), Executed::No, message);
+    let error = RpcError::new(first.kind(), Executed::No, message).with_io_kind(first.io_kind());
     if pending.is_none() && first.is_refusal() { error.by_refusal() } else { error }
 }
 

@@ -10,7 +10,7 @@ use serde::{
     },
 };
 
-use super::{DEPTH_MAX, DecodeError, Decoder};
+use super::{DecodeError, Decoder};
 use crate::codec::{cursor::Cursor, marker::NIL};
 
 /// The remaining entries of a map.
@@ -70,7 +70,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
 
     #[inline]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
-        self.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - self.decoder.depth)?;
+        self.decoder.memory.add_buffered::<S::Value>(self.decoder.depth)?;
         seed.deserialize(&mut *self.decoder).map_err(|error| error.in_element(*self.left))
     }
 
@@ -215,7 +215,8 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        self.data("tuple variant")?.deserialize_tuple(length, visitor).map_err(in_data)
+        let decoder = self.data("tuple variant")?;
+        decoder.fields_of_variant(|decoder| decoder.deserialize_tuple(length, visitor)).map_err(in_data)
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -223,7 +224,8 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        self.data("struct variant")?.deserialize_struct("", fields, visitor).map_err(in_data)
+        let decoder = self.data("struct variant")?;
+        decoder.fields_of_variant(|decoder| decoder.deserialize_struct("", fields, visitor)).map_err(in_data)
     }
 }
 

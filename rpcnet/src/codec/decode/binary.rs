@@ -7,8 +7,11 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::{DecodeError, WRAPPERS_MAX};
-use crate::codec::value_memory::ValueMemory;
+use super::DecodeError;
+use crate::codec::{
+    depth::{TooDeep, UNCHECKED_DEPTH, UNCHECKED_WRAPPERS},
+    value_memory::ValueMemory,
+};
 
 /// The remaining bytes of the sequence.
 pub(super) struct ByteSequence<'a> {
@@ -32,7 +35,7 @@ impl<'a> ByteSequence<'a> {
         if size_of::<S::Value>() > 1 {
             self.memory.add_buffered::<S::Value>(depth)?;
         }
-        seed.deserialize(Byte { value: *value, wrappers: WRAPPERS_MAX }).map(Some)
+        seed.deserialize(Byte { value: *value, wrappers: UNCHECKED_WRAPPERS }).map(Some)
     }
 }
 
@@ -62,7 +65,7 @@ struct Byte {
 
 impl Byte {
     fn unwrapped(self) -> Result<Self, DecodeError> {
-        Ok(Self { wrappers: self.wrappers.checked_sub(1).ok_or(DecodeError::TooDeep)?, ..self })
+        Ok(Self { wrappers: self.wrappers.checked_sub(1).ok_or(TooDeep::Levels(UNCHECKED_DEPTH))?, ..self })
     }
 }
 

@@ -4,9 +4,8 @@ use std::fmt;
 
 use serde::de;
 
-use super::DEPTH_MAX;
 use crate::{
-    codec::{marker::LISTS_MAX, value_memory::OutOfMemory},
+    codec::{depth::TooDeep, marker::LISTS_MAX, value_memory::OutOfMemory},
     input::peer_text::printable,
 };
 
@@ -23,8 +22,8 @@ pub(crate) enum DecodeError {
     TooLong,
     #[error("a string is not UTF-8")]
     NotUtf8,
-    #[error("values are nested more than {DEPTH_MAX} levels deep")]
-    TooDeep,
+    #[error(transparent)]
+    TooDeep(#[from] TooDeep),
     #[error("more than {LISTS_MAX} lists of field names are defined")]
     TooManyLists,
     #[error(transparent)]
@@ -60,7 +59,7 @@ impl DecodeError {
                 Self::Nested(Box::new(Nested { cause: self, elements_after: vec![left] }))
             }
             // These concern the whole message.
-            Self::Truncated | Self::TooDeep | Self::TooManyLists | Self::OutOfMemory(_) => self,
+            Self::Truncated | Self::TooDeep(_) | Self::TooManyLists | Self::OutOfMemory(_) => self,
         }
     }
 }

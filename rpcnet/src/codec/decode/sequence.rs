@@ -7,7 +7,7 @@ use std::{any::type_name, mem};
 
 use serde::de::{Deserialize, DeserializeSeed, IntoDeserializer, SeqAccess};
 
-use super::{DEPTH_MAX, DecodeError, Decoder, access::size_hint};
+use super::{DecodeError, Decoder, access::size_hint};
 use crate::codec::{
     cursor::Cursor,
     marker::{F32, F64},
@@ -60,7 +60,7 @@ impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
             return Ok(None);
         }
         let left = self.position.begin_item(self.decoder)?;
-        self.decoder.memory.add_buffered::<S::Value>(DEPTH_MAX - self.decoder.depth)?;
+        self.decoder.memory.add_buffered::<S::Value>(self.decoder.depth)?;
         seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.in_element(left))
     }
 

@@ -259,10 +259,10 @@ fn a_large_payload_in_several_buffers_is_decoded() {
 fn deeply_nested_values_are_refused_without_overflowing_the_stack() {
     const DEEP: usize = 1_000_000;
     let enums = [0x81, 0xa6, b'D', b'e', b'e', b'p', b'e', b'r'].repeat(DEEP);
-    assert!(matches!(decoded::<Nested>(&enums), Err(DecodeError::TooDeep)));
+    assert!(matches!(decoded::<Nested>(&enums), Err(DecodeError::TooDeep(_))));
     #[derive(Debug, Deserialize)]
     struct List(#[allow(dead_code, reason = "only decoded, never read")] Vec<List>);
-    assert!(matches!(decoded::<List>(&[0x91].repeat(DEEP)), Err(DecodeError::TooDeep)));
+    assert!(matches!(decoded::<List>(&[0x91].repeat(DEEP)), Err(DecodeError::TooDeep(_))));
     // Ignored values are skipped without recursion, so their depth is not limited.
     let ignored = [[0x91].repeat(DEEP), vec![0xc0]].concat();
     assert!(decoded::<de::IgnoredAny>(&ignored).is_ok());
@@ -272,7 +272,7 @@ fn deeply_nested_values_are_refused_without_overflowing_the_stack() {
 fn types_that_only_contain_themselves_are_refused_without_overflowing_the_stack() {
     #[derive(Debug, Deserialize)]
     struct Endless(#[allow(dead_code, reason = "only decoded, never read")] Option<Box<Endless>>);
-    assert!(matches!(decoded::<Endless>(&[7]), Err(DecodeError::TooDeep)));
+    assert!(matches!(decoded::<Endless>(&[7]), Err(DecodeError::TooDeep(_))));
     assert!(decoded::<Endless>(&[0xc0]).is_ok(), "nothing is a value of it");
 }
 
@@ -285,7 +285,7 @@ fn options_do_not_reduce_the_maximum_depth() {
         rest: Link,
     }
     let mut value = List { rest: Link(None) };
-    for _ in 1..DEPTH_MAX {
+    for _ in 1..crate::codec::DEPTH_DEFAULT {
         value = List { rest: Link(Some(Box::new(value))) };
     }
     let mut message = Vec::new();
@@ -296,7 +296,7 @@ fn options_do_not_reduce_the_maximum_depth() {
 #[test]
 fn values_of_the_maximum_depth_are_decoded() {
     let mut value = Nested::End;
-    for _ in 0..DEPTH_MAX {
+    for _ in 0..crate::codec::DEPTH_DEFAULT {
         value = Nested::Deeper(Box::new(value));
     }
     let mut message = Vec::new();

@@ -1,9 +1,4 @@
-//! Limits the memory of decoded values, and how many newtypes and options are nested around a value. Records
-//! the elements in which an error occurs.
-//!
-//! Newtypes and options do not appear in the JSON text, so serde_json does not limit them. Without this limit, a type
-//! that contains only itself, such as `struct Endless(Option<Box<Endless>>)`, would be decoded until the stack
-//! overflows.
+//! Limits the memory and the depth of decoded values. Records the elements in which an error occurs.
 
 use std::{cell::RefCell, fmt, marker::PhantomData};
 
@@ -23,8 +18,8 @@ pub(in crate::codec) struct Limited<'m, T> {
 }
 
 impl<'m, T> Limited<'m, T> {
-    pub(super) fn new(inner: T, left: u16, memory: &'m ValueMemory<'m>, failed: &'m RefCell<Vec<usize>>) -> Self {
-        Limits { left, depth: 0, memory, failed }.wrap(inner)
+    pub(super) fn new(inner: T, memory: &'m ValueMemory<'m>, failed: &'m RefCell<Vec<usize>>) -> Self {
+        Limits { wrappers: 0, depth: 0, variants: 0, memory, failed }.wrap(inner)
     }
 
     /// Decodes the next element of a list, or value of a map.
@@ -38,10 +33,12 @@ impl<'m, T> Limited<'m, T> {
 
 #[derive(Clone, Copy)]
 struct Limits<'m> {
-    /// How many more newtypes and options can be nested.
-    left: u16,
-    /// The number of lists and maps around the value.
+    /// The number of newtypes and options around the value.
+    wrappers: u16,
+    /// The number of lists, maps and enums around the value.
     depth: u16,
+    /// How many of them hold the fields of a variant.
+    variants: u16,
     memory: &'m ValueMemory<'m>,
     /// The index of the failed element in each container, from the innermost one.
     failed: &'m RefCell<Vec<usize>>,
@@ -59,14 +56,19 @@ impl<'m> Limits<'m> {
 
     /// Enters a newtype or an option.
     fn enter<T, E: de::Error>(self, inner: T) -> Result<Limited<'m, T>, E> {
-        let left = self.left.checked_sub(1);
-        let left = left.ok_or_else(|| E::custom("recursion limit exceeded: too many nested newtypes and options"))?;
-        Ok(Self { left, ..self }.wrap(inner))
+        self.memory.depth.enter_wrapper(self.wrappers).map_err(E::custom)?;
+        Ok(Self { wrappers: self.wrappers + 1, ..self }.wrap(inner))
     }
 
-    /// Enters a list or a map.
-    fn deeper<T>(self, inner: T) -> Limited<'m, T> {
-        Self { depth: self.depth + 1, ..self }.wrap(inner)
+    /// Enters a list, a map or an enum.
+    fn deeper<T, E: de::Error>(self, inner: T) -> Result<Limited<'m, T>, E> {
+        self.memory.depth.enter_container(self.depth, self.variants).map_err(E::custom)?;
+        Ok(Self { depth: self.depth + 1, ..self }.wrap(inner))
+    }
+
+    /// Wraps the visitor for the fields of a variant, which are on the level of its enum.
+    fn fields_of_variant<V>(self, visitor: V) -> Limited<'m, V> {
+        Self { variants: self.variants + 1, ..self }.wrap(visitor)
     }
 }
 
@@ -171,15 +173,15 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Limited<'_, V> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_seq(self.limits.deeper(access))
+        self.inner.visit_seq(self.limits.deeper(access)?)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_map(self.limits.deeper(access))
+        self.inner.visit_map(self.limits.deeper(access)?)
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_enum(self.limits.wrap(access))
+        self.inner.visit_enum(self.limits.deeper(access)?)
     }
 }
 
@@ -262,7 +264,8 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.inner.tuple_variant(length, self.limits.wrap(visitor)).inspect_err(|_| self.limits.failed_in(0))
+        let visitor = self.limits.fields_of_variant(visitor);
+        self.inner.tuple_variant(length, visitor).inspect_err(|_| self.limits.failed_in(0))
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -270,6 +273,7 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Limited<'_, A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.inner.struct_variant(fields, self.limits.wrap(visitor)).inspect_err(|_| self.limits.failed_in(0))
+        let visitor = self.limits.fields_of_variant(visitor);
+        self.inner.struct_variant(fields, visitor).inspect_err(|_| self.limits.failed_in(0))
     }
 }

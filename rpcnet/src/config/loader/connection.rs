@@ -39,6 +39,7 @@ macro_rules! section {
             ("key", |builder, _| Ok(builder)),
             ("bind_addr", |builder, value| Ok(builder.with_bind_addr(value.string()?))),
             ("max_message_size", |builder, value| Ok(builder.with_max_message_size(value.bytes()?))),
+            ("max_depth", |builder, value| Ok(builder.with_max_depth(value.parse()?))),
             ("idle_timeout", |builder, value| Ok(builder.with_idle_timeout(value.duration()?))),
             ("silence_timeout", |builder, value| Ok(builder.with_silence_timeout(value.duration()?))),
             ("keep_alive_interval", |builder, value| Ok(builder.with_keep_alive_interval(value.optional_duration()?))),

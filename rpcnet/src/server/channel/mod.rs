@@ -40,7 +40,7 @@ impl Server {
     /// running. The default timeout of its calls is 30 s.
     pub fn channel(&self) -> ServerChannel {
         let shared = Arc::clone(&self.shared);
-        let mut properties = Properties::new(shared.host.accounts.limits.message_bytes_max);
+        let mut properties = Properties::new(shared.host.accounts.limits.of_responses());
         properties.server = Some(Arc::clone(&shared) as _);
         ServerChannel {
             shared,
