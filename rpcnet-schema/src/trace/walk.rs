@@ -17,15 +17,21 @@ use crate::{
     warnings::UNREACHED,
 };
 
-/// The maximum nesting depth of a type. This limits recursive types with `#[serde(transparent)]`, which cannot be
-/// recognized, because serde does not report their names.
+/// The length up to which any path is followed. This limits recursive types with `#[serde(transparent)]`, which cannot
+/// be recognized, because serde does not report their names.
 const DEPTH_MAX: usize = 64;
+
+/// A longer path is followed through this many structs and enums, which bounds the stack.
+const CHAIN_MAX: usize = 128;
+
+/// The steps of a longer path that may lie between two of its structs or enums.
+const UNNAMED_STEPS_MAX: usize = 8;
 
 /// Describes `T`, and adds the structs and enums that it contains to `table`.
 pub(super) fn describe<T: DeserializeOwned>(table: &mut TypeTable) -> Type {
     let deserialize = |search: &Search<'_>| T::deserialize(Probe::new(search, type_name::<T>())).err();
     let samples = Samples::default();
-    Walk { table, deserialize: &deserialize, samples: &samples, path: Vec::new() }.describe()
+    Walk { table, deserialize: &deserialize, samples: &samples, path: Vec::new(), open: Vec::new() }.describe()
 }
 
 /// Describes the parts of one type, starting with the outermost one.
@@ -34,6 +40,8 @@ struct Walk<'a> {
     deserialize: &'a dyn Fn(&Search<'_>) -> Option<Stop>,
     samples: &'a Samples,
     path: Vec<Step>,
+    /// The length of the path at each struct or enum that is being defined.
+    open: Vec<usize>,
 }
 
 impl Walk<'_> {
@@ -161,7 +169,9 @@ impl Walk<'_> {
         }
         // The type is named before it is defined, because it may contain itself.
         let name = self.table.add_name(identity, serde_name);
+        self.open.push(self.path.len());
         let definition = define(self);
+        self.open.pop();
         self.table.define(&name, definition);
         Type::Named(name)
     }
@@ -281,7 +291,8 @@ impl Walk<'_> {
 
     /// Returns the type at the end of the path, or the reason why it can't be found.
     fn find(&self) -> Result<Found, String> {
-        if self.path.len() > DEPTH_MAX {
+        let unnamed_steps = self.path.len() - self.open.last().unwrap_or(&0);
+        if self.path.len() > DEPTH_MAX && (unnamed_steps > UNNAMED_STEPS_MAX || self.open.len() > CHAIN_MAX) {
             return Err("it is nested too deeply".into());
         }
         let search = self.search(None);
