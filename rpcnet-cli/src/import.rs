@@ -1,6 +1,7 @@
 //! `rpcnet import`, which writes Rust source for `.proto` files.
 
 use std::{
+    collections::BTreeSet,
     error::Error,
     fs,
     io::{self, Write},
@@ -12,7 +13,7 @@ use rpcnet::__internal::{
     encoding::method_id,
     input::{read_bytes, read_text},
 };
-use rpcnet_protobuf::Proto;
+use rpcnet_protobuf::{Imported, Proto, import};
 use similar::TextDiff;
 
 use crate::output::printable;
@@ -48,24 +49,30 @@ const MARKER: &str = "// Written by `rpcnet import`. You may edit this file. Che
 
 impl Import {
     pub(crate) fn run(self) -> Result<ExitCode, Box<dyn Error>> {
-        let imported = rpcnet_protobuf::import(&self.read_files()?)?;
         let path = printable(&self.output.to_string_lossy());
-        let mut stdout = io::stdout();
         let existing = match read_text(&self.output) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             text => text.map_err(|error| format!("cannot read `{path}`: {error}"))?,
         };
+        let imported = self.import(&existing)?;
+        for note in &imported.notes {
+            writeln!(io::stderr(), "note: {}", printable(note))?;
+        }
+        let mut stdout = io::stdout();
         let (licence, written) = existing.split_at(existing.find(MARKER).unwrap_or_default());
         let text = format!("{licence}{MARKER}{}\n{}", checksum(&imported.source), imported.source);
-        let has_same_files = essence(&existing).contains(&essence(&imported.descriptors));
+        let has_same_files = imported.is_embedded_in(&existing);
         let is_edited = is_edited(written);
-        if essence(&existing) == essence(&text) {
+        // An earlier release has written other code for the same files, which starts with other attributes.
+        let is_earlier = imported.source.lines().next().is_some_and(|head| !essence(written).contains(&essence(head)));
+        let is_equivalent = is_earlier && !is_edited && has_same_files && outline(&existing) == outline(&text);
+        if essence(&existing) == essence(&text) || (self.check && is_equivalent) {
             writeln!(stdout, "{path} is up to date")?;
         } else if is_edited && has_same_files && !self.force {
             writeln!(stdout, "{path} has changes of its own, and embeds the current files")?;
         } else if self.check {
-            let diff = TextDiff::from_lines(&existing, &text).unified_diff().header("existing", "imported").to_string();
-            writeln!(stdout, "{}{path} is outdated: run the command without --check", printable(&diff))?;
+            let changes = printable(&changes(&existing, &text, &imported));
+            writeln!(stdout, "{changes}{path} is outdated: run the command without --check")?;
             return Ok(ExitCode::FAILURE);
         } else if is_edited && !self.force {
             let remedy = "commit it, run the command with --force, and merge your changes again";
@@ -80,30 +87,70 @@ impl Import {
         Ok(ExitCode::SUCCESS)
     }
 
-    fn read_files(&self) -> Result<Proto, Box<dyn Error>> {
-        let unreadable = |file: &Path, error| format!("cannot read `{}`: {error}", file.display());
+    fn import(&self, existing: &str) -> Result<Imported, Box<dyn Error>> {
         let is_text = |file: &Path| file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("proto"));
         if let [set] = &self.files[..]
             && !is_text(set)
         {
-            return Ok(Proto::from_descriptor_set(&read_bytes(set).map_err(|error| unreadable(set, error))?)?);
+            let set = read_bytes(set).map_err(|error| unreadable(set, &error))?;
+            return Ok(import(&Proto::from_descriptor_set(&set)?)?);
         }
-        let absolute = |path: &PathBuf| dunce::canonicalize(path).map_err(|error| unreadable(path, error));
-        let mut folders: Vec<_> = self.folders.iter().map(absolute).collect::<Result<_, _>>()?;
+        let folders: Vec<_> = self.folders.iter().map(|folder| absolute(folder)).collect::<Result<_, _>>()?;
         // As for `protoc`, a name may also be relative to an include folder.
         let find = |file: &PathBuf| match folders.iter().map(|folder| folder.join(file)).find(|path| path.exists()) {
             Some(included) if !file.exists() => Ok(included),
             _ => absolute(file),
         };
-        let files: Vec<_> = self.files.iter().map(find).collect::<Result<_, _>>()?;
-        if folders.is_empty() {
-            folders.extend(files.iter().filter_map(|file| file.parent()).map(Path::to_owned));
+        let files: BTreeSet<_> = self.files.iter().map(find).collect::<Result<_, _>>()?;
+        if !folders.is_empty() {
+            return import_files(&files, folders);
         }
-        let for_command = |error: String| {
-            error.replace("pass it to `Proto::parse_files`, or its folder to `Proto::open`", "pass its folder with -I")
-        };
-        Ok(Proto::open(files, folders).map_err(|error| for_command(error.to_string()))?)
+        let folders: BTreeSet<_> = files.iter().filter_map(|file| file.parent()).collect();
+        let outer_first = import_files(&files, &folders);
+        if folders.len() == 1 || outer_first.as_ref().is_ok_and(|imported| imported.is_embedded_in(existing)) {
+            return outer_first;
+        }
+        // A file in an inner folder has two names. The imports may use the shorter one, and so may the existing source.
+        match import_files(&files, folders.iter().rev()) {
+            Ok(imported) if outer_first.is_err() || imported.is_embedded_in(existing) => Ok(imported),
+            _ => outer_first,
+        }
     }
+}
+
+fn import_files(
+    files: &BTreeSet<PathBuf>,
+    folders: impl IntoIterator<Item = impl AsRef<Path>>,
+) -> Result<Imported, Box<dyn Error>> {
+    let for_command = |error: String| {
+        error.replace("pass it to `Proto::parse_files`, or its folder to `Proto::open`", "pass its folder with -I")
+    };
+    Ok(import(&Proto::open(files, folders).map_err(|error| for_command(error.to_string()))?)?)
+}
+
+fn absolute(path: &Path) -> Result<PathBuf, String> {
+    dunce::canonicalize(path).map_err(|error| unreadable(path, &error))
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> String {
+    format!("cannot read `{}`: {error}", path.display())
+}
+
+/// Returns a diff of two sources, in which the names of the changed files stand for their embedded bytes.
+fn changes(existing: &str, text: &str, imported: &Imported) -> String {
+    let [old, new] = [existing, text].map(Imported::without_embedded_bytes);
+    let mut changes = TextDiff::from_lines(&old, &new).unified_diff().header("existing", "imported").to_string();
+    for name in imported.files_missing_in(existing) {
+        changes += &format!("the declarations of `{name}` have changed\n");
+    }
+    changes
+}
+
+/// Returns the documentation and the names of the items, which the embedded files do not determine.
+fn outline(source: &str) -> Vec<&str> {
+    const STARTS: [&str; 4] = ["///", "pub struct ", "pub enum ", "pub trait "];
+    let lines = source.lines().map(|line| line.trim_start().trim_end_matches([' ', '{', '}']));
+    lines.filter(|line| STARTS.iter().any(|start| line.starts_with(start))).collect()
 }
 
 /// Returns whether a file has content that the command has not written.

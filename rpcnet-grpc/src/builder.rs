@@ -3,6 +3,7 @@
 use std::{fmt, io, net::SocketAddr, time::Duration};
 
 use rpcnet::{
+    __internal::input::without_mark,
     CallError, Channel, IpAndPort, Metadata, ServerConfig, Service,
     reflection::{ReflectionError, ServiceDescription, describe},
 };
@@ -72,7 +73,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
 
     /// Describes services by the text of their lock file, instead of [their types](Self::with_service).
     pub fn with_schema_lock(mut self, text: &str) -> Self {
-        match serde_json::from_str::<Vec<ServiceDescription>>(text) {
+        match serde_json::from_str::<Vec<ServiceDescription>>(without_mark(text)) {
             Ok(services) => self.descriptions.extend(services.into_iter().map(Ok)),
             Err(error) => {
                 let error = invalid(format!("`with_schema_lock` needs the content of a lock file: {error}"));
@@ -149,7 +150,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
 
     /// Sets the maximum size of a request message in bytes, also after decompression (default: 4 MiB).
     ///
-    /// It counts the client's bytes. As MessagePack, with the names of its fields, a message may be 16 times as large.
+    /// It counts the client's bytes. As MessagePack, with the names of its fields, a message only needs to fit into the
+    /// [memory](Self::with_max_memory_for_messages).
     /// The [maximum message size](rpcnet::ServerConfigBuilder::with_max_message_size) of a server applies only if the
     /// server is remote, or if that size differs from its default.
     pub fn with_max_request_size(mut self, bytes: usize) -> Self {
@@ -173,10 +175,19 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Sets the maximum number of concurrent calls on a connection (default: 256). Clients queue further calls, so
-    /// increase it for clients that keep more streams open.
+    /// Sets the maximum number of concurrent calls on a connection (default: 1,024). Clients queue further calls,
+    /// so increase it for clients that keep more streams open.
     pub fn with_max_calls_per_connection(mut self, calls: u32) -> Self {
         self.settings.calls_per_connection_max = calls.max(1);
+        self
+    }
+
+    /// Sets how many messages may be inside each other (default: 100, at least 1).
+    ///
+    /// A message is up to two levels for [the server's limit](rpcnet::ServerConfigBuilder::with_max_depth). Beyond the
+    /// default, give the runtime's threads 16 KiB of stack for each message.
+    pub fn with_max_depth(mut self, messages: u16) -> Self {
+        self.settings.depth_max = Some(messages.max(1));
         self
     }
 
@@ -255,7 +266,10 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
             let source = Source::new(channel.clone(), reflection_metadata, Vec::new());
             services = source.describe().await.map_err(StartError::Reflection)?;
         }
-        let methods = rpcnet_protobuf::bind(&proto, &services)?;
+        let mut methods = rpcnet_protobuf::bind(&proto, &services)?;
+        if let Some(messages) = settings.depth_max {
+            methods = methods.into_iter().map(|method| method.with_max_depth(messages)).collect();
+        }
         let state = State::new(&channel, settings);
         let standard = standard::router(&channel, &proto, &methods, &state)?;
         Ok(GrpcService::new(channel, Methods::new(methods, standard), state))

@@ -1,23 +1,27 @@
-//! The details of a status that a handler has encoded itself.
+//! The details that a handler has given its status.
 
 use base64::Engine;
 use connectrpc::ErrorDetail;
 use hyper::{HeaderMap, header::HeaderName};
-use prost::Message;
+use prost::Message as _;
 
-use crate::metadata::BASE64;
+use crate::{Message, MessageError, Status, message::names, metadata::BASE64};
 
 /// The trailer that contains the details, usually as a `google.rpc.Status`.
 pub(crate) const TRAILER: &str = "grpc-status-details-bin";
 
-/// The details of a `google.rpc.Status`. Its code and message come from the handler's error.
-#[derive(Message)]
+/// A `google.rpc.Status`.
+#[derive(prost::Message)]
 struct RpcStatus {
+    #[prost(int32, tag = "1")]
+    code: i32,
+    #[prost(string, tag = "2")]
+    message: String,
     #[prost(message, repeated, tag = "3")]
     all: Vec<Any>,
 }
 
-#[derive(Message)]
+#[derive(prost::Message)]
 struct Any {
     #[prost(string, tag = "1")]
     type_url: String,
@@ -25,6 +29,21 @@ struct Any {
     value: Vec<u8>,
 }
 
+/// Returns the details of `status`, with one more.
+pub(crate) fn with<M: Message>(status: &Status, detail: &M) -> Result<Vec<u8>, MessageError> {
+    let opaque = |_| MessageError::new("add", M::FULL_NAME, &"the status has details that are no `google.rpc.Status`");
+    let mut all = RpcStatus::decode(status.details()).map_err(opaque)?.all;
+    all.push(Any { type_url: M::type_url(), value: detail.encode_to_vec()? });
+    Ok(RpcStatus { code: status.code() as i32, message: status.message().to_owned(), all }.encode_to_vec())
+}
+
+/// Returns the first detail of the type `M`.
+pub(crate) fn find<M: Message>(details: &[u8]) -> Result<Option<M>, MessageError> {
+    let all = RpcStatus::decode(details).unwrap_or_default().all;
+    all.into_iter().find(|any| names::<M>(&any.type_url)).map(|any| M::decode(any.value)).transpose()
+}
+
+/// The details to send. Their code and message come from the handler's error.
 pub(crate) enum Details {
     /// The details of a `google.rpc.Status`, for which each protocol has a form of its own.
     Typed(Vec<ErrorDetail>),

@@ -30,8 +30,15 @@ pub(crate) fn stopped(executed: Executed) -> ConnectError {
 }
 
 pub(crate) fn of_request(error: TranscodeError) -> ConnectError {
-    let message = format!("cannot read the request: {error}");
-    if error.is_too_large() { too_large(&message) } else { status(ErrorCode::InvalidArgument, &message) }
+    let message = format!("cannot read the request: {error}{}", setting_for(&error));
+    match error.is_too_large() {
+        true => exhausted("gRPC request refused; see `with_max_memory_for_messages`", &message),
+        false => status(ErrorCode::InvalidArgument, &message),
+    }
+}
+
+fn setting_for(error: &TranscodeError) -> &'static str {
+    if error.is_too_deep() { "; see the gateway's `with_max_depth`" } else { "" }
 }
 
 /// Refuses a request for its size. It is logged, because clients such as exporters drop their data in silence.
@@ -54,11 +61,15 @@ fn exhausted(problem: &'static str, message: &str) -> ConnectError {
 
 pub(crate) fn of_response(method: &BoundMethod, error: &TranscodeError) -> ConnectError {
     static LOG: LogLimit = LogLimit::new();
-    const PROBLEM: &str = "the response does not fit the .proto file";
-    if let Some(suppressed) = LOG.next_line(PROBLEM) {
-        tracing::error!(method = method.name(), suppressed, "{PROBLEM}: {error}");
+    let problem = match error.is_too_deep() || error.is_too_large() {
+        true => "cannot write the response",
+        false => "the response does not fit the .proto file",
+    };
+    let message = format!("{problem}: {error}{}", setting_for(error));
+    if let Some(suppressed) = LOG.next_line(problem) {
+        tracing::error!(method = method.name(), suppressed, "{message}");
     }
-    status(ErrorCode::Internal, &format!("{PROBLEM}: {error}"))
+    status(ErrorCode::Internal, &message)
 }
 
 pub(crate) fn of_call(method: &BoundMethod, error: &RpcError) -> ConnectError {

@@ -37,6 +37,7 @@
 //! # Imported files
 //!
 //! `rpcnet import` writes the traits and types for existing `.proto` files, with the names that tonic gives them.
+//! The types implement [`Message`], which encodes and decodes them as Protobuf.
 
 mod activity;
 mod batch;
@@ -53,6 +54,7 @@ mod exchange;
 mod gateway;
 mod gzip;
 mod items;
+mod message;
 mod metadata;
 mod requests;
 mod response;
@@ -67,6 +69,9 @@ mod text_mode;
 pub use bridge::propagate;
 pub use builder::{GrpcGatewayBuilder, StartError};
 pub use gateway::GrpcGateway;
+#[doc(hidden)]
+pub use message::Binding;
+pub use message::{Message, MessageError};
 pub use response::ResponseBody;
 pub use rpcnet_protobuf::{Proto, ProtoError};
 pub use service::GrpcService;

@@ -16,6 +16,8 @@ pub(crate) struct Settings {
     pub(crate) memory_bytes_max: Option<usize>,
     pub(crate) max_connections: usize,
     pub(crate) calls_per_connection_max: u32,
+    /// `None` selects the default of `rpcnet-protobuf`.
+    pub(crate) depth_max: Option<u16>,
     pub(crate) stalled_streams_max: usize,
     pub(crate) stall_timeout: Duration,
     pub(crate) idle_timeout: Duration,
@@ -33,7 +35,8 @@ impl Default for Settings {
             request_bytes_max: 4 << 20,
             memory_bytes_max: None,
             max_connections: 10_000,
-            calls_per_connection_max: 256,
+            calls_per_connection_max: 1024,
+            depth_max: None,
             stalled_streams_max: 16,
             stall_timeout: Duration::from_secs(30),
             idle_timeout: Duration::from_secs(300),
@@ -46,10 +49,18 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Returns the maximum size of a message as MessagePack, which adds the names of fields and their zeros.
+    /// Returns the maximum size of a message as MessagePack, which adds the names of fields and their zeros. It may
+    /// take the half of the memory that one address may use.
     pub(crate) fn transcoded_bytes_max(&self) -> usize {
-        const GROWTH_MAX: usize = 16;
-        self.request_bytes_max.saturating_mul(GROWTH_MAX)
+        self.largest_requests_bytes().max(self.memory_bytes() / 2)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.memory_bytes_max.unwrap_or_else(|| MEMORY_BYTES.max(self.largest_requests_bytes()))
+    }
+
+    pub(crate) fn largest_requests_bytes(&self) -> usize {
+        self.request_bytes_max.saturating_mul(LARGEST_REQUESTS)
     }
 }
 
@@ -73,9 +84,8 @@ impl State {
         let server = LocalServer::of(channel);
         let drain = Drain::default();
         let default_timeout = settings.default_timeout.or(server.as_ref().map(LocalServer::timeout_max));
-        let default_memory = MEMORY_BYTES.max(settings.request_bytes_max.saturating_mul(LARGEST_REQUESTS));
         Self {
-            memory: Budget::new(settings.memory_bytes_max.unwrap_or(default_memory)),
+            memory: Budget::new(settings.memory_bytes()),
             compression: gzip::registry(),
             metadata_bytes_max: if server.is_some() { Metadata::LOCAL_BYTES_MAX } else { Metadata::MAX_BYTES },
             stalled: server.is_none().then(|| Arc::new(StalledStreams::new(settings.stalled_streams_max))),

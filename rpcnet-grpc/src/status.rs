@@ -12,7 +12,10 @@ use rpcnet::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::details::TRAILER;
+use crate::{
+    MessageError,
+    details::{self, TRAILER},
+};
 
 /// An error of a handler with one of gRPC's status codes.
 ///
@@ -80,6 +83,17 @@ impl Status {
         Self { grpc_code: code as u8, message: Message { text: ErrorMessage::new(message.into()), details } }
     }
 
+    /// Adds a typed detail, such as an imported `google.rpc.BadRequest`. Clients get it in a `google.rpc.Status`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the detail [cannot be encoded](crate::Message::encode_to_vec), or if the status has details of another
+    /// form.
+    pub fn with_detail(mut self, detail: &impl crate::Message) -> Result<Self, MessageError> {
+        self.message.details = details::with(&self, detail)?.into();
+        Ok(self)
+    }
+
     constructors! {
         cancelled: Cancelled,
         unknown: Unknown,
@@ -114,9 +128,18 @@ impl Status {
         self.message.text.as_str()
     }
 
-    /// Returns the bytes that [`with_details`](Self::with_details) has taken.
+    /// Returns the encoded details.
     pub fn details(&self) -> &[u8] {
         &self.message.details
+    }
+
+    /// Returns the first detail of the type `M`, if the [details](Self::details) are a `google.rpc.Status` with one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if that detail [cannot be decoded](crate::Message::decode).
+    pub fn detail<M: crate::Message>(&self) -> Result<Option<M>, MessageError> {
+        details::find(self.details())
     }
 
     #[cfg(feature = "tonic")]
@@ -148,6 +171,12 @@ impl<E: Debug + Send + Sync + 'static> From<CallError<E>> for Status {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown enumeration value {0}")]
 pub struct UnknownEnumValue(pub i32);
+
+impl From<MessageError> for Status {
+    fn from(error: MessageError) -> Self {
+        Self::from_error(error)
+    }
+}
 
 impl From<io::Error> for Status {
     fn from(error: io::Error) -> Self {

@@ -17,6 +17,12 @@ pub(crate) fn oneof_of(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|oneof| !oneof.is_synthetic())
 }
 
+/// Returns whether the value of an unset field may differ from zero.
+pub(crate) fn has_own_default(field: &FieldDescriptor) -> bool {
+    let starts_at_nonzero = field.kind().as_enum().is_some_and(|values| values.default_value().number() != 0);
+    field.field_descriptor_proto().default_value.is_some() || starts_at_nonzero
+}
+
 /// Returns whether the elements of a list share one record. prost-reflect misses the option in files from protox.
 pub(crate) fn is_packed(field: &FieldDescriptor) -> bool {
     let option = field.field_descriptor_proto().options.as_ref().and_then(|options| options.packed);

@@ -56,6 +56,11 @@ impl TranscodeError {
         self.0.cause == Cause::TooLarge
     }
 
+    /// Returns whether too many messages are inside each other.
+    pub fn is_too_deep(&self) -> bool {
+        self.0.cause == Cause::TooDeep
+    }
+
     /// Returns whether a limit has ended the conversion, so that no other variant should be tried.
     pub(crate) fn is_at_limit(&self) -> bool {
         self.0.cause != Cause::Invalid
@@ -84,7 +89,7 @@ pub(crate) fn too_large(reason: impl Into<Cow<'static, str>>) -> TranscodeError 
 }
 
 #[cold]
-pub(crate) fn too_deep(depth_max: usize) -> TranscodeError {
+pub(crate) fn too_deep(depth_max: u16) -> TranscodeError {
     TranscodeError::new(
         Cause::TooDeep,
         format!("the message is nested more than {depth_max} levels deep, which is the recursion limit").into(),

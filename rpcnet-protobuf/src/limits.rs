@@ -1,18 +1,43 @@
 //! Bounds the stack and the time of a conversion.
 
-use crate::error::{Transcoded, too_deep, too_large};
+use crate::{
+    error::{Transcoded, too_deep, too_large},
+    plan::{Message, Node},
+};
 
 /// The number of messages around a value.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Depth(usize);
+#[derive(Clone, Copy)]
+pub(crate) struct Depth {
+    messages: u16,
+    max: u16,
+}
 
 impl Depth {
     /// The limit of most Protobuf libraries.
-    const MAX: usize = 100;
+    const DEFAULT_MAX: u16 = 100;
+
+    pub(crate) fn up_to(max: u16) -> Self {
+        Self { messages: 0, max }
+    }
 
     #[inline]
     pub(crate) fn deeper(self) -> Transcoded<Self> {
-        if self.0 < Self::MAX { Ok(Self(self.0 + 1)) } else { Err(too_deep(Self::MAX)) }
+        if self.messages == self.max {
+            return Err(too_deep(self.max));
+        }
+        Ok(Self { messages: self.messages + 1, ..self })
+    }
+
+    /// Enters a message. The entry of a map is none for the user.
+    #[inline]
+    pub(crate) fn inside(self, message: &Message) -> Transcoded<Self> {
+        if matches!(message.body, Node::Entry(_)) { Ok(self) } else { self.deeper() }
+    }
+}
+
+impl Default for Depth {
+    fn default() -> Self {
+        Self::up_to(Self::DEFAULT_MAX)
     }
 }
 

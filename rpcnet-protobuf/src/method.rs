@@ -11,6 +11,7 @@ use crate::{
     encode::{self, encode},
     error::{Transcoded, invalid},
     json_form::{self, JsonRequests},
+    limits::Depth,
     msgpack::Container,
     plan::{Message, MessageId},
     resume::Resume,
@@ -33,6 +34,7 @@ pub enum Format {
 pub struct BoundMethod {
     pub(crate) plan: Arc<[Message]>,
     pub(crate) method: Arc<Method>,
+    pub(crate) depth: Depth,
 }
 
 pub(crate) struct Method {
@@ -51,6 +53,12 @@ pub(crate) struct Method {
 }
 
 impl BoundMethod {
+    /// Sets how many messages may be inside each other (default: 100).
+    #[must_use]
+    pub fn with_max_depth(self, messages: u16) -> Self {
+        Self { depth: Depth::up_to(messages), ..self }
+    }
+
     /// Returns the name in gRPC, such as `shop.v1.ShopService/PlaceOrder`.
     pub fn path(&self) -> &str {
         &self.method.path
@@ -110,10 +118,10 @@ impl BoundMethod {
     ///
     /// Fails if the value does not have the described type, or if the message cannot represent it.
     pub fn response(&self, value: &[u8], format: Format) -> Result<Vec<u8>, TranscodeError> {
-        let binary = encode(&self.plan, self.method.response, value)?;
+        let binary = encode(&self.plan, self.method.response, value, self.depth)?;
         match format {
             Format::Binary => Ok(binary),
-            Format::Json => json_form::from_binary(&self.method.descriptor.output(), &binary),
+            Format::Json => json_form::from_binary(&self.method.descriptor.output(), &binary, self.depth),
         }
     }
 
@@ -125,7 +133,7 @@ impl BoundMethod {
     pub fn append_response(&self, value: &[u8], format: Format, out: &mut Vec<u8>) -> Result<(), TranscodeError> {
         let start = out.len();
         let appended = match format {
-            Format::Binary => encode::append(&self.plan, self.method.response, value, out),
+            Format::Binary => encode::append(&self.plan, self.method.response, value, self.depth, out),
             Format::Json => self.response(value, format).map(|json| out.extend(json)),
         };
         appended.inspect_err(|_| out.truncate(start))
@@ -135,7 +143,7 @@ impl BoundMethod {
     pub fn error(&self, body: &[u8]) -> TypedError {
         let mut status = self.method.error.status(body);
         if let Some((name, root)) = &self.method.detail {
-            match encode(&self.plan, *root, body) {
+            match encode(&self.plan, *root, body, self.depth) {
                 Ok(detail) => status.detail = Some((name.clone(), detail)),
                 Err(error) => status.message += &format!(" (without its detail: {error})"),
             }
@@ -151,10 +159,10 @@ impl BoundMethod {
 
     fn request(&self, root: MessageId, message: &[u8], format: Format, bytes_max: usize) -> Transcoded<Vec<u8>> {
         match format {
-            Format::Binary => decode(&self.plan, root, message, bytes_max),
+            Format::Binary => decode(&self.plan, root, message, bytes_max, self.depth),
             Format::Json => {
-                let binary = self.method.json.to_binary(&self.plan, message)?;
-                decode(&self.plan, root, &binary, bytes_max)
+                let binary = self.method.json.to_binary(&self.plan, message, self.depth)?;
+                decode(&self.plan, root, &binary, bytes_max, self.depth)
             }
         }
     }

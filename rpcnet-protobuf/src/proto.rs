@@ -120,8 +120,11 @@ impl Proto {
         resolver.add(GoogleFileResolver::new());
         let mut compiler = Compiler::with_file_resolver(resolver);
         if let Err(error) = compiler.open_files(files) {
+            // protox refuses some similar names that `protoc` accepts.
+            let is_clash = ["camel-case name", "JSON name"].iter().any(|words| error.to_string().contains(words));
             let remedy = match error.is_file_not_found() {
                 true => ": pass it to `Proto::parse_files`, or its folder to `Proto::open`",
+                false if is_clash => ": rename one of the two fields",
                 false => "",
             };
             // Only the `Debug` text has the file and the line.

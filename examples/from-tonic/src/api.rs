@@ -1,5 +1,5 @@
-// Written by `rpcnet import`. You may edit this file. Checksum: 84d612a59a1e3cbb
-#![allow(dead_code, missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]
+// Written by `rpcnet import`. You may edit this file. Checksum: a3b9a9912deec2c1
+#![allow(dead_code, deprecated, missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]
 
 pub mod example {
     #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, ::serde::Serialize, ::serde::Deserialize)]
@@ -9,6 +9,8 @@ pub mod example {
         /// Set by the server.
         pub echoed_at: Option<super::google::protobuf::Timestamp>,
     }
+
+    ::rpcnet_grpc::impl_message!(Message, "example.Message", super::proto);
 
     pub mod echo_server {
         #[::rpcnet::service(name = "example.Echo")]
@@ -40,6 +42,8 @@ pub mod google {
             pub nanos: i32,
         }
 
+        ::rpcnet_grpc::impl_message!(Timestamp, "google.protobuf.Timestamp", super::super::proto);
+
         impl From<::std::time::SystemTime> for Timestamp {
             fn from(time: ::std::time::SystemTime) -> Self {
                 let nanos = match time.duration_since(::std::time::UNIX_EPOCH) {
@@ -67,16 +71,18 @@ pub mod google {
 
 /// Returns the files for `GrpcGateway::builder`.
 pub fn proto() -> ::std::result::Result<::rpcnet_grpc::Proto, ::rpcnet_grpc::ProtoError> {
-    let proto = ::rpcnet_grpc::Proto::from_descriptor_set(FILE_DESCRIPTOR_SET)?;
+    static FILES: ::std::sync::OnceLock<::std::result::Result<::rpcnet_grpc::Proto, ::rpcnet_grpc::ProtoError>> =
+        ::std::sync::OnceLock::new();
+    let proto = FILES.get_or_init(|| ::rpcnet_grpc::Proto::from_descriptor_set(FILE_DESCRIPTOR_SET)).clone()?;
     Ok(proto)
 }
 
 /// The encoded `FileDescriptorSet` of the files.
 pub const FILE_DESCRIPTOR_SET: &[u8] = b"\
-    \x0a\x99\x01\x0a\x0dmessage.proto\x12\x07example\x1a\x1fgoogle/protobuf/timestamp.proto\x22\
-    V\x0a\x07Message\x12\x12\x0a\x04text\x18\x01\x20\x01\x28\x09R\x04text\x127\x0a\x09echoed_a\
-    t\x18\x02\x20\x01\x28\x0b2\x1a.google.protobuf.TimestampR\x08echoedAtb\x06proto3\x0a\xbf\x01\
-    \x0a\x0aecho.proto\x12\x07example\x1a\x0dmessage.proto2\x90\x01\x0a\x04Echo\x12\x2a\x0a\x04\
-    Echo\x12\x10.example.Message\x1a\x10.example.Message\x12\x2d\x0a\x05Split\x12\x10.example.\
-    Message\x1a\x10.example.Message0\x01\x12\x2d\x0a\x07Forward\x12\x10.example.Message\x1a\x10\
-    .example.Messageb\x06proto3";
+    \x0a\x99\x01\x0a\x0dmessage.proto\x12\x07example\x1a\x1fgoogle/protobuf/timestamp.proto\x22V\
+    \x0a\x07Message\x12\x12\x0a\x04text\x18\x01\x20\x01\x28\x09R\x04text\x127\x0a\x09echoed_at\
+    \x18\x02\x20\x01\x28\x0b2\x1a.google.protobuf.TimestampR\x08echoedAtb\x06proto3\
+    \x0a\xbf\x01\x0a\x0aecho.proto\x12\x07example\x1a\x0dmessage.proto2\x90\x01\x0a\x04Echo\x12\
+    \x2a\x0a\x04Echo\x12\x10.example.Message\x1a\x10.example.Message\x12\x2d\x0a\x05Split\x12\x10.\
+    example.Message\x1a\x10.example.Message0\x01\x12\x2d\x0a\x07Forward\x12\x10.example.Message\
+    \x1a\x10.example.Messageb\x06proto3";

@@ -3,7 +3,8 @@
 use std::time::SystemTime;
 
 use rpcnet::stream;
-use tonic::{Request, Response, Status, codegen::BoxStream, transport::Channel};
+use tonic::{Code, Request, Response, Status, codegen::BoxStream, transport::Channel};
+use tonic_types::{ErrorDetails, StatusExt};
 
 use crate::tonic_api::{self, Message, echo_client::EchoClient, echo_server::Echo};
 
@@ -16,7 +17,8 @@ impl Echo for Handler {
     async fn echo(&self, request: Request<Message>) -> Result<Response<Message>, Status> {
         let request = request.into_inner();
         if request.text.is_empty() {
-            return Err(Status::invalid_argument("the message is empty"));
+            let details = ErrorDetails::with_bad_request_violation("text", "must not be empty");
+            return Err(Status::with_error_details(Code::InvalidArgument, "the message is empty", details));
         }
         Ok(Response::new(Message { echoed_at: Some(SystemTime::now().into()), ..request }))
     }

@@ -8,6 +8,7 @@ use tonic::transport::Channel;
 
 use crate::{
     api::example::{Message, echo_server::Echo},
+    details::google::rpc::{BadRequest, bad_request::FieldViolation},
     tonic_api::{self, echo_client::EchoClient},
 };
 
@@ -18,7 +19,9 @@ pub(crate) struct Handler {
 impl Echo for Handler {
     async fn echo(&self, request: Message) -> Result<Message, Status> {
         if request.text.is_empty() {
-            return Err(Status::invalid_argument("the message is empty"));
+            let violation = FieldViolation { field: "text".into(), description: "must not be empty".into() };
+            let detail = BadRequest { field_violations: vec![violation] };
+            return Err(Status::invalid_argument("the message is empty").with_detail(&detail)?);
         }
         Ok(Message { echoed_at: Some(SystemTime::now().into()), ..request })
     }

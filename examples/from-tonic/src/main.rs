@@ -1,11 +1,13 @@
 //! An rpcnet server replaces a tonic server. The tonic client and the `.proto` files stay as they are:
 //! `cargo run -p from-tonic`.
 //!
-//! `rpcnet import proto/echo.proto --output src/api.rs` has written the trait and the types. With `--serve`, the
-//! program prints the addresses of rpcnet and of gRPC, and keeps serving.
+//! `rpcnet import proto/echo.proto --output src/api.rs` has written the trait and the types, and the same command
+//! `src/details.rs` for `error_details.proto`. With `--serve`, the program prints the addresses of rpcnet and of gRPC,
+//! and keeps serving.
 
 mod api;
 mod before;
+mod details;
 mod echo;
 mod tonic_api;
 
@@ -19,6 +21,7 @@ use std::{
 use rpcnet::prelude::*;
 use rpcnet_grpc::GrpcGateway;
 use tonic::transport::{Channel, Endpoint, server::TcpIncoming};
+use tonic_types::StatusExt;
 
 use api::example::echo_server::{EchoClient, EchoServer};
 
@@ -75,7 +78,10 @@ async fn call(channel: Channel) -> Outcome<String> {
     }
     let forwarded = client.forward(message("far")).await?.into_inner().text;
     let refusal = client.forward(message("")).await.err().ok_or("an empty message was accepted")?;
-    Ok(format!("time: {has_time}; {words:?}; {forwarded}; {:?}: {}", refusal.code(), refusal.message()))
+    let invalid = client.echo(message("")).await.err().ok_or("an empty message was accepted")?;
+    let violations = invalid.get_details_bad_request().ok_or("the status has no `BadRequest`")?.field_violations;
+    let violations: Vec<_> = violations.iter().map(|it| format!("`{}` {}", it.field, it.description)).collect();
+    Ok(format!("time: {has_time}; {words:?}; {forwarded}; {:?}: {}; {violations:?}", refusal.code(), refusal.message()))
 }
 
 #[tokio::test]

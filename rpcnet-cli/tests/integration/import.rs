@@ -15,8 +15,77 @@ fn run(folder: &Path, arguments: &str) -> TestResult<(bool, String)> {
 #[test]
 fn the_formatted_source_of_the_example_is_current() -> TestResult {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/from-tonic");
-    let (_, output) = run(&example, "import proto/echo.proto -o src/api.rs --check")?;
-    assert_eq!(output, "src/api.rs is up to date\n");
+    check_current(&example, "proto/echo.proto", "src/api.rs")?;
+    check_current(&example, "proto/error_details.proto", "src/details.rs")
+}
+
+#[test]
+fn the_source_in_the_tests_of_the_gateway_is_current() -> TestResult {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../rpcnet-grpc/tests/grpc/imported");
+    check_current(&folder, "shapes.proto p1.proto p6.proto p13.proto", "api.rs")
+}
+
+/// Checks that importing `files` again would not change `source`.
+fn check_current(folder: &Path, files: &str, source: &str) -> TestResult {
+    let copy = tempfile::tempdir()?;
+    fs::copy(folder.join(source), copy.path().join("api.rs"))?;
+    let mut command = Command::new(env!("CARGO_BIN_EXE_rpcnet"));
+    command.arg("import").args(files.split(' ')).arg("-o").arg(copy.path().join("api.rs")).current_dir(folder);
+    let output = String::from_utf8(command.output()?.stdout)?;
+    assert!(output.ends_with("is up to date\n"), "run `rpcnet import {files} -o {source}`: {output}");
+    Ok(())
+}
+
+#[test]
+fn the_order_of_the_files_does_not_matter_and_a_diff_has_no_bytes() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    fs::create_dir(folder.path().join("inner"))?;
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), format!("syntax = 'proto3'; {text}"));
+    write("a.proto", "import 'inner/z.proto'; message A { Z z = 1; }")?;
+    write("b.proto", "message B { string b = 1; }")?;
+    write("inner/z.proto", "message Z {}")?;
+    assert!(run(folder.path(), "import a.proto b.proto inner/z.proto -o one.rs")?.0);
+    assert!(run(folder.path(), "import inner/z.proto b.proto a.proto -o two.rs")?.0);
+    assert_eq!(fs::read(folder.path().join("one.rs"))?, fs::read(folder.path().join("two.rs"))?);
+
+    write("b.proto", "message B { string b = 2; }")?;
+    let (is_ok, output) = run(folder.path(), "import a.proto b.proto inner/z.proto -o one.rs --check")?;
+    assert!(!is_ok && output.contains("of `b.proto` have changed") && !output.contains("\\x"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn changed_comments_and_further_services_make_the_source_outdated() -> TestResult {
+    let folder = tempfile::tempdir()?;
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), format!("syntax = 'proto3';\n{text}"));
+    write("a.proto", "import 'orders.proto'; message A { M m = 1; }")?;
+    write("orders.proto", "message M {}\nservice Orders { rpc Get(M) returns (M); }")?;
+    let (_, output) = run(folder.path(), "import a.proto -o api.rs")?;
+    assert!(output.contains("note: orders.proto:3: `Orders` is left out"), "{output}");
+    assert!(!run(folder.path(), "import a.proto orders.proto -o api.rs --check")?.0);
+    write("a.proto", "import 'orders.proto';\n// New.\nmessage A { M m = 1; }")?;
+    assert!(!run(folder.path(), "import a.proto -o api.rs --check")?.0);
+    Ok(())
+}
+
+#[test]
+fn files_that_would_not_compile_or_bind_are_refused_with_their_line() -> TestResult {
+    let chain: String = (0..65).map(|at| format!("message C{at} {{ optional C{} next = 1; }} ", at + 1)).collect();
+    let served = |message: &str| format!("{message} service S {{ rpc Get(M) returns (M); }}");
+    for (declarations, remedy) in [
+        ("message M { optional int32 fooBar = 1; oneof foo_bar { int32 a = 2; } }", "rename one"),
+        (&served("message M { oneof kind { int32 a_b = 1; int32 AB = 2; } }"), "whose letters differ"),
+        (&served("message M { required M next = 1; }"), "make it optional"),
+        (&served("message M { required group G = 1 {} }"), "make it a message"),
+        ("message SServer { message SClient {} } service S {}", "rename one"),
+        ("package rpcnet; service S {}", "choose another"),
+        (&format!("{chain} message C65 {{}} service S {{ rpc Get(C0) returns (C0); }}"), "shorten it"),
+    ] {
+        let folder = tempfile::tempdir()?;
+        fs::write(folder.path().join("a.proto"), format!("syntax = 'proto2';\n\n{declarations}"))?;
+        let (is_ok, output) = run(folder.path(), "import a.proto -o api.rs")?;
+        assert!(!is_ok && output.contains("a.proto:3: `") && output.contains(remedy), "{declarations}: {output}");
+    }
     Ok(())
 }
 

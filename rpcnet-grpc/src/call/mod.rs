@@ -1,6 +1,7 @@
 //! Makes the four kinds of call on a channel, and transcodes their messages.
 
 mod responses;
+mod transcoding;
 
 use std::{
     convert::Infallible,
@@ -29,6 +30,7 @@ use rpcnet_gateway::{Charge, DrainPhase};
 use rpcnet_protobuf::{BoundMethod, Format, TranscodeError};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::transcoding::transcode;
 use crate::{
     batch::{self, Items},
     details::{self, Details},
@@ -153,12 +155,9 @@ impl<C: Channel> Call<C> {
 
     /// Takes the message, so that its memory is free during the call.
     fn arguments(&mut self, message: Bytes) -> Result<Vec<u8>, ConnectError> {
-        let arguments =
-            self.method.arguments(&message, self.format, self.exchange.state.settings.transcoded_bytes_max());
-        let arguments = arguments.map_err(errors::of_request).map_err(refused)?;
-        drop(message);
-        self.arguments_memory.grow_to(arguments.len()).map_err(errors::no_memory).map_err(refused)?;
-        Ok(arguments)
+        let (method, format) = (&self.method, self.format);
+        let convert = move |bytes_max| method.arguments(&message, format, bytes_max);
+        transcode(&self.exchange.state.settings, &mut self.arguments_memory, convert).map_err(refused)
     }
 
     /// Waits for the arguments before a stream of requests. The time `since` the call began counts towards its timeout.
@@ -181,15 +180,15 @@ impl<C: Channel> Call<C> {
         let request_error = Arc::clone(self.request_error.insert(Arc::default()));
         let method = Arc::clone(&self.method);
         let format = self.format;
-        let bytes_max = self.exchange.state.settings.transcoded_bytes_max();
+        let state = Arc::clone(&self.exchange.state);
         let mut memory = Charge::empty(&self.exchange.memory);
         let requests = stream::poll_fn(move |cx| -> Poll<Option<Result<Vec<u8>, ConnectError>>> {
             // The channel asks for the next request when it has sent the previous one.
             memory.shrink_to(0);
             let Some(message) = ready!(messages.poll_next_unpin(cx)) else { return Poll::Ready(None) };
-            let item = method.request_item(&message?, format, bytes_max).map_err(errors::of_request)?;
-            memory.grow_to(item.len()).map_err(errors::no_memory)?;
-            Poll::Ready(Some(Ok(item)))
+            let message = message?;
+            let convert = |bytes_max| method.request_item(&message, format, bytes_max);
+            Poll::Ready(Some(transcode(&state.settings, &mut memory, convert)))
         });
         fallible_requests(requests.map_err(move |error| request_error.get_or_init(|| error).to_string()))
     }

@@ -89,3 +89,25 @@ async fn watching_an_unknown_service_says_so_until_the_shutdown() -> TestResult 
     assert_eq!(watch.code().await?, Code::Unavailable);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_passes_300_quiet_streams_of_its_connection() -> TestResult {
+    let setup = start().await?;
+    // With the first response, the client knows the limit.
+    assert!(setup.client.is_serving("").await?);
+    let streams = futures::future::try_join_all((0..300).map(|_| setup.client.call("Split", "wait")));
+    let _streams = tokio::time::timeout(crate::LONG, streams).await??;
+    assert_eq!(setup.client.call("Echo", "a").await?.text().await?, "a");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_text_of_a_lock_file_may_have_a_byte_order_mark() -> TestResult {
+    let (server, _) = serve(ServerConfig::without_port().build()?).await?;
+    let lock = serde_json::to_string_pretty(&[rpcnet::reflection::describe::<ShopServer<MyShop>>()])?;
+    builder(server.channel())
+        .with_schema_lock(&format!("\u{feff}{}", lock.replace('\n', "\r\n")))
+        .into_service()
+        .await?;
+    Ok(())
+}

@@ -7,6 +7,7 @@ mod calls;
 mod client;
 mod defaults;
 mod failover;
+mod imported;
 mod lifecycle;
 mod limits;
 mod shop;

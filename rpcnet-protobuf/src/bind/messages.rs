@@ -1,13 +1,13 @@
 //! Binds a message to a type, and checks that each of its fields has found a partner.
 
 use prost::Message as _;
-use prost_reflect::{DynamicMessage, FieldDescriptor, MessageDescriptor, OneofDescriptor};
+use prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, OneofDescriptor, Value};
 use rpcnet_schema::Type;
 
 use super::{Binder, or_exclude};
 use crate::{
     decode::flat_members,
-    descriptors::{declared_type, is_packed, oneof_of},
+    descriptors::{declared_type, has_own_default, is_packed, oneof_of},
     names,
     plan::{Codec, Field, FieldSlot, Label, Message, MessageId, Node, Usual},
     shape::{CHAIN_MAX, Shape},
@@ -202,10 +202,27 @@ fn slot(field: &FieldDescriptor) -> FieldSlot {
 
 /// Returns a record with the value of an unset field, if that may differ from zero.
 fn default_record(field: &FieldDescriptor) -> Vec<u8> {
-    let starts_at_nonzero = field.kind().as_enum().is_some_and(|values| values.default_value().number() != 0);
-    if field.field_descriptor_proto().default_value.is_none() && !starts_at_nonzero {
-        return Vec::new();
-    }
+    let value = match field.kind() {
+        // prost leaves out the value of a map's entry if it is the default, even if that has required fields.
+        Kind::Message(value) if field.parent_message().is_map_entry() => with_required_fields(&value, &mut Vec::new()),
+        _ if has_own_default(field) => field.default_value(),
+        _ => return Vec::new(),
+    };
     let mut message = DynamicMessage::new(field.parent_message().clone());
-    message.try_set_field(field, field.default_value()).map(|()| message.encode_to_vec()).unwrap_or_default()
+    message.try_set_field(field, value).map(|()| message.encode_to_vec()).unwrap_or_default()
+}
+
+/// Returns a message whose required fields have their defaults, except those that would repeat an `outer` message.
+fn with_required_fields(descriptor: &MessageDescriptor, outer: &mut Vec<MessageDescriptor>) -> Value {
+    let mut message = DynamicMessage::new(descriptor.clone());
+    outer.push(descriptor.clone());
+    for field in descriptor.fields().filter(FieldDescriptor::is_required) {
+        match field.kind() {
+            Kind::Message(inner) if outer.contains(&inner) => {}
+            Kind::Message(inner) => message.set_field(&field, with_required_fields(&inner, outer)),
+            _ => message.set_field(&field, field.default_value()),
+        }
+    }
+    outer.pop();
+    Value::Message(message)
 }

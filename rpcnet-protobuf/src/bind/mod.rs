@@ -15,10 +15,13 @@ use std::{
 };
 
 use prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
-use rpcnet_schema::{ServiceDescription, Type};
+use rpcnet_schema::{ServiceDescription, Type, trace::TypeTable};
+use serde::de::DeserializeOwned;
 
 use crate::{
-    BoundMethod, Proto, ProtoError, names,
+    BoundMessage, BoundMethod, Proto, ProtoError,
+    limits::Depth,
+    names,
     plan::{Message, MessageId},
     shape::Types,
 };
@@ -68,6 +71,34 @@ pub fn bind(proto: &Proto, services: &[ServiceDescription]) -> Result<Vec<BoundM
     Ok(bound)
 }
 
+/// Matches the message with this full name with the type `T`.
+///
+/// # Errors
+///
+/// Fails if `proto` lacks the message, or lists all mismatches with their remedies.
+pub fn bind_message<T: DeserializeOwned>(proto: &Proto, full_name: &str) -> Result<BoundMessage, ProtoError> {
+    bind_described(proto, full_name, TypeTable::describe::<T>)
+}
+
+fn bind_described(proto: &Proto, name: &str, describe: fn(&mut TypeTable) -> Type) -> Result<BoundMessage, ProtoError> {
+    let missing = || ProtoError(format!("the .proto files have no message `{name}`: give its name with its package"));
+    let message = proto.pool.get_message_by_name(name).ok_or_else(missing)?;
+    let mut table = TypeTable::default();
+    let ty = describe(&mut table);
+    let mut description = ServiceDescription::new(name, "");
+    table.finish(&mut description);
+
+    let types = Types::new(&description);
+    let mut findings = Findings::default();
+    let mut binder = Binder::new(proto, &types, &mut findings);
+    let decoded = binder.message(&message, &ty);
+    binder.direction = Direction::Response;
+    let encoded = binder.message(&message, &ty);
+    let plan = binder.plan;
+    ProtoError::check("the .proto file does not match the type", &findings.problems)?;
+    Ok(BoundMessage { plan, decoded, encoded })
+}
+
 /// Returns the traits that match a service best, unless they match another service better.
 fn partners<'a>(descriptor: &ServiceDescriptor, services: &'a [ServiceDescription]) -> Vec<&'a ServiceDescription> {
     let candidates = services.iter().filter(|service| !service.name.starts_with("rpcnet.")).filter_map(|service| {
@@ -101,20 +132,12 @@ fn bind_service(
     findings: &mut Findings,
 ) -> Vec<BoundMethod> {
     let types = &Types::new(service);
-    let mut binder = Binder {
-        proto,
-        types,
-        findings,
-        plan: Vec::new(),
-        known: HashMap::new(),
-        integer_enums: BTreeSet::new(),
-        direction: Direction::Request,
-        depth: 0,
-    };
+    let mut binder = Binder::new(proto, types, findings);
     let served = descriptor.methods().filter(|method| !proto.exclusions.contains(method.full_name()));
     let methods: Vec<_> = served.filter_map(|method| binder.method(&method)).collect();
     let plan = Arc::from(binder.plan);
-    methods.into_iter().map(|method| BoundMethod { plan: Arc::clone(&plan), method: Arc::new(method) }).collect()
+    let bound = |method| BoundMethod { plan: Arc::clone(&plan), method: Arc::new(method), depth: Depth::default() };
+    methods.into_iter().map(bound).collect()
 }
 
 fn is_declared(pool: &DescriptorPool, name: &str) -> bool {
@@ -148,7 +171,7 @@ enum Direction {
     Response,
 }
 
-/// Binds the methods of one service.
+/// Binds the methods of one service, or one message.
 struct Binder<'a> {
     proto: &'a Proto,
     types: &'a Types,
@@ -172,7 +195,20 @@ enum Reading {
     Whole,
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
+    fn new(proto: &'a Proto, types: &'a Types, findings: &'a mut Findings) -> Self {
+        Self {
+            proto,
+            types,
+            findings,
+            plan: Vec::new(),
+            known: HashMap::new(),
+            integer_enums: BTreeSet::new(),
+            direction: Direction::Request,
+            depth: 0,
+        }
+    }
+
     fn report(&mut self, problem: String) {
         self.findings.problems.push(problem);
     }

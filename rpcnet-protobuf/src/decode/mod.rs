@@ -26,9 +26,15 @@ const NAME_BYTES_MIN: usize = 256;
 const NAME_BYTES_MAX: usize = 64 * 1024;
 const USUAL_SLOTS: usize = 24;
 
-pub(crate) fn decode(plan: &[Message], root: MessageId, message: &[u8], bytes_max: usize) -> Transcoded<Vec<u8>> {
+pub(crate) fn decode(
+    plan: &[Message],
+    root: MessageId,
+    message: &[u8],
+    bytes_max: usize,
+    depth: Depth,
+) -> Transcoded<Vec<u8>> {
     let mut decoder = Decoder::new(plan, message, bytes_max);
-    decoder.message(root, message, Depth::default())?;
+    decoder.message(root, message, depth)?;
     Ok(decoder.out)
 }
 
@@ -57,7 +63,7 @@ impl<'a> Decoder<'a> {
 
     fn message(&mut self, id: MessageId, bytes: &[u8], depth: Depth) -> Transcoded {
         let message = &self.plan[id];
-        let depth = depth.deeper()?;
+        let depth = depth.inside(message)?;
         if !self.flat(message, bytes, depth) {
             let frame = Frame { bytes, base: self.found.len(), depth };
             self.index(message, &frame)?;

@@ -27,14 +27,14 @@ const EFFORT_PER_BYTE: usize = 64;
 const COPIES_PER_BYTE: usize = 16;
 const COPY_ALLOWANCE: usize = 32 * 1024 * 1024;
 
-pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8]) -> Transcoded<Vec<u8>> {
+pub(crate) fn encode(plan: &[Message], root: MessageId, value: &[u8], depth: Depth) -> Transcoded<Vec<u8>> {
     let mut out = Vec::new();
-    append(plan, root, value, &mut out)?;
+    append(plan, root, value, depth, &mut out)?;
     Ok(out)
 }
 
 /// Appends the message for `value`. After an error, `out` may end with a part of it.
-pub(crate) fn append(plan: &[Message], root: MessageId, value: &[u8], out: &mut Vec<u8>) -> Transcoded {
+pub(crate) fn append(plan: &[Message], root: MessageId, value: &[u8], depth: Depth, out: &mut Vec<u8>) -> Transcoded {
     /// Room for the key and the length of a value that is not a struct.
     const WRAPPER_BYTES: usize = 16;
     out.reserve(value.len() + WRAPPER_BYTES);
@@ -42,7 +42,7 @@ pub(crate) fn append(plan: &[Message], root: MessageId, value: &[u8], out: &mut 
         plan,
         out: mem::take(out),
         seen: Vec::new(),
-        depth: Depth::default(),
+        depth,
         effort: Effort::new(value, EFFORT_PER_BYTE),
         copies: Effort::new(value, COPIES_PER_BYTE).plus(COPY_ALLOWANCE),
         unknown: UnknownKeys::Log,
@@ -80,7 +80,7 @@ enum UnknownKeys {
 impl<'p> Encoder<'p> {
     fn message(&mut self, id: MessageId, token: Token<'_>, reader: &mut Reader<'_>) -> Transcoded {
         let outer = self.depth;
-        self.depth = outer.deeper()?;
+        self.depth = outer.inside(&self.plan[id])?;
         let written = self.node(&self.plan[id].body, token, reader);
         self.depth = outer;
         written
@@ -90,7 +90,7 @@ impl<'p> Encoder<'p> {
     #[inline]
     fn next_message(&mut self, id: MessageId, reader: &mut Reader<'_>) -> Transcoded {
         let outer = self.depth;
-        self.depth = outer.deeper()?;
+        self.depth = outer.inside(&self.plan[id])?;
         let written = self.next_node(&self.plan[id].body, reader);
         self.depth = outer;
         written

@@ -67,7 +67,7 @@ fn parse(message: &[u8]) -> Option<DynamicMessage> {
 
 /// Returns a form that does not depend on the order of maps, and in which NaN equals itself.
 fn as_json(message: &[u8]) -> Option<Value> {
-    serde_json::from_slice(&json_form::from_binary(&ECHO.method.descriptor.input(), message).ok()?).ok()
+    serde_json::from_slice(&json_form::from_binary(&ECHO.method.descriptor.input(), message, ECHO.depth).ok()?).ok()
 }
 
 #[cfg(test)]

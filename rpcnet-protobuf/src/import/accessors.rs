@@ -4,6 +4,8 @@ use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, Va
 
 use super::{
     Importer,
+    defaults::literal,
+    enums::distinct_values,
     messages::declared_fields,
     modules::block,
     names,
@@ -29,7 +31,7 @@ impl Importer {
         let name = names::snake(field.name());
         let ty = path_to(values.full_name(), values.name(), module);
         let number = field.default_value().as_enum_number();
-        let default = values.values().find(|value| Some(value.number()) == number).map(|value| names::variant(&value));
+        let default = distinct_values(values).iter().find(|value| Some(value.number()) == number).map(names::variant);
         let default =
             default.map_or_else(|| "unwrap_or_default()".to_owned(), |variant| format!("unwrap_or({ty}::{variant})"));
         let (returned, get, verb, set) = match field {
@@ -53,7 +55,7 @@ impl Importer {
             ),
         };
         let mut methods = vec![block(&format!("pub fn {name}(&self) -> {returned}"), &get)];
-        let setter = format!("{verb}_{}", name.trim_start_matches("r#"));
+        let setter = format!("{verb}_{}", names::unraw(&name));
         if field.parent_message().fields().all(|other| names::snake(other.name()) != setter) {
             methods.push(block(&format!("pub fn {setter}(&mut self, value: {ty})"), &set));
         }
@@ -66,23 +68,8 @@ impl Importer {
         let (returned, value) = match field.default_value() {
             Value::String(text) => ("&str".to_owned(), format!("as_deref().unwrap_or({text:?})")),
             Value::Bytes(bytes) => ("&[u8]".to_owned(), format!("as_deref().unwrap_or(b\"{}\")", bytes.escape_ascii())),
-            number => (ty.clone(), format!("unwrap_or({})", literal(&number, &ty))),
+            number => (ty.clone(), format!("unwrap_or({})", literal(&number))),
         };
         block(&format!("pub fn {name}(&self) -> {returned}"), &format!("self.{name}.{value}"))
-    }
-}
-
-/// Returns the expression for a `bool`, or a number of the type `ty`.
-fn literal(value: &Value, ty: &str) -> String {
-    let text = match value {
-        Value::F32(number) => format!("{number:?}"),
-        Value::F64(number) => format!("{number:?}"),
-        other => other.to_string(),
-    };
-    match text.as_str() {
-        "inf" => format!("{ty}::INFINITY"),
-        "-inf" => format!("{ty}::NEG_INFINITY"),
-        "NaN" => format!("{ty}::NAN"),
-        _ => text,
     }
 }

@@ -3,7 +3,7 @@
 use prost_reflect::{EnumDescriptor, EnumValueDescriptor};
 
 use super::{
-    Importer,
+    Importer, deprecation,
     modules::{Module, block},
     names,
 };
@@ -19,11 +19,17 @@ impl Importer {
         let mut variants = String::new();
         for (index, value) in values.iter().enumerate() {
             variants += &self.comments.documentation(&file, value.path());
+            variants += deprecation(value.enum_value_descriptor_proto().options.as_ref().and_then(|it| it.deprecated));
             variants += if index == 0 { "#[default]\n" } else { "" };
             variants += &format!("{} = {},\n", names::variant(value), value.number());
         }
-        let documentation = self.comments.documentation(&file, declared.path());
-        root.add(&module, format!("{documentation}{DERIVE}{}", block(&format!("pub enum {name}"), &variants)));
+        let item = [
+            &self.comments.documentation(&file, declared.path()),
+            deprecation(declared.enum_descriptor_proto().options.as_ref().and_then(|it| it.deprecated)),
+            DERIVE,
+            &block(&format!("pub enum {name}"), &variants),
+        ];
+        root.add(&module, item.concat());
         root.add(&module, block(&format!("impl {name}"), &self.name_methods(&values)));
         root.add(&module, self.number_conversions(&name, &values));
     }

@@ -3,7 +3,7 @@
 use prost_reflect::{FieldDescriptor, MessageDescriptor, OneofDescriptor};
 
 use super::{
-    Importer,
+    Importer, deprecation,
     modules::{Module, block, relative},
     names,
 };
@@ -15,7 +15,7 @@ impl Importer {
         let module = names::module_of(message.full_name());
         let mut members = String::new();
         for field in declared_fields(message).iter().filter(|field| oneof_of(field).is_none()) {
-            members += &self.comments.documentation(&file, field.path());
+            members += &self.head_of(field);
             members += &format!("pub {}: {},\n", names::snake(field.name()), self.field_type(field, &module));
         }
         for oneof in oneofs(message) {
@@ -25,13 +25,21 @@ impl Importer {
             self.oneof(&oneof, root);
         }
         let name = names::pascal(message.name());
+        let default_impl = self.default_impl(message);
+        let derived_default = if default_impl.is_some() { "" } else { "Default, " };
         let item = [
             self.comments.documentation(&file, message.path()),
-            self.attributes(&declared_fields(message), "Default, ", &name, message.full_name()),
+            deprecation(message.descriptor_proto().options.as_ref().and_then(|it| it.deprecated)).to_owned(),
+            self.attributes(&declared_fields(message), derived_default, &name, message.full_name()),
             "#[serde(default)]\n".to_owned(),
             block(&format!("pub struct {name}"), &members),
         ];
         root.add(&module, item.concat());
+        let files = relative(&module, &[], "proto");
+        root.add(&module, format!("::rpcnet_grpc::impl_message!({name}, {:?}, {files});\n", message.full_name()));
+        if let Some(default_impl) = default_impl {
+            root.add(&module, default_impl);
+        }
         let accessors = self.accessors(message, &module);
         if !accessors.is_empty() {
             root.add(&module, block(&format!("impl {name}"), &accessors));
@@ -39,8 +47,15 @@ impl Importer {
         match message.full_name() {
             TIMESTAMP => root.add(&module, include_str!("timestamp.rs.txt").to_owned()),
             "google.protobuf.Duration" => root.add(&module, include_str!("duration.rs.txt").to_owned()),
+            "google.protobuf.Any" => root.add(&module, include_str!("any.rs.txt").to_owned()),
             _ => {}
         }
+    }
+
+    /// Returns the documentation and the attributes of a field or a variant.
+    fn head_of(&self, field: &FieldDescriptor) -> String {
+        let option = field.field_descriptor_proto().options.as_ref().and_then(|options| options.deprecated);
+        self.comments.documentation(&field.parent_file(), field.path()) + deprecation(option)
     }
 
     fn oneof(&self, oneof: &OneofDescriptor, root: &mut Module) {
@@ -48,8 +63,7 @@ impl Importer {
         let module = names::module_of(oneof.full_name());
         let fields: Vec<_> = oneof.fields().filter(|field| !field.is_group()).collect();
         let variant = |field: &FieldDescriptor| {
-            let documentation = self.comments.documentation(&file, field.path());
-            format!("{documentation}{}({}),\n", names::pascal(field.name()), self.field_type(field, &module))
+            format!("{}{}({}),\n", self.head_of(field), names::pascal(field.name()), self.field_type(field, &module))
         };
         let name = names::oneof(oneof);
         let item = [

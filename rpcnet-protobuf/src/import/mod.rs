@@ -4,8 +4,11 @@
 mod accessors;
 mod clashes;
 mod comments;
+mod declaration;
+mod defaults;
 mod embedded;
 mod enums;
+mod limits;
 mod messages;
 mod modules;
 mod names;
@@ -14,7 +17,7 @@ mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use prost_reflect::{EnumDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{EnumDescriptor, FileDescriptor, Kind, MessageDescriptor, ServiceDescriptor};
 
 use self::{comments::Comments, modules::Module};
 use crate::{Proto, ProtoError};
@@ -27,32 +30,69 @@ pub struct Imported {
     pub source: String,
     /// The part of the source that embeds the files. It changes with their declarations, but not with their comments.
     pub descriptors: String,
+    /// A sentence for each declaration that is left out, and other advice.
+    pub notes: Vec<String>,
+    /// The name of each embedded file, and its part of the literal.
+    files: Vec<(String, String)>,
+}
+
+impl Imported {
+    /// Returns whether `source` embeds the same files, in any order and formatting.
+    pub fn is_embedded_in(&self, source: &str) -> bool {
+        let length: usize = self.files.iter().map(|(_, part)| part.len()).sum();
+        embedded::literal_of(source).len() == length && self.files_missing_in(source).is_empty()
+    }
+
+    /// Returns the names of the files that `source` lacks, or embeds with other declarations.
+    pub fn files_missing_in(&self, source: &str) -> Vec<&str> {
+        let literal = embedded::literal_of(source);
+        self.files.iter().filter(|(_, part)| !literal.contains(part)).map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// Returns an imported `source` without the bytes of its embedded files.
+    pub fn without_embedded_bytes(source: &str) -> String {
+        let (before, _, after) = embedded::split(source);
+        [before, after].concat()
+    }
 }
 
 /// Returns Rust source for the files of `proto`, and for the types that they use from their imports.
 ///
 /// # Errors
 ///
-/// Fails if the files declare nothing, or names that are the same in Rust.
+/// Fails if the files declare nothing, or something that would not compile or bind, such as two names that are the
+/// same in Rust.
 pub fn import(proto: &Proto) -> Result<Imported, ProtoError> {
     let is_own = |file: &FileDescriptor| !proto.imports.contains(file.name()) && !embedded::is_built_in(file);
     let files: Vec<_> = proto.pool.files().filter(is_own).collect();
     let importer = Importer::new(proto, &files);
-    ProtoError::check("cannot import the files", &importer.clashes(&files))?;
+    ProtoError::check("cannot import the files", &importer.clashes())?;
+    ProtoError::check("cannot import the files", &importer.unsupported())?;
     let mut root = Module::default();
     importer.messages.values().for_each(|message| importer.message(message, &mut root));
     importer.enums.values().for_each(|values| importer.enumeration(values, &mut root));
-    files.iter().flat_map(FileDescriptor::services).for_each(|service| importer.service(&service, &mut root));
+    importer.services.iter().for_each(|service| importer.service(service, &mut root));
     if root.is_empty() {
         return Err(ProtoError("the files declare no service and no type: pass the files that do".to_owned()));
     }
-    let descriptors = embedded::descriptors(proto);
-    let source = [HEAD, &root.source(), &embedded::function(&importer.exclusions(proto)), &descriptors].join("\n");
-    Ok(Imported { source, descriptors })
+    let mut exclusions = proto.exclusions.clone();
+    let mut notes = BTreeSet::from_iter(importer.advice());
+    for (declaration, reason) in importer.left_out(proto) {
+        notes.insert(format!("{declaration} {reason}"));
+        exclusions.insert(declaration.full_name);
+    }
+    let files = embedded::files(proto);
+    let descriptors = embedded::descriptors(&files);
+    let source = [HEAD, &root.source(), &embedded::function(&exclusions), &descriptors].join("\n");
+    Ok(Imported { source, descriptors, notes: notes.into_iter().collect(), files })
 }
 
-const HEAD: &str =
-    "#![allow(dead_code, missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]\n";
+const HEAD: &str = "#![allow(dead_code, deprecated, missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::pedantic)]\n";
+
+/// Returns the attribute for a declaration whose options have this value of `deprecated`.
+fn deprecation(option: Option<bool>) -> &'static str {
+    if option == Some(true) { "#[deprecated]\n" } else { "" }
+}
 
 /// The declarations that become Rust types, by their full names.
 struct Importer {
@@ -60,13 +100,16 @@ struct Importer {
     enums: BTreeMap<String, EnumDescriptor>,
     /// How many of them have each name in Rust.
     names: BTreeMap<String, usize>,
+    services: Vec<ServiceDescriptor>,
     comments: Comments,
 }
 
 impl Importer {
     fn new(proto: &Proto, files: &[FileDescriptor]) -> Self {
         let is_own = |file: FileDescriptor| files.contains(&file);
-        let methods = files.iter().flat_map(FileDescriptor::services).flat_map(|it| it.methods().collect::<Vec<_>>());
+        let mut services: Vec<_> = files.iter().flat_map(FileDescriptor::services).collect();
+        services.sort_by(|left, right| left.full_name().cmp(right.full_name()));
+        let methods = services.iter().flat_map(ServiceDescriptor::methods);
         let mut unvisited: Vec<_> =
             methods.flat_map(|method| [method.input(), method.output()]).map(Kind::Message).collect();
         unvisited.extend(proto.pool.all_messages().filter(|it| is_own(it.parent_file())).map(Kind::Message));
@@ -91,18 +134,6 @@ impl Importer {
         let oneofs = messages.values().flat_map(messages::oneofs).map(|oneof| names::oneof(&oneof));
         let declared = messages.values().map(MessageDescriptor::name).chain(enums.values().map(EnumDescriptor::name));
         declared.map(names::pascal).chain(oneofs).for_each(|name| *names.entry(name).or_default() += 1);
-        Self { messages, enums, names, comments: Comments::of(&proto.pool) }
-    }
-
-    /// Returns the full names of the parts that have no partner: groups, extensions and imported services.
-    fn exclusions(&self, proto: &Proto) -> BTreeSet<String> {
-        let mut names = proto.exclusions.clone();
-        for message in self.messages.values() {
-            names.extend(message.fields().filter(|field| field.is_group()).map(|field| field.full_name().to_owned()));
-            names.extend(message.extensions().map(|extension| extension.full_name().to_owned()));
-        }
-        let imported = proto.pool.services().filter(|service| proto.imports.contains(service.parent_file().name()));
-        names.extend(imported.map(|service| service.full_name().to_owned()));
-        names
+        Self { messages, enums, names, services, comments: Comments::of(&proto.pool) }
     }
 }

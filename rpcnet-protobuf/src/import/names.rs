@@ -37,6 +37,11 @@ pub(super) fn variant(value: &EnumValueDescriptor) -> String {
     identifier(rest.filter(|rest| rest.starts_with(char::is_uppercase)).unwrap_or(&name).to_owned())
 }
 
+/// Returns the name that serde and the macro use for an identifier.
+pub(super) fn unraw(identifier: &str) -> &str {
+    identifier.trim_start_matches("r#")
+}
+
 fn identifier(name: String) -> String {
     match name.as_str() {
         "" => "__".to_owned(),

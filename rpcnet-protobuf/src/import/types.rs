@@ -21,7 +21,8 @@ impl Importer {
     /// Returns the name of a standard type or trait, with its path if a declaration has the same name.
     pub(super) fn standard(&self, path: &str) -> String {
         let name = path.rsplit("::").next().unwrap_or(path);
-        if self.names.contains_key(name) { format!("::std::{path}") } else { name.to_owned() }
+        let is_trait = self.services.iter().any(|service| names::pascal(service.name()) == name);
+        if is_trait || self.names.contains_key(name) { format!("::std::{path}") } else { name.to_owned() }
     }
 
     /// Returns the type of a field, as `module` names it.
@@ -88,9 +89,13 @@ pub(super) fn path_to(full_name: &str, name: &str, module: &[String]) -> String 
 
 /// Returns whether the message of a field contains itself through this field.
 fn is_boxed(field: &FieldDescriptor) -> bool {
-    let is_inline = |field: &FieldDescriptor| !field.is_list() && !field.is_map();
+    contains_parent(field, |field| !field.is_list() && !field.is_map())
+}
+
+/// Returns whether a field leads back to its message, through fields that `is_followed` accepts.
+pub(super) fn contains_parent(field: &FieldDescriptor, is_followed: impl Fn(&FieldDescriptor) -> bool) -> bool {
     let is_parent = |inner: &FieldDescriptor| inner.kind().as_message() == Some(field.parent_message());
-    reachable(std::slice::from_ref(field), is_inline).iter().any(is_parent)
+    reachable(std::slice::from_ref(field), is_followed).iter().any(is_parent)
 }
 
 /// Returns the fields that `is_followed` accepts, also inside their messages at any depth.

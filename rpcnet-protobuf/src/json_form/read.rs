@@ -30,13 +30,13 @@ pub(crate) struct JsonRequests {
 }
 
 impl JsonRequests {
-    pub(crate) fn to_binary(&self, plan: &[plan::Message], json: &[u8]) -> Transcoded<Vec<u8>> {
+    pub(crate) fn to_binary(&self, plan: &[plan::Message], json: &[u8], depth: Depth) -> Transcoded<Vec<u8>> {
         /// Each `Any` around a value reads it once more, to find the type.
         const PASSES_MAX: usize = 8;
         let effort = Effort::new(json, PASSES_MAX);
         let mut reader = Reader { requests: self, plan, out: Vec::new(), effort, unknown: Unknown::Skipped };
         let mut json = Cursor::new(json)?;
-        reader.message(&self.descriptor, &mut json, Depth::default())?;
+        reader.message(&self.descriptor, &mut json, depth)?;
         json.end()?;
         Ok(reader.out)
     }

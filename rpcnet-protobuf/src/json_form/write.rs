@@ -18,11 +18,11 @@ use crate::{
 /// The names of fields and enum values can make the JSON form a hundred times as large.
 const BYTES_MAX: usize = 256 * 1024 * 1024;
 
-pub(crate) fn from_binary(message: &MessageDescriptor, binary: &[u8]) -> Transcoded<Vec<u8>> {
+pub(crate) fn from_binary(message: &MessageDescriptor, binary: &[u8], depth: Depth) -> Transcoded<Vec<u8>> {
     /// Only the content of an `Any` can have messages that must be merged.
     const COPIES_MAX: usize = 8;
     let mut writer = Writer { out: Vec::new(), effort: Effort::new(binary, COPIES_MAX) };
-    writer.message(message, binary, Depth::default())?;
+    writer.message(message, binary, depth)?;
     Ok(writer.out)
 }
 
