@@ -14,7 +14,7 @@ pub struct Version {
     pub value: Bytes,
 }
 
-/// What one node knows about the cluster.
+/// The state of the cluster, as one node sees it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Status {
     /// Each election increases this number.
