@@ -133,7 +133,12 @@ class Writer:
                 parts.append(f"oneof {name} {{ {' '.join(self.field(*member, True) for member in members)} }}")
             else:
                 parts.append(self.field(name, number, False))
-        return f"message {declared.name} {{ {self.deprecation()}".rstrip() + "\n" + "".join(f"  {part}\n" for part in parts) + "}"
+        return (
+            f"message {declared.name} {{ {self.deprecation()}".rstrip()
+            + "\n"
+            + "".join(f"  {part}\n" for part in parts)
+            + "}"
+        )
 
     def declaration(self, declared: Declared) -> str:
         return self.enum(declared) if declared.values else self.message(declared)
@@ -147,7 +152,9 @@ class Writer:
 
     def service(self, messages: list[str]) -> str:
         def side() -> str:
-            return "stream " * self.chance(0.15) + (self.well_known() if self.chance(0.1) else self.random.choice(messages))
+            return "stream " * self.chance(0.15) + (
+                self.well_known() if self.chance(0.1) else self.random.choice(messages)
+            )
 
         methods = ["rpc Echo(Root) returns (Root);"]
         for name in self.random.sample(MEMBER_NAMES.split(), self.random.randint(0, 2)):

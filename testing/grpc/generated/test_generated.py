@@ -115,7 +115,9 @@ def letters(name):
 
 def real_oneof(field):
     oneof = field.containing_oneof
-    return oneof if oneof and not (len(oneof.fields) == 1 and oneof.name.lstrip("X_") == field.name.lstrip("X_")) else None
+    return (
+        oneof if oneof and not (len(oneof.fields) == 1 and oneof.name.lstrip("X_") == field.name.lstrip("X_")) else None
+    )
 
 
 def check_value(field, python, rust):
@@ -230,7 +232,9 @@ def test_random_files():
         Path(f"files/{name}.messages").write_text(json.dumps([list(it.SerializeToString()) for it in messages[name]]))
 
     # prost counts the entries of maps towards its limit of 100 levels.
-    with_prost = compile_with_prost([name for name in messages if "Link50" not in Path(f"files/{name}.proto").read_text()])
+    with_prost = compile_with_prost(
+        [name for name in messages if "Link50" not in Path(f"files/{name}.proto").read_text()]
+    )
     usual = [name for name in messages if name not in long_chains]
     programs = {f"part{at}": usual[at : at + FILES_PER_PROGRAM] for at in range(0, len(usual), FILES_PER_PROGRAM)}
     for program, names in [*programs.items(), ("chains", long_chains)]:
