@@ -108,7 +108,7 @@ async fn values_of_each_kind_nest_100_levels_deep() {
 fn each_side_has_a_setting_that_counts_the_levels_of_the_type() {
     const STACK_BYTES: usize = 16 << 20;
     let filter = |levels| (0..levels).fold(Filter::Id, |left, _| Filter::Or { left: left.into() });
-    let run = async {
+    let run = async move {
         let (_server, client) = connect(development(), None).await;
         let client = TreesClient::new(client);
         // The arguments are a level, too.
