@@ -1,12 +1,15 @@
 //! Calls of a plain client during and after an outage.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, rc::Rc, time::Duration};
 
 use rpcnet::{AnyChannel, prelude::*};
-use rpcnet_cluster::{ClusterClient, StaticWorkers, TestCluster, TestNode};
-use tokio::time::{Instant, sleep};
+use rpcnet_cluster::{ClusterClient, StaticWorkers, TestNode};
+use tokio::{
+    sync::Barrier,
+    time::{Instant, sleep},
+};
 
-use crate::tokens::{MyTokens, TokensClient, TokensServer, workers};
+use crate::tokens::{TokensClient, workers};
 
 #[test]
 fn first_call_after_a_silent_outage_succeeds_soon() {
@@ -31,22 +34,29 @@ fn first_call_after_a_silent_outage_succeeds_soon() {
 
 #[test]
 fn connection_that_is_closed_during_an_outage_ends_soon() {
-    // The test's `ClusterClient` would reconnect to a member, with tasks of its own.
-    let server = async |node: TestNode| {
-        let server = Server::builder(node.server_config().build()?).service(TokensServer::new(MyTokens("a".into())));
-        node.serve(&server.start().await?).await
-    };
-    TestCluster::builder().with_node("a", server).run(async move |cluster| {
+    let host_step = Rc::new(Barrier::new(2));
+    let test_step = Rc::clone(&host_step);
+    // The test's own host is a member, whose attempts to reach other nodes have tasks too.
+    let program = async move |node: TestNode| {
         let tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
         let before = tasks();
-        let client = Client::connect(cluster.node().addr_of("a"), cluster.node().client_config().build()?).await?;
-        cluster.partition(&["a"]).await;
+        let client = Client::connect(node.addr_of("a"), node.client_config().build()?).await?;
+        host_step.wait().await; // The client is connected.
+        host_step.wait().await; // The server is unreachable.
         // The probe timeout of QUIC doubles with each lost probe.
         assert!(TokensClient::new(client.clone()).with_timeout(Duration::from_secs(20)).name().await.is_err());
         client.close().await;
         drop(client);
         sleep(Duration::from_secs(3)).await;
         assert_eq!(tasks(), before);
+        host_step.wait().await; // The check has passed.
+        Ok(())
+    };
+    workers(1).with_node("client", program).run(async move |cluster| {
+        test_step.wait().await;
+        cluster.partition(&["a"]).await;
+        test_step.wait().await;
+        test_step.wait().await;
         Ok(())
     });
 }
