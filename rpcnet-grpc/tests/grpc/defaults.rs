@@ -37,6 +37,16 @@ async fn a_burst_beyond_the_memory_of_the_server_is_served() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_request_beyond_the_memory_of_the_server_is_served() -> TestResult {
+    const BYTES: usize = 70 << 20;
+    let setup = start_with(ServerConfig::development(), |gateway| gateway.with_max_request_size(2 * BYTES)).await?;
+    setup.shop.release();
+    let text = format!("hold{}", "a".repeat(BYTES));
+    assert_eq!(setup.client.call("Echo", &text).await?.text().await?, text.len().to_string());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_token_reaches_a_local_server_and_never_the_wire() -> TestResult {
     let setup = start().await?;
     let token = "a".repeat(15_000);

@@ -134,10 +134,12 @@ impl LocalSession {
             return Err(expired_unsent());
         }
         let request_bytes = message.len() + metadata.memory_bytes();
-        let _credit = self.server.as_ref().and_then(|server| server.credit(message.len()));
+        let credit = self.server.as_ref().and_then(|server| server.credit(message.len()));
+        // A request that a gateway has counted needs no room, but must still respect the maximum size.
+        let is_covered = credit.is_some() && message.len() <= self.gate.request_bytes_max;
         let request = CallRequest {
             method_id: call.method_id,
-            arrival: Arrival::Whole(message.len()),
+            arrival: Arrival::Whole(if is_covered { 0 } else { message.len() }),
             time_left: Some(call.deadline - now),
             fields: &Fields { encoding: call.encoding, user: call.forwarded_user.clone(), ..Fields::default() },
             evidence,
