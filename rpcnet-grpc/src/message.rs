@@ -10,7 +10,7 @@ use crate::{Proto, ProtoError};
 
 /// A type that stands for a Protobuf message. `rpcnet import` implements it with [`impl_message!`](crate::impl_message).
 ///
-/// The conversions are those of the gateway. So unknown fields are skipped, and a message that sets an
+/// Messages are converted as in the gateway. So unknown fields are skipped, and a message that sets an
 /// [excluded](Proto::exclude) field is refused. Up to 128 messages may be inside each other.
 ///
 /// ```

@@ -28,7 +28,7 @@ impl Depth {
         Ok(Self { messages: self.messages + 1, ..self })
     }
 
-    /// Enters a message. The entry of a map is none for the user.
+    /// Enters a message. A map entry does not count, because users do not declare it as a message.
     #[inline]
     pub(crate) fn inside(self, message: &Message) -> Transcoded<Self> {
         if matches!(message.body, Node::Entry(_)) { Ok(self) } else { self.deeper() }

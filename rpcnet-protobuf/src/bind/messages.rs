@@ -212,7 +212,7 @@ fn default_record(field: &FieldDescriptor) -> Vec<u8> {
     message.try_set_field(field, value).map(|()| message.encode_to_vec()).unwrap_or_default()
 }
 
-/// Returns a message whose required fields have their defaults, except those that would repeat an `outer` message.
+/// Returns a message whose required fields have their defaults. A field that repeats an `outer` message stays unset.
 fn with_required_fields(descriptor: &MessageDescriptor, outer: &mut Vec<MessageDescriptor>) -> Value {
     let mut message = DynamicMessage::new(descriptor.clone());
     outer.push(descriptor.clone());

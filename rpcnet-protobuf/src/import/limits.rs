@@ -1,4 +1,4 @@
-//! Finds the declarations that cannot be served, and those that are left out.
+//! Finds the declarations that the import refuses or leaves out.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::{Proto, descriptors::oneof_of};
 /// The longest chain of different messages that a service's description contains, also if each is in a oneof.
 const CHAIN_MAX: usize = 64;
 
-/// The longest chain of maps that rustc follows with its default `recursion_limit`.
+/// A longer chain of messages gets a note, because it may exceed rustc's default `recursion_limit`.
 const CHAIN_OF_RUSTC: usize = 16;
 
 impl Importer {

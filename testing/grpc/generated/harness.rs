@@ -1,4 +1,4 @@
-//! Checks the imported types of one file against those of prost, and against the messages that Python has written.
+//! Checks the imported types of one file against prost's types, and against the messages that Python has written.
 
 use std::{error::Error, fmt::Debug, fs, io::Write};
 
