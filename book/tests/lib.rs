@@ -44,18 +44,18 @@ macro_rules! chapters {
 // The chapter "clusters/platforms.md" is missing here, because its snippets need many dependencies. `rpcnet-discovery`
 // compiles it.
 //
-// The code of "tutorials/streaming.md", "tutorials/cluster.md", "tutorials/page-and-worker.md" and "tutorials/login.md"
+// The code of "tutorial.md", "walkthroughs/cluster.md", "walkthroughs/page-and-worker.md" and "walkthroughs/login.md"
 // belongs to projects of their own. `testing/tutorials` compiles and runs it.
 chapters! {
     introduction: "introduction.md",
-    getting_started: "getting-started.md",
+    new_project: "new-project.md",
     installation: "installation.md",
     concepts: "concepts.md",
     services: "services.md",
     service_macro: "macro.md",
-    carriers: "carriers.md",
+    transports: "transports.md",
     web: "web.md",
-    login: "login.md",
+    authentication: "authentication.md",
     both_directions: "both-directions.md",
     streaming: "streaming.md",
     models: "models.md",

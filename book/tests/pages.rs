@@ -59,10 +59,10 @@ fn no_snippet_is_excluded_from_compilation() -> io::Result<()> {
 #[test]
 fn copies_of_code_from_chapters_are_up_to_date() -> io::Result<()> {
     for (chapter, file) in [
-        ("getting-started.md", "rpcnet-cli/templates/src/lib.rs"),
-        ("getting-started.md", "rpcnet-cli/templates/src/bin/server.rs"),
-        ("getting-started.md", "rpcnet-cli/templates/src/bin/client.rs"),
-        ("getting-started.md", "book/tests/greeting.rs"),
+        ("new-project.md", "rpcnet-cli/templates/src/lib.rs"),
+        ("new-project.md", "rpcnet-cli/templates/src/bin/server.rs"),
+        ("new-project.md", "rpcnet-cli/templates/src/bin/client.rs"),
+        ("new-project.md", "book/tests/greeting.rs"),
         ("clusters/overview.md", "book/tests/compute.rs"),
         ("macro.md", "ui-tests/fail/not_async.stderr"),
     ] {
