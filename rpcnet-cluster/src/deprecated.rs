@@ -1,4 +1,4 @@
-//! The names of the release 5fea051, as hidden aliases. `book/src/migration.md` lists the changes without an alias.
+//! The names of the release 5fea051, as hidden aliases. `CHANGELOG.md` lists the changes without an alias.
 //!
 //! [`ServerBuilderExt`](crate::ServerBuilderExt) declares its deprecated method itself.
 

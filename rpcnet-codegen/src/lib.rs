@@ -1,7 +1,7 @@
 //! Generates the code of `#[rpcnet::service]`: from a trait, it generates the trait that servers implement, a typed
 //! client, a server, and a table of methods.
 //!
-//! The macro (`rpcnet-macros`) and the command `rpcnet-gen` use this crate. Only `input` reads files, and nothing
+//! The macro (`rpcnet-macros`) and the CLI command `rpcnet-gen` use this crate. Only `input` reads files, and nothing
 //! depends on `proc_macro`. It is not meant to be used directly, and its API may change in any release.
 //!
 //! | pass | purpose |

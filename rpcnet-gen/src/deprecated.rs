@@ -1,4 +1,4 @@
-//! The names of the release 5fea051, as hidden aliases. `book/src/migration.md` lists the changes without an alias.
+//! The names of the release 5fea051, as hidden aliases. `CHANGELOG.md` lists the changes without an alias.
 
 // A re-export, because variants cannot be imported through a type alias. rustc does not warn about its use.
 #[deprecated(note = "use `FileState`")]

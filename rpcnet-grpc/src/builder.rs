@@ -106,8 +106,8 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
     /// Listens with TLS 1.3 (default: without TLS, and only on loopback).
     ///
     /// `config` is usually a clone of the server's. The gateway takes its certificates and their reloading, its rules
-    /// for client certificates, its handshake timeout and its maximum connection age. The server accepts the names
-    /// that the authorities of `config` certify, also if its own authorities differ.
+    /// for client certificates, its handshake timeout and its maximum connection age. The server accepts the names that
+    /// the CAs of `config` certify, also if its own CAs differ.
     pub fn with_tls(mut self, config: ServerConfig) -> Self {
         self.security.encryption = Encryption::Tls(config);
         self

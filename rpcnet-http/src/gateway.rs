@@ -134,7 +134,7 @@ impl<C: Channel> GatewayBuilder<C> {
         self
     }
 
-    /// Declares that a proxy ends TLS, so that an address other than loopback causes no warning.
+    /// Declares that a proxy terminates TLS, so that an address other than loopback causes no warning.
     pub fn without_tls(mut self) -> Self {
         self.security.encryption = Encryption::Plaintext;
         self

@@ -9,14 +9,14 @@
 //! #[rpcnet::service]
 //! pub trait Greeting {
 //!     /// Greets one person.
-//!     async fn greet(&self, name: String) -> Result<String, String>;
+//!     async fn greet(&self, name: String) -> String;
 //! }
 //!
 //! struct MyGreeting;
 //!
 //! impl Greeting for MyGreeting {
-//!     async fn greet(&self, name: String) -> Result<String, String> {
-//!         Ok(format!("Hello, {name}!"))
+//!     async fn greet(&self, name: String) -> String {
+//!         format!("Hello, {name}!")
 //!     }
 //! }
 //!
@@ -44,6 +44,7 @@
 //! | run a server | [`Server`], [`ServerConfig`] |
 //! | connect to it | [`Client`], [`ClientConfig`] |
 //! | read a call's deadline, metadata and caller in a handler | [`Context`] |
+//! | return an error from a handler | [`HandlerError`] |
 //! | handle a failed call | [`CallError`], [`RpcError`], [`ErrorKind`] |
 //! | use streams | [`Streaming`] in a handler, [`ResponseStream`] in a caller |
 //! | test without a network | [`InProcess`] |
@@ -52,10 +53,11 @@
 //!
 //! - **Settings:** [`ServerConfigBuilder`] and [`ClientConfigBuilder`] list them by purpose.
 //! - **Logs, traces and tokens:** [`interceptors`] run around each call.
-//! - **Logins and expensive handlers:** [`ServerBuilder::authenticate`], [`ServerBuilder::slots`] and [`Batcher`].
+//! - **Authentication and expensive handlers:** [`ServerBuilder::authenticate`], [`ServerBuilder::slots`] and
+//!   [`Batcher`].
 //! - **Operations:** [`health`] and [`ServerMonitor`]. The modules `metrics` and `reflection` require the features with
 //!   the same names.
-//! - **Web pages:** on `wasm32-unknown-unknown`, the crate has only the client, which uses the browser's WebSocket.
+//! - **Browser clients:** on `wasm32-unknown-unknown`, the crate has only the client, on the browser's WebSocket.
 //! - **Other crates:** `rpcnet-cluster` balances calls among servers, `rpcnet-http` and `rpcnet-grpc` serve other
 //!   clients, and `rpcnet-admin` provides a dashboard.
 

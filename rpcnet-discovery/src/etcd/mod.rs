@@ -52,7 +52,7 @@ impl Etcd {
 }
 
 impl EtcdBuilder {
-    /// Trusts the authorities in `certificates`, which have issued the members' certificates. Required for `https`.
+    /// Trusts the CAs in `certificates`, which have issued the members' certificates. Required for `https`.
     ///
     /// `certificates` is a PEM file or PEM text (see [`Pem`]). This method may be called several times.
     pub fn with_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {

@@ -310,7 +310,7 @@ impl Context {
 
     /// Returns the value of the type `T` that belongs to the caller's connection. Its first use runs `create`.
     ///
-    /// Like the [user](Self::user) of a connection, the value is shared by all of its calls, on every carrier. It is
+    /// Like the [user](Self::user) of a connection, the value is shared by all of its calls, on every transport. It is
     /// dropped when the connection has ended and no handler holds it. A client that reconnects gets a new one. The
     /// clones of an [`InProcess`](crate::InProcess) count as one connection, until one gets another user or identity.
     ///

@@ -9,7 +9,7 @@ use super::{PeerIdentity, debug_fields};
 /// The name of the header and of the metadata that carry a token.
 pub(crate) const AUTHORIZATION: &str = "authorization";
 
-/// The facts that an entrance has about a caller: see
+/// The facts that a listener or gateway has about a caller: see
 /// [`ServerBuilder::authenticate`](crate::ServerBuilder::authenticate).
 pub struct Credentials {
     pub(crate) peer_addr: Option<SocketAddr>,

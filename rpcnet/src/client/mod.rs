@@ -354,7 +354,7 @@ impl Client {
         self.shared.managed.remote().0
     }
 
-    /// Returns the carrier of the connection, or of the last one if the client is not connected.
+    /// Returns the transport of the connection, or of the last one if the client is not connected.
     pub fn carrier(&self) -> Carrier {
         self.shared.managed.remote().1
     }

@@ -293,7 +293,7 @@ impl ClientConfigBuilder {
             => probe_interval = Some(interval.into());
 
         /// Sets the number of QUIC streams that carry small unary calls (default: one if the round-trip time is below
-        /// 2 ms or the carrier is not QUIC, otherwise four).
+        /// 2 ms or the transport is not QUIC, otherwise four).
         ///
         /// Must be between 1 and 16. Calls on the same stream share packets, which is efficient. However, a lost packet
         /// delays all calls on its stream. More streams reduce the tail latency if the round-trip time is long. The

@@ -131,11 +131,10 @@ impl ClientConfig {
 impl ClientConfigBuilder {
     /// Trusts the certificates in `certificates`, and all certificates that were issued by one of them.
     ///
-    /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the authority
-    /// (CA) that issued the server's certificate. For a self-signed server, it is the server's own certificate. To
-    /// replace an authority, trust the old and the new one for a while: a file may contain several certificates, and
-    /// this method may be called several times. The system's authorities are trusted only on request
-    /// (`with_system_roots`).
+    /// `certificates` is a PEM file or PEM text (see [`Pem`]). It usually contains the certificate of the CA that
+    /// issued the server's certificate. For a self-signed server, it is the server's own certificate. To replace a CA,
+    /// trust the old and the new one for a while: a file may contain several certificates, and this method may be
+    /// called several times. The system's CAs are trusted only on request (`with_system_roots`).
     #[doc(alias = "with_server_cert")]
     pub fn with_ca_cert(mut self, certificates: impl Into<Pem>) -> Self {
         self.places.override_list("ca_cert", &mut self.transport.trusted.general);
@@ -143,10 +142,10 @@ impl ClientConfigBuilder {
         self
     }
 
-    /// Trusts the authorities in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else.
+    /// Trusts the CAs in `certificates` for the SPIFFE IDs of one trust domain, and for nothing else.
     ///
-    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/ledger`. No other authority can then issue an
-    /// ID of this domain. Pass the server's ID to [`with_server_name`](Self::with_server_name).
+    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/ledger`. No other CA can then issue an ID of
+    /// this domain. Pass the server's ID to [`with_server_name`](Self::with_server_name).
     pub fn with_trust_domain(mut self, domain: impl Into<String>, certificates: impl Into<Pem>) -> Self {
         self.places.override_list("trust_domains", &mut self.transport.trusted.domains);
         self.transport.trusted.domains.push((domain.into(), certificates.into()));
@@ -154,10 +153,10 @@ impl ClientConfigBuilder {
     }
 
     setters! {
-        /// Sets whether the authorities of the operating system are trusted as well (default: `false`).
+        /// Sets whether the CAs of the operating system are trusted as well (default: `false`).
         ///
-        /// Enable it for servers with a certificate of a public authority. The variables `SSL_CERT_FILE` and
-        /// `SSL_CERT_DIR` replace the system's authorities. Requires the feature `system-roots`.
+        /// Enable it for servers with a certificate of a public CA. The variables `SSL_CERT_FILE` and `SSL_CERT_DIR`
+        /// replace the system's CAs. Requires the feature `system-roots`.
         #[cfg(feature = "system-roots")]
         pub fn with_system_roots(trusted: bool) => transport.trusted.system_roots = trusted;
 

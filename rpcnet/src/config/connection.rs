@@ -319,8 +319,8 @@ macro_rules! transport_setters {
             /// certificates, otherwise `None`).
             ///
             /// Takes a `Duration` from 1 s to 30 days, or `None` to keep connections open. Certificates are verified
-            /// when a connection is opened, so this setting limits how long a peer is trusted after its authority was
-            /// removed or its certificate has expired.
+            /// when a connection is opened, so this setting limits how long a peer is trusted after its CA was removed
+            /// or its certificate has expired.
             ///
             /// The replacement begins at 80 to 90% of the age, at random, so that not all clients reconnect at once.
             /// New calls then wait for a new connection, and fail only if none can be opened. Calls and streams in

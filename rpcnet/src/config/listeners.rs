@@ -58,8 +58,8 @@ impl super::ServerConfig {
     /// Returns a builder for a server without a certificate, and so without a QUIC port. Requires the feature `tcp`.
     ///
     /// Its clients arrive through a [Unix socket](ServerConfigBuilder::with_unix_socket), a proxy or an HTTP server
-    /// that ends TLS, or [`Server::serve_stream`](crate::Server::serve_stream). Its `local_addr()` is `0.0.0.0:0`, and
-    /// the certificate chain of its [`identity`](Self::identity) is empty.
+    /// that terminates TLS, or [`Server::serve_stream`](crate::Server::serve_stream). Its `local_addr()` is
+    /// `0.0.0.0:0`, and the certificate chain of its [`identity`](Self::identity) is empty.
     #[cfg(feature = "tcp")]
     pub fn without_tls() -> ServerConfigBuilder {
         Self::without_port()

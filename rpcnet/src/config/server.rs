@@ -221,7 +221,7 @@ impl ServerConfig {
 /// | **start here** | [`with_bind_addr`](Self::with_bind_addr), [`with_cert_and_key`](Self::with_cert_and_key), [`with_max_message_size`](Self::with_max_message_size) |
 /// | certificates and TLS | [`with_identity`](Self::with_identity), [`with_certificate_reload_interval`](Self::with_certificate_reload_interval), [`with_cipher_suites`](Self::with_cipher_suites) |
 /// | client certificates | [`with_client_ca_cert`](Self::with_client_ca_cert), [`with_client_trust_domain`](Self::with_client_trust_domain), [`with_allowed_clients`](Self::with_allowed_clients), [`with_client_auth_optional`](Self::with_client_auth_optional) |
-/// | other carriers (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
+/// | other transports (`tcp`) | `with_tcp_fallback`, `with_unix_socket` |
 /// | browsers (`websocket`) | `with_allowed_origins`, `with_development_origins`, `with_plaintext_websocket`, `with_trusted_proxies` |
 /// | limits of calls and connections | [`with_max_concurrent_calls`](Self::with_max_concurrent_calls), [`with_max_unary_calls_per_connection`](Self::with_max_unary_calls_per_connection), [`with_max_streaming_calls_per_connection`](Self::with_max_streaming_calls_per_connection), [`with_max_connections`](Self::with_max_connections), [`with_max_concurrent_handshakes`](Self::with_max_concurrent_handshakes) |
 /// | limits of memory | [`with_max_depth`](Self::with_max_depth), [`with_max_memory_for_messages`](Self::with_max_memory_for_messages), [`with_max_memory_per_connection`](Self::with_max_memory_per_connection) |
@@ -280,7 +280,7 @@ impl ServerConfigBuilder {
         /// [`with_client_ca_cert`](Self::with_client_ca_cert).
         ///
         /// Chromium ends a WebSocket's handshake when the server asks for a certificate, even an optional one. Give
-        /// pages a listener of their own, behind a proxy that ends TLS.
+        /// pages a listener of their own, behind a proxy that terminates TLS.
         pub fn with_client_auth_optional(optional: bool) => client_auth.optional = optional;
 
         /// Sets whether the server can call clients that [serve](crate::Server::connect) (default: `false`).
@@ -485,9 +485,9 @@ impl ServerConfigBuilder {
 
     /// Requires clients to authenticate themselves with a certificate (mutual TLS).
     ///
-    /// `certificates` is a PEM file or PEM text (see [`Pem`]) with the certificates of the authorities that issue the
-    /// clients' certificates. To trust a single client, pass its own certificate. This method may be called several
-    /// times. Clients present a certificate if they are configured using
+    /// `certificates` is a PEM file or PEM text (see [`Pem`]) with the certificates of the CAs that issue the clients'
+    /// certificates. To trust a single client, pass its own certificate. This method may be called several times.
+    /// Clients present a certificate if they are configured using
     /// [`with_cert_and_key`](crate::ClientConfigBuilder::with_cert_and_key). Connection attempts of clients without a
     /// trusted certificate fail, and the server logs the reason.
     ///
@@ -510,13 +510,11 @@ impl ServerConfigBuilder {
         self
     }
 
-    /// Requires client certificates, and trusts the authorities in `certificates` for the SPIFFE IDs of one trust
-    /// domain.
+    /// Requires client certificates, and trusts the CAs in `certificates` for the SPIFFE IDs of one trust domain.
     ///
-    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/billing`. No other authority can then issue an
-    /// ID of this domain. These authorities are trusted for nothing else, so DNS names in their certificates are
-    /// ignored. This method may be called several times, and be combined with
-    /// [`with_client_ca_cert`](Self::with_client_ca_cert).
+    /// `domain` is the host of the IDs, such as `prod` for `spiffe://prod/billing`. No other CA can then issue an ID of
+    /// this domain. These CAs are trusted for nothing else, so DNS names in their certificates are ignored. This method
+    /// may be called several times, and be combined with [`with_client_ca_cert`](Self::with_client_ca_cert).
     pub fn with_client_trust_domain(mut self, domain: impl Into<String>, certificates: impl Into<Pem>) -> Self {
         self.places.override_list("client_trust_domains", &mut self.trusted.domains);
         self.trusted.domains.push((domain.into(), certificates.into()));

@@ -69,7 +69,8 @@ impl ClientConfigBuilder {
     }
 
     setters! {
-        /// Sets whether `wss://` also accepts TLS 1.2, for a proxy that ends TLS and lacks TLS 1.3 (default: `false`).
+        /// Sets whether `wss://` also accepts TLS 1.2, for a proxy that terminates TLS and lacks TLS 1.3 (default:
+        /// `false`).
         ///
         /// TLS 1.3 is still preferred, and QUIC and `tcp://` always use it. TLS 1.2 uses ECDHE with the ciphers of
         /// [`with_cipher_suites`](Self::with_cipher_suites), and does not encrypt certificates. Requires the feature

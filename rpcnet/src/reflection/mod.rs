@@ -1,7 +1,7 @@
 //! The reflection service, which describes the services of a server. Requires the feature `reflection`.
 //!
 //! [`ServerBuilder::reflection`](crate::ServerBuilder::reflection) adds it to a server. [`ReflectionClient`] calls it,
-//! and so does the command `rpcnet describe`.
+//! and so does the CLI command `rpcnet describe`.
 //!
 //! The descriptions need no derive besides serde's: a type is described by observing its `Deserialize` implementation.
 //! The attributes `tag`, `flatten` and `untagged` hide the structure of a type. With the feature `schemars`, these

@@ -158,7 +158,7 @@ impl<I: Interceptor> ServerBuilder<I> {
         }
     }
 
-    /// Requires a login at every entrance, and sets the hook that determines the [`User`] of a caller.
+    /// Requires authentication on all listeners, gateways and channels. The hook determines the [`User`] of a caller.
     ///
     /// A call without a user is refused before its interceptors, unless its method is [public](Self::public) or a
     /// health check. The hook runs as a task: once for each connection, and once for each call that has a token or
@@ -210,14 +210,14 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// Sets the hook that determines the [`User`] of each WebSocket connection on the server's own
     /// listeners. Requires the feature `websocket`.
     ///
-    /// Prefer [`authenticate`](Self::authenticate), which protects every entrance. Beside it, this hook can only refuse.
+    /// Prefer [`authenticate`](Self::authenticate), which protects all calls. Beside it, this hook can only refuse.
     ///
     /// The hook runs after the check of `Origin`, as a task of the server's runtime. An error refuses the client with
     /// an HTTP status: 401 for [`RpcError::unauthenticated`], 403 for [`RpcError::permission_denied`], and otherwise
     /// 503. Its message is only logged. A hook that panics or exceeds the [handshake
     /// timeout](crate::ServerConfigBuilder::with_handshake_timeout) also refuses the client.
     ///
-    /// Clients on other carriers do not pass the hook, and have no user. A mounted service needs [a hook of its
+    /// Clients on other transports do not pass the hook, and have no user. A mounted service needs [a hook of its
     /// own](crate::WebSocketService::on_upgrade), and refuses all clients if only this one is set.
     ///
     /// ```

@@ -20,7 +20,7 @@ impl Server {
     /// Ends the logins whose [user](crate::User) satisfies `is_affected`, and returns their number.
     ///
     /// Once this returns, their connections admit no call and send no further response. Their calls in flight are
-    /// cancelled, at every entrance. Clients reconnect, so first end the session in the store that the hook reads.
+    /// cancelled, on all transports. Clients reconnect, so first end the session in the store that the hook reads.
     /// Hooks that are running may have read it already, so `is_affected` also applies to their results.
     #[doc(alias = "logout")]
     pub fn disconnect_users<T: Any>(&self, is_affected: impl Fn(&T) -> bool + Send + Sync + 'static) -> usize {

@@ -26,7 +26,7 @@ use crate::{ErrorKind, Executed, RpcError, input::conversions::conversions};
 
 /// The address of a server: an IP address or a host name, and a port. A scheme chooses the [`Carrier`].
 ///
-/// | text | carrier | feature |
+/// | text | transport | feature |
 /// |---|---|---|
 /// | `host:7443` | QUIC, with TCP as the fallback if the feature `tcp` is enabled | |
 /// | `tcp://host:7443` | TCP with TLS | `tcp` |

@@ -23,7 +23,7 @@ impl Target {
         }
     }
 
-    /// Returns whether the target chooses its carrier.
+    /// Returns whether the target chooses its transport.
     pub fn has_scheme(&self) -> bool {
         self.route != TargetRoute::Any
     }
@@ -33,7 +33,7 @@ impl Target {
         matches!(self.route, TargetRoute::Any | TargetRoute::Tcp | TargetRoute::WebSocket { is_secure: true, .. })
     }
 
-    /// Returns the target that connects to `addr` instead of resolving the host. The carrier, the URL and the name in
+    /// Returns the target that connects to `addr` instead of resolving the host. The transport, the URL and the name in
     /// the certificate stay the same.
     #[must_use]
     pub fn resolved_to(&self, addr: SocketAddr) -> Self {

@@ -29,8 +29,8 @@ impl ClientConfig {
     /// Returns a builder like [`from_env`](Self::from_env), for a client that also starts without any settings.
     ///
     /// The client is in [development mode](Self::development), unless there is a settings file, or a variable sets
-    /// `cert`, `development`, `without_tls`, `server_name` or the trusted authorities. Requires the features `config`
-    /// and `development`.
+    /// `cert`, `development`, `without_tls`, `server_name` or the trusted CAs. Requires the features `config` and
+    /// `development`.
     ///
     /// # Errors
     ///
