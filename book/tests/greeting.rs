@@ -1,3 +1,4 @@
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 
 /// A request for a greeting.
@@ -16,6 +17,15 @@ pub struct GreetResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GreetingError {
     EmptyName,
+}
+
+/// Tells metrics and alerts which errors are the caller's fault.
+impl ClassifiedError for GreetingError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::EmptyName => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// Greets people.

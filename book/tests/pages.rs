@@ -54,25 +54,20 @@ fn no_snippet_is_excluded_from_compilation() -> io::Result<()> {
     Ok(())
 }
 
-/// Compares the code in chapters with the files that contain copies of it: the templates of `rpcnet new`, and services
-/// that other snippets use.
+/// Compares pages with the files that they copy. The snippets' `Greeting` is that of `rpcnet new`.
 #[test]
 fn copies_of_code_from_chapters_are_up_to_date() -> io::Result<()> {
     for (chapter, file) in [
-        ("new-project.md", "rpcnet-cli/templates/src/lib.rs"),
-        ("new-project.md", "rpcnet-cli/templates/src/bin/server.rs"),
-        ("new-project.md", "rpcnet-cli/templates/src/bin/client.rs"),
-        ("new-project.md", "book/tests/greeting.rs"),
-        ("clusters/overview.md", "book/tests/compute.rs"),
-        ("macro.md", "ui-tests/fail/not_async.stderr"),
+        ("rpcnet-cli/templates/src/lib.rs", "book/tests/greeting.rs"),
+        ("book/src/clusters/overview.md", "book/tests/compute.rs"),
+        ("book/src/macro.md", "ui-tests/fail/not_async.stderr"),
     ] {
-        let text = fs::read_to_string(root().join("book/src").join(chapter))?;
+        let text = fs::read_to_string(root().join(chapter))?;
         let code = fs::read_to_string(root().join(file))?;
-        let code = code.split("\n#[cfg(test)]").next().unwrap_or_default();
         // The service that other snippets use has no lock file.
         let without_lock = text.replace(r#"(lock = "schema.lock")"#, "");
         let text = if file.starts_with("book/") { without_lock } else { text };
-        assert!(text.contains(code), "{chapter} and {file} differ");
+        assert!(text.contains(&code), "{chapter} and {file} differ");
     }
     Ok(())
 }

@@ -34,12 +34,12 @@ pub(crate) struct ConnectionOptions {
     #[arg(env = "RPCNET_CLIENT_CA_CERT", hide_env_values = true)]
     ca: Option<OsString>,
 
-    /// SPIFFE trust domains with the PEM files of their authorities, separated by commas
+    /// SPIFFE trust domains with the PEM files of their CAs, separated by commas
     #[arg(long, value_name = "DOMAIN=FILE", group = "trust")]
     #[arg(env = "RPCNET_CLIENT_TRUST_DOMAINS", hide_env_values = true)]
     trust_domains: Option<String>,
 
-    /// Trust the authorities of the operating system
+    /// Trust the certificate authorities (CAs) of the operating system
     #[arg(long, group = "trust", env = "RPCNET_CLIENT_SYSTEM_ROOTS")]
     #[arg(value_parser = |text: &str| Value::from_variable(text).parse::<bool>())]
     system_roots: bool,

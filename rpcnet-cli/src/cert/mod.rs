@@ -24,7 +24,7 @@ use self::{
 };
 use crate::output;
 
-/// Create certificates for servers, clients and workers, and an authority if the folder has none
+/// Create certificates for servers, clients and workers, and a certificate authority (CA) if there is none
 ///
 /// NAMES are the DNS names, IP addresses or URIs of one certificate, separated by commas. No file is overwritten.
 #[derive(Debug, clap::Args)]
@@ -49,7 +49,7 @@ pub(crate) struct Cert {
     #[arg(long, value_parser = files::parse_stem)]
     name: Option<String>,
 
-    /// Folder for the files, and of the authority: ca.pem and ca-key.pem
+    /// Folder for the files, and of the CA: ca.pem and ca-key.pem
     #[arg(long, value_name = "FOLDER", default_value = "certs")]
     #[arg(value_parser = |text: &str| Value::from_variable(text).path())]
     dir: PathBuf,

@@ -23,9 +23,9 @@ use crate::{
     sync::{change::Change, outputs},
 };
 
-/// Create a project with a service, a server and a client
+/// Create a project with a service, a server, a client and a Dockerfile
 ///
-/// The project depends on the source of rpcnet that this command was installed from: a folder, a commit of a Git
+/// The project depends on the source of rpcnet that the CLI was installed from: a folder, a commit of a Git
 /// repository, or unpacked packages.
 #[derive(Debug, clap::Args)]
 pub(crate) struct New {
@@ -36,7 +36,7 @@ pub(crate) struct New {
     #[arg(long)]
     python: bool,
 
-    /// Add a page with a TypeScript client in the folder `web`, and its HTTP port and login
+    /// Add a browser client in the folder `web`, with an HTTP port and an optional login
     #[arg(long)]
     web: bool,
 
@@ -48,7 +48,7 @@ pub(crate) struct New {
     #[arg(long, value_name = "DIR")]
     path: Option<PathBuf>,
 
-    /// Commit to depend on instead, in the Git repository that this command was installed from
+    /// Commit to depend on instead, in the Git repository that the CLI was installed from
     #[arg(long, value_name = "COMMIT", conflicts_with = "path")]
     rev: Option<String>,
 }
@@ -199,8 +199,9 @@ impl fmt::Display for Created {
 }
 
 /// The part of `Cargo.toml` that makes the project a workspace of its own. Without this table, Cargo refuses to build a
-/// project inside a workspace that does not list it as a member.
+/// project inside a workspace that does not list it as a member. A copy of rpcnet in `vendor` has its own workspace.
 const SEPARATE_WORKSPACE: &str = "
 # Separates the project from the workspace around it. Remove this table to make it a member.
 [workspace]
+exclude = [\"vendor\"]
 ";

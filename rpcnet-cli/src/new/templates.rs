@@ -10,6 +10,8 @@ pub(super) const LOCK: &str = include_str!("../../templates/schema.lock");
 
 pub(super) const RUST: &[Template] = &[
     ("Cargo.toml", include_str!("../../templates/manifest.toml")),
+    ("Dockerfile", include_str!("../../templates/Dockerfile")),
+    (".dockerignore", include_str!("../../templates/dockerignore")),
     (".gitignore", include_str!("../../templates/gitignore")),
     ("README.md", include_str!("../../templates/README.md")),
     ("schema.lock", LOCK),
@@ -97,7 +99,7 @@ const SERVER: &str = "src/bin/server.rs";
 
 /// Each entry has a file, a text in it, and its replacement.
 const WEB_EDITS: &[(&str, &str, &str)] = &[
-    ("Cargo.toml", r#""rt-multi-thread", "signal","#, r#""net", "rt-multi-thread", "signal", "sync","#),
+    ("Cargo.toml", r#""rt-multi-thread","#, r#""net", "rt-multi-thread","#),
     (
         "Cargo.toml",
         "{dependencies}",
@@ -111,15 +113,24 @@ rand = "0.10"
         r#"tower-http = { version = "0.6", features = ["fs"] }
 tracing-subscriber"#,
     ),
-    ("src/lib.rs", "use serde", "pub mod login;\npub mod web;\n\nuse serde"),
+    (".gitignore", "/certs", "/.nginx\n/.nginx.pid\n/certs"),
+    (".dockerignore", "**/.git", ".nginx\n**/.git"),
+    (
+        "Dockerfile",
+        "USER ",
+        "# Run `npm run build --prefix web` first.
+COPY web/dist web/dist
+ENV WEB_ADDR=0.0.0.0:7480
+EXPOSE 7480/tcp
+USER ",
+    ),
+    ("src/lib.rs", "use rpcnet", "pub mod login;\npub mod web;\n\nuse rpcnet"),
     (SERVER, "use rpcnet", "use hello_rpc::{login, web};\nuse rpcnet"),
     (
         SERVER,
         "let server = Server::builder(config.build()?)",
         "let config = config.with_development_origins(web::DEVELOPMENT_ORIGINS);
-    let server = Server::builder(config.build()?)
-        .authenticate(login::authenticate)
-        .public(login::PUBLIC.iter().copied())",
+    let server = login::protect(Server::builder(config.build()?))",
     ),
     (SERVER, "match server.", "let site = web::start(&server).await?;\n    match server."),
     (

@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use self::{change::Change, project::Project, skipped::Skipped};
 
-/// Update the lock file, the generated clients and their runtimes after a change of a service
+/// Update the lock file, the generated clients and their copies of rpcnet after a change of a service
 ///
 /// Works in any folder of a project whose Cargo.toml lists its `outputs` in the table `[package.metadata.rpcnet]`.
 #[derive(Debug, clap::Args)]
@@ -32,7 +32,7 @@ pub(crate) struct Synchronize {
     #[arg(long, conflicts_with = "check")]
     accept_breaking: bool,
 
-    /// Write only the runtimes, without compiling the project, as in a new clone
+    /// Write only the Python and TypeScript packages of rpcnet, without compiling the project, as in a new clone
     #[arg(long, conflicts_with_all = ["check", "accept_breaking"])]
     runtimes: bool,
 }

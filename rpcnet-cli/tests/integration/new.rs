@@ -16,8 +16,10 @@ use crate::common::{TestResult, check, run};
 fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
     let (_parent, folder) = project("my-app")?;
     let files = [
+        ".dockerignore",
         ".gitignore",
         "Cargo.toml",
+        "Dockerfile",
         "README.md",
         "schema.lock",
         "src/bin/client.rs",
