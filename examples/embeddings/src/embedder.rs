@@ -7,8 +7,8 @@ use rpcnet::{Tensor, prelude::*};
 pub(crate) trait Embedder {
     /// Returns the vector of a text.
     #[rpc(idempotent)]
-    async fn embed(&self, text: String) -> Result<Tensor<f32>, String>;
+    async fn embed(&self, text: String) -> Tensor<f32>;
 
     /// Returns the vector of each line of a document.
-    async fn embed_lines(&self, document: String) -> Result<impl Stream<Item = Result<Tensor<f32>, String>>, String>;
+    async fn embed_lines(&self, document: String) -> impl Stream<Item = Tensor<f32>>;
 }

@@ -1,4 +1,4 @@
-//! A login with a cookie. It asks for no password, so anyone can take any name.
+//! Authentication with a session cookie. It asks for no password, so anyone can take any name.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -46,7 +46,7 @@ pub(crate) struct Logins {
 }
 
 impl Logins {
-    /// Determines the user of a connection. Workers have the identity of the Unix socket, and pages a cookie.
+    /// The authentication hook. Workers have the identity of the Unix socket, and browser clients a cookie.
     pub(crate) async fn authenticate(self: Arc<Self>, caller: Credentials) -> Result<User, RpcError> {
         if let Some(worker) = caller.peer_identity() {
             return Ok(User::named(format!("worker {worker}")));
@@ -56,7 +56,7 @@ impl Logins {
         Ok(User::named(format!("person {}", session.name)).expires_in(session.time_left()).with_value(session))
     }
 
-    /// Returns the routes of the session. Unlike `POST`, pages of other origins cannot send `PUT` and `DELETE`.
+    /// Returns the routes of the login session. Unlike `POST`, pages of other origins cannot send `PUT` and `DELETE`.
     pub(crate) fn routes(self: Arc<Self>) -> MethodRouter {
         get(current_name).put(log_in).delete(log_out).with_state(self)
     }
@@ -71,7 +71,7 @@ impl Logins {
         session.filter(|session| !session.time_left().is_zero())
     }
 
-    /// Ends the session of a request, if it has one, and then closes its tabs' connections.
+    /// Ends the login session of a request, if it has one, and then closes its tabs' connections.
     async fn end(&self, headers: &HeaderMap) -> Result<(), Failure> {
         let Some(Session { token, .. }) = self.find(headers) else { return Ok(()) };
         self.sessions.update(|all| all.retain(|session| session.token != token)).await.map_err(|_| NOT_SAVED)?;
@@ -82,7 +82,7 @@ impl Logins {
     }
 }
 
-/// Returns the name of the user, which is empty without a session.
+/// Returns the name of the user, which is empty without a login session.
 async fn current_name(State(logins): State<Arc<Logins>>, headers: HeaderMap) -> impl IntoResponse {
     ([(CACHE_CONTROL, "no-store")], logins.find(&headers).map(|session| session.name).unwrap_or_default())
 }

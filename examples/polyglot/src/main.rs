@@ -1,4 +1,4 @@
-//! The director of a web application with a login and Python workers. `examples/polyglot/run` starts all parts.
+//! The director of a web application with authentication and Python workers. `examples/polyglot/run` starts all parts.
 //!
 //! It takes a directory and optionally a port. The directory has the page's files, the data, and the Unix socket for
 //! the workers. The director prints the page's URL once `WORKERS` workers have dialed in.
@@ -52,7 +52,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(("127.0.0.1", port)).await?;
     let origin = format!("http://{}", listener.local_addr()?);
 
-    // Clients of the Unix socket have an identity, their user id. Web pages have none.
+    // Clients of the Unix socket have an identity, their user id. Browser clients have none.
     let workers = DialInWorkers::new(|worker| match worker.identity {
         Some(_) => Ok(worker.tags.clone()),
         None => Err("workers must connect to the Unix socket".into()),

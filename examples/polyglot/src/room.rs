@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use rpcnet::{ServerMonitor, prelude::*, stream};
+use rpcnet::{ErrorClass, HandlerError, ServerMonitor, prelude::*, stream};
 
 use crate::{
     contract::{Message, Person, Room, TabClient},
@@ -24,17 +24,18 @@ pub(crate) struct MyRoom {
 }
 
 impl MyRoom {
-    fn server(&self) -> Result<&ServerMonitor, &'static str> {
-        self.server.get().ok_or("The server is starting.")
+    fn server(&self) -> Result<&ServerMonitor, HandlerError> {
+        self.server.get().ok_or_else(|| HandlerError::unavailable("The server is starting."))
     }
 }
 
-fn caller_name() -> Result<String, &'static str> {
-    Context::current().and_then(|call| Some(call.user::<Session>()?.name.clone())).ok_or("Please log in.")
+fn caller_name() -> Result<String, HandlerError> {
+    let name = Context::current().and_then(|call| Some(call.user::<Session>()?.name.clone()));
+    name.ok_or_else(|| HandlerError::denied("Please log in."))
 }
 
 impl Room for MyRoom {
-    async fn people(&self) -> Result<Vec<Person>, String> {
+    async fn people(&self) -> Result<Vec<Person>, HandlerError> {
         let mut tabs = BTreeMap::<String, u32>::new();
         for session in self.server()?.users::<Session>() {
             *tabs.entry(session.name.clone()).or_default() += 1;
@@ -42,30 +43,31 @@ impl Room for MyRoom {
         Ok(tabs.into_iter().map(|(name, tabs)| Person { name, tabs }).collect())
     }
 
-    async fn post(&self, text: String) -> Result<(), String> {
+    async fn post(&self, text: String) -> Result<(), HandlerError> {
         if text.trim().is_empty() || text.chars().count() > MESSAGE_LENGTH_MAX {
-            return Err(format!("A message has 1 to {MESSAGE_LENGTH_MAX} characters."));
+            return Err(HandlerError::invalid(format!("A message has 1 to {MESSAGE_LENGTH_MAX} characters.")));
         }
         let message = Message { author: caller_name()?, text };
-        self.messages.update(|all| all.push(message)).await.map_err(|error| format!("Saving has failed: {error}"))
+        let saved = self.messages.update(|all| all.push(message)).await;
+        saved.map_err(|error| HandlerError::new(ErrorClass::Internal, format!("Saving has failed: {error}")))
     }
 
-    async fn messages(&self, start: u32) -> Result<impl Stream<Item = Result<Message, String>>, String> {
-        Ok(stream::unfold((self.messages.rows(), start as usize), async |(mut rows, position)| {
+    async fn messages(&self, start: u32) -> impl Stream<Item = Message> {
+        stream::unfold((self.messages.rows(), start as usize), async |(mut rows, position)| {
             let message = rows.wait_for(|all| all.len() > position).await.ok()?[position].clone();
-            Some((Ok(message), (rows, position + 1)))
-        }))
+            Some((message, (rows, position + 1)))
+        })
     }
 
-    async fn upload(&self, chunks: Streaming<Bytes>) -> Result<impl Stream<Item = Result<u64, String>>, String> {
+    async fn upload(&self, chunks: Streaming<Bytes>) -> impl Stream<Item = Result<u64, HandlerError>> {
         let mut received = 0;
-        Ok(chunks.map(move |chunk| {
-            received += chunk.map_err(|error| error.to_string())?.len() as u64;
+        chunks.map(move |chunk| {
+            received += chunk?.len() as u64;
             Ok(received)
-        }))
+        })
     }
 
-    async fn wave(&self, to: String) -> Result<u32, String> {
+    async fn wave(&self, to: String) -> Result<u32, HandlerError> {
         let text = format!("{} waves at you.", caller_name()?);
         let tabs = self.server()?.peers_of(|session: &Session| session.name == to);
         let calls = tabs.into_iter().map(|tab| TabClient::new(tab.client).notify(text.clone()));

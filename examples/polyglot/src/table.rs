@@ -1,4 +1,4 @@
-//! A stand-in for a database, so that sessions and messages outlast a restart.
+//! A stand-in for a database, so that login sessions and messages outlast a restart.
 
 use std::{fs, io, path::PathBuf};
 

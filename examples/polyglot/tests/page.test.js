@@ -98,6 +98,12 @@ try {
   const bob = await logIn("Bob", { proxy: { server: network.url, bypass: "<-loopback>" } });
   const [tab] = ada.tabs;
 
+  await step("the error of a handler is shown with its message", async () => {
+    await tab.getByLabel("New message").fill(" ");
+    await button(tab, "Send").click();
+    await expectTexts(tab.locator(".messages [role=alert]"), ["A message has 1 to 500 characters."]);
+  });
+
   await step("markup in a message is shown as text", async () => {
     await post(bob, '<img src="x" onerror="alert(1)"><b>Hello</b>');
     await expectShown(ada, bob);

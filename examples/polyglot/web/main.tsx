@@ -1,4 +1,4 @@
-// The login and the layout of the page.
+// The login form and the layout of the page.
 
 import { QueryClientProvider, useMutation, useQuery } from "@tanstack/react-query";
 import { StrictMode, useEffect, useState } from "react";
@@ -10,7 +10,7 @@ import { Messages, People } from "./room.js";
 import { cache, useConnection } from "./rpc.js";
 import { Upload } from "./upload.js";
 
-/** Reads, starts or ends the session. This needs HTTP, because only its responses can set the cookie. */
+/** Reads, starts or ends the login session. This needs HTTP, because only its responses can set the cookie. */
 async function session(method: "GET" | "PUT" | "DELETE", body?: string): Promise<string> {
   const response = await fetch("/session", { method, body });
   const text = await response.text();

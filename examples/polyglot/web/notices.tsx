@@ -3,6 +3,8 @@
 import { useSyncExternalStore } from "react";
 import { ApplicationError } from "rpcnet";
 
+import type { HandlerError } from "./contract.js";
+
 const NOTICES_MAX = 4;
 
 let notices: string[] = [];
@@ -39,5 +41,6 @@ export function Notices() {
 }
 
 export function Failure({ error }: { error: Error | null }) {
-  return error && <p role="alert">{error instanceof ApplicationError ? String(error.value) : error.message}</p>;
+  const shown = error instanceof ApplicationError ? (error.value as HandlerError) : error;
+  return shown && <p role="alert">{shown.message}</p>;
 }
