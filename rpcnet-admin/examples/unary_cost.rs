@@ -46,14 +46,14 @@ pub struct Message {
 #[rpcnet::service]
 pub trait Echo {
     /// Returns the request.
-    async fn echo(&self, message: Message) -> Result<Message, String>;
+    async fn echo(&self, message: Message) -> Message;
 }
 
 struct MyEcho;
 
 impl Echo for MyEcho {
-    async fn echo(&self, message: Message) -> Result<Message, String> {
-        Ok(message)
+    async fn echo(&self, message: Message) -> Message {
+        message
     }
 }
 

@@ -9,12 +9,12 @@ use tokio::time::sleep;
 pub(crate) trait Shop {
     /// Returns the price of an item in cents.
     #[rpc(idempotent, timeout = "10s")]
-    async fn price(&self, item: u64) -> Result<u64, String>;
+    async fn price(&self, item: u64) -> u64;
 
     /// Orders an item, and returns its price in cents. Calls must not be retried. Only clients with a certificate for
     /// `node.internal`, such as the nodes, may call this method.
     #[rpc(timeout = "10s", allow = "node.internal")]
-    async fn order(&self, item: u64) -> Result<u64, String>;
+    async fn order(&self, item: u64) -> u64;
 }
 
 /// The workers' handler, which computes the results.
@@ -24,12 +24,12 @@ pub(crate) struct Worker {
 }
 
 impl Shop for Worker {
-    async fn price(&self, item: u64) -> Result<u64, String> {
+    async fn price(&self, item: u64) -> u64 {
         sleep(self.lookup).await;
-        Ok(100 + item % 900)
+        100 + item % 900
     }
 
-    async fn order(&self, item: u64) -> Result<u64, String> {
+    async fn order(&self, item: u64) -> u64 {
         self.price(item).await
     }
 }

@@ -1,21 +1,21 @@
-//! Calls one service over each carrier. Only the target differs between the clients.
+//! Calls one service over each transport. Only the target differs between the clients.
 
 use std::{error::Error, future::ready, io, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{Router, extract::ConnectInfo, routing::get, serve::ListenerExt};
-use rpcnet::{Context, Target, prelude::*};
+use rpcnet::{Context, HandlerError, Target, prelude::*};
 use tokio::net::TcpListener;
 
 #[rpcnet::service]
 trait Mirror {
     /// Returns what the server knows about the caller.
-    async fn caller(&self) -> Result<String, String>;
+    async fn caller(&self) -> Result<String, HandlerError>;
 }
 
 struct MyMirror;
 
 impl Mirror for MyMirror {
-    async fn caller(&self) -> Result<String, String> {
+    async fn caller(&self) -> Result<String, HandlerError> {
         let context = Context::current().ok_or("no context")?;
         Ok(match (context.peer_identity(), context.peer_addr()) {
             (Some(identity), _) => identity.to_string(),

@@ -1,5 +1,6 @@
 //! The service that the workers implement.
 
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 
 /// The reason why a call failed.
@@ -7,6 +8,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum WorkError {
     /// The result does not fit in a `u64`.
     TooLarge,
+}
+
+impl ClassifiedError for WorkError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::TooLarge => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// Computes squares after a delay. Callers check the result to detect a response that belongs to a different call.

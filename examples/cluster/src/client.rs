@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use rpcnet::prelude::*;
+use rpcnet::{PlainResponseStream, prelude::*};
 use rpcnet_cluster::ClusterClient;
 use tracing::{info, warn};
 
@@ -37,7 +37,7 @@ pub(crate) async fn run(settings: &Settings) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-async fn read(way: &str, mut tokens: ResponseStream<Token, String>) -> Result<(), Box<dyn Error>> {
+async fn read(way: &str, mut tokens: PlainResponseStream<Token>) -> Result<(), Box<dyn Error>> {
     let (mut total, mut resumptions) = (0, 0);
     while let Some(token) = tokens.next().await {
         let Token { sequence, text, worker } = token?;

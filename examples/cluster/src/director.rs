@@ -22,12 +22,12 @@ struct MyDirector(Arc<OnceCell<WorkerRegistry>>);
 impl Director for MyDirector {
     async fn get_worker(&self, failed: Option<String>) -> Result<Assignment, DirectorError> {
         info!("📨 Client requesting worker assignment");
-        let no_worker = |reason: &dyn Error| DirectorError::NoWorker(reason.to_string());
         let registry = self.0.get().ok_or_else(|| DirectorError::NoWorker(STARTING.to_owned()))?;
         if let Some(failed) = failed {
-            registry.report_failure(&NodeId::new(&failed).map_err(|error| no_worker(&error))?);
+            registry.report_failure(&NodeId::new(&failed).map_err(|_| DirectorError::InvalidName(failed))?);
         }
-        let worker = registry.select_worker("role=worker").map_err(|error| no_worker(&error))?;
+        let worker =
+            registry.select_worker("role=worker").map_err(|error| DirectorError::NoWorker(error.to_string()))?;
         info!("✅ Assigned worker: {} at {}", worker.label(), worker.addr());
         Ok(Assignment { label: worker.label().to_owned(), addr: worker.addr().to_string() })
     }

@@ -1,6 +1,6 @@
 //! The services of the director and the workers.
 
-use rpcnet::prelude::Stream;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::Stream};
 use serde::{Deserialize, Serialize};
 
 /// The worker that a client should connect to.
@@ -17,6 +17,17 @@ pub(crate) struct Assignment {
 pub(crate) enum DirectorError {
     /// No worker is available.
     NoWorker(String),
+    /// The name of the failed worker is not a node id.
+    InvalidName(String),
+}
+
+impl ClassifiedError for DirectorError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::NoWorker(_) => ErrorClass::Unavailable,
+            Self::InvalidName(_) => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// Assigns workers to clients.
@@ -44,5 +55,5 @@ pub(crate) trait Inference {
     /// Returns the tokens `from` to `last`. Every worker generates the same tokens, so an interrupted stream can be
     /// resumed at the next token.
     #[rpc(resume = from)]
-    async fn generate(&self, from: u64, last: u64) -> Result<impl Stream<Item = Result<Token, String>>, String>;
+    async fn generate(&self, from: u64, last: u64) -> impl Stream<Item = Token>;
 }

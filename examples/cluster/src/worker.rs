@@ -17,13 +17,13 @@ struct Worker {
 }
 
 impl Inference for Worker {
-    async fn generate(&self, from: u64, last: u64) -> Result<impl Stream<Item = Result<Token, String>>, String> {
+    async fn generate(&self, from: u64, last: u64) -> impl Stream<Item = Token> {
         info!("🌊 [{}] generating tokens {from} to {last}", self.label);
-        Ok(stream::iter(from..=last).then(async |sequence| {
+        stream::iter(from..=last).then(async |sequence| {
             // A language model needs time for each token.
             sleep(TOKEN_INTERVAL).await;
-            Ok(Token { sequence, text: format!("token-{sequence}"), worker: self.label.clone() })
-        }))
+            Token { sequence, text: format!("token-{sequence}"), worker: self.label.clone() }
+        })
     }
 }
 

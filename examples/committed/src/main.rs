@@ -4,7 +4,7 @@
 //! rpcnet-gen --input src/shop.rpc.rs --output src/generated
 //! ```
 //!
-//! With `--check`, the command only checks whether the generated code is up to date.
+//! With `--check`, it only checks whether the generated code is up to date.
 
 #[path = "generated/shop/mod.rs"]
 mod shop;

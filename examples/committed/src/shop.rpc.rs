@@ -1,6 +1,7 @@
 //! A shop whose methods cover unary and all streaming calls.
 
 use rpcnet::prelude::{Stream, Streaming};
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 
 /// An amount of an article.
@@ -26,6 +27,15 @@ pub enum ShopError {
     SoldOut,
     /// The stream of requests ended prematurely.
     Interrupted,
+}
+
+impl ClassifiedError for ShopError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::SoldOut => ErrorClass::Conflict,
+            Self::Interrupted => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// The result of the shop's methods.

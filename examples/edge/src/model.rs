@@ -15,7 +15,7 @@ pub(crate) struct Token {
 pub(crate) trait Model {
     /// Returns the tokens of the answer, starting at the position `from`.
     #[rpc(resume = from)]
-    async fn answer(&self, prompt: String, from: u64) -> Result<impl Stream<Item = Result<Token, String>>, String>;
+    async fn answer(&self, prompt: String, from: u64) -> impl Stream<Item = Token>;
 }
 
 /// A model that repeats its prompt word by word.
@@ -24,12 +24,12 @@ pub(crate) struct Parrot {
 }
 
 impl Model for Parrot {
-    async fn answer(&self, prompt: String, from: u64) -> Result<impl Stream<Item = Result<Token, String>>, String> {
+    async fn answer(&self, prompt: String, from: u64) -> impl Stream<Item = Token> {
         let words: Vec<_> = prompt.split(' ').skip(from as usize).map(str::to_owned).collect();
-        Ok(stream::iter(words).then(async |text| {
+        stream::iter(words).then(async |text| {
             tokio::time::sleep(Duration::from_millis(100)).await;
-            Ok(Token { text, worker: self.worker.clone() })
-        }))
+            Token { text, worker: self.worker.clone() }
+        })
     }
 }
 

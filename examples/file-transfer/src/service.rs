@@ -7,7 +7,7 @@ use std::{
 
 use blake3::Hash;
 use bytes::Bytes;
-use rpcnet::prelude::*;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// The name, size and digest of a file.
@@ -38,6 +38,17 @@ pub enum FileError {
     Interrupted(String),
     /// The server failed to read or write a file.
     Disk(String),
+}
+
+impl ClassifiedError for FileError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::BadName(_) | Self::WrongSize | Self::WrongDigest | Self::Interrupted(_) => ErrorClass::Invalid,
+            Self::NotFound(_) => ErrorClass::NotFound,
+            Self::Gap => ErrorClass::Conflict,
+            Self::Disk(_) => ErrorClass::Internal,
+        }
+    }
 }
 
 /// Stores files.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 
 /// A request for a greeting.
@@ -25,6 +26,14 @@ pub enum GreetingError {
     EmptyName,
     /// The name contains invalid characters.
     InvalidInput(String),
+}
+
+impl ClassifiedError for GreetingError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::EmptyName | Self::InvalidInput(_) => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// Greets people.

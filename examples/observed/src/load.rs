@@ -19,7 +19,7 @@ pub(crate) async fn run(connection: &Client, duration: Duration) {
         for _ in 0..(6.0 * wave) as u32 {
             let orders = orders.clone();
             tokio::spawn(async move {
-                // Most customers only compare prices. Errors are ignored here, because the dashboard shows them.
+                // Most customers only compare prices. Errors are ignored here, because the metrics count them.
                 for item in ["teapot", "kettle", "cup"] {
                     let _ = orders.price(item.into()).await;
                 }

@@ -1,6 +1,6 @@
 //! The services of the shop.
 
-use rpcnet::prelude::*;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// Takes orders.
@@ -37,4 +37,13 @@ pub struct Order {
 pub enum OrderError {
     OutOfStock,
     Unavailable(String),
+}
+
+impl ClassifiedError for OrderError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::OutOfStock => ErrorClass::Conflict,
+            Self::Unavailable(_) => ErrorClass::Unavailable,
+        }
+    }
 }

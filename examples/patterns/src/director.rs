@@ -13,15 +13,15 @@ use crate::node::{Outcome, client, node, say};
 trait Compute {
     /// Returns the name of the worker that has computed the task.
     #[rpc(idempotent, timeout = "5s")]
-    async fn process(&self, task: u32) -> Result<String, String>;
+    async fn process(&self, task: u32) -> String;
 }
 
 struct Worker(&'static str);
 
 impl Compute for Worker {
-    async fn process(&self, _task: u32) -> Result<String, String> {
+    async fn process(&self, _task: u32) -> String {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        Ok(self.0.to_owned())
+        self.0.to_owned()
     }
 }
 

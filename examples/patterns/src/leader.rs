@@ -28,7 +28,7 @@ use crate::node::{Outcome, client, node, say};
 trait Voter {
     /// Grants a lease to a node, or extends it. Returns whether it was granted.
     #[rpc(timeout = "100ms")]
-    async fn grant(&self, candidate: String) -> Result<bool, String>;
+    async fn grant(&self, candidate: String) -> bool;
 }
 
 /// The node to which this voter granted a lease, and the time at which the lease ends.
@@ -44,13 +44,13 @@ impl Lease {
 }
 
 impl Voter for Lease {
-    async fn grant(&self, candidate: String) -> Result<bool, String> {
+    async fn grant(&self, candidate: String) -> bool {
         let mut lease = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_free = lease.0 == candidate || Instant::now() >= lease.1;
         if is_free {
             *lease = (candidate, Instant::now() + LEASE);
         }
-        Ok(is_free)
+        is_free
     }
 }
 

@@ -36,7 +36,3 @@ pub(crate) fn client(cluster: &ClusterMembership) -> Outcome<ClusterClient> {
 pub(crate) fn say(text: impl AsRef<str>) -> Outcome {
     Ok(writeln!(stdout(), "{}", text.as_ref())?)
 }
-
-pub(crate) fn text(error: impl std::fmt::Display) -> String {
-    error.to_string()
-}

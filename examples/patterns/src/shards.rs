@@ -14,11 +14,12 @@ use std::{
     time::UNIX_EPOCH,
 };
 
+use rpcnet::{ClientConfig, HandlerError};
 use rpcnet_cluster::{
     ClusterChannel, ClusterClient, ClusterEvent, ClusterMembership, ClusterServer, NodeId, key_owner,
 };
 
-use crate::node::{Outcome, client, node, say, text};
+use crate::node::{Outcome, client, node, say};
 
 /// Values by key, each with the time of its write in microseconds. The latest write wins.
 type Entries = HashMap<String, (u64, String)>;
@@ -28,16 +29,16 @@ type Entries = HashMap<String, (u64, String)>;
 trait Store {
     /// Returns the value of a key. Can be called on any node.
     #[rpc(idempotent)]
-    async fn get(&self, key: String) -> Result<Option<String>, String>;
+    async fn get(&self, key: String) -> Result<Option<String>, HandlerError>;
     /// Sets a value. Can be called on any node.
     #[rpc(idempotent)]
-    async fn put(&self, key: String, value: String) -> Result<(), String>;
+    async fn put(&self, key: String, value: String) -> Result<(), HandlerError>;
     /// Returns a value that this node stores.
     #[rpc(idempotent)]
-    async fn get_here(&self, key: String) -> Result<Option<String>, String>;
+    async fn get_here(&self, key: String) -> Option<String>;
     /// Stores entries on this node.
     #[rpc(idempotent)]
-    async fn put_here(&self, entries: Entries) -> Result<(), String>;
+    async fn put_here(&self, entries: Entries) -> Result<(), HandlerError>;
 }
 
 #[derive(Clone, Default)]
@@ -52,49 +53,52 @@ struct State {
 }
 
 impl Store for Shard {
-    async fn get(&self, key: String) -> Result<Option<String>, String> {
-        self.owner(&key)?.get_here(key).await.map_err(text)
+    async fn get(&self, key: String) -> Result<Option<String>, HandlerError> {
+        Ok(self.owner(&key)?.get_here(key).await?)
     }
 
-    async fn put(&self, key: String, value: String) -> Result<(), String> {
-        let time = UNIX_EPOCH.elapsed().map_err(text)?.as_micros() as u64;
-        self.owner(&key)?.put_here(Entries::from([(key, (time, value))])).await.map_err(text)
+    async fn put(&self, key: String, value: String) -> Result<(), HandlerError> {
+        let time = UNIX_EPOCH.elapsed()?.as_micros() as u64;
+        Ok(self.owner(&key)?.put_here(Entries::from([(key, (time, value))])).await?)
     }
 
-    async fn get_here(&self, key: String) -> Result<Option<String>, String> {
-        Ok(self.entries().get(&key).map(|(_, value)| value.clone()))
+    async fn get_here(&self, key: String) -> Option<String> {
+        self.entries().get(&key).map(|(_, value)| value.clone())
     }
 
-    async fn put_here(&self, entries: Entries) -> Result<(), String> {
+    async fn put_here(&self, entries: Entries) -> Result<(), HandlerError> {
         for (key, entry) in entries {
             self.entries().entry(key).and_modify(|old| *old = entry.clone().max(old.clone())).or_insert(entry);
         }
         // If this node is leaving, passes the new entries on, because other nodes may not know yet that it is leaving.
-        if self.0.is_leaving.load(Ordering::Acquire) { self.hand_over().await } else { Ok(()) }
+        if self.0.is_leaving.load(Ordering::Acquire) {
+            self.hand_over().await?;
+        }
+        Ok(())
     }
 }
 
 impl Shard {
     /// Returns a client for the node that owns a key.
-    fn owner(&self, key: &str) -> Result<StoreClient<ClusterChannel>, String> {
-        self.client_of(&self.owner_id(key)?)
+    fn owner(&self, key: &str) -> Result<StoreClient<ClusterChannel>, HandlerError> {
+        self.owner_id(key).and_then(|owner| self.client_of(&owner)).map_err(HandlerError::unavailable)
     }
 
-    fn client_of(&self, node: &NodeId) -> Result<StoreClient<ClusterChannel>, String> {
+    fn client_of(&self, node: &NodeId) -> Result<StoreClient<ClusterChannel>, &'static str> {
         let (_, client) = self.0.cluster.get().ok_or("the node is starting")?;
         Ok(StoreClient::new(client.channel_to(node)))
     }
 
-    fn owner_id(&self, key: &str) -> Result<NodeId, String> {
+    fn owner_id(&self, key: &str) -> Result<NodeId, &'static str> {
         let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
         let is_leaving = self.0.is_leaving.load(Ordering::Acquire);
         let view = cluster.view();
         let staying = view.members().filter(|node| !(node.draining || is_leaving && node.id == view.local().id));
-        key_owner(key, staying.map(|node| &node.id)).cloned().ok_or_else(|| "no node is left".to_owned())
+        key_owner(key, staying.map(|node| &node.id)).cloned().ok_or("no node is left")
     }
 
     /// Sends all entries that belong to other nodes to their owners.
-    async fn hand_over(&self) -> Result<(), String> {
+    async fn hand_over(&self) -> Outcome {
         let (cluster, _) = self.0.cluster.get().ok_or("the node is starting")?;
         let mut moved = BTreeMap::<NodeId, Entries>::new();
         for (key, value) in self.entries().clone() {
@@ -102,7 +106,7 @@ impl Shard {
         }
         moved.remove(cluster.local_node_id());
         for (owner, entries) in moved {
-            self.client_of(&owner)?.put_here(entries.clone()).await.map_err(text)?;
+            self.client_of(&owner)?.put_here(entries.clone()).await?;
             // Entries that were written in the meantime stay until the next hand-over.
             self.entries().retain(|key, entry| entries.get(key) != Some(entry));
         }
@@ -137,8 +141,9 @@ pub(crate) async fn run() -> Outcome {
         nodes.push(node);
     }
     wait_for_members(&nodes).await?;
+    let store = StoreClient::connect(nodes[0].1.local_addr(), ClientConfig::development().build()?).await?;
     for key in 0..1000 {
-        nodes[0].0.put(format!("key-{key}"), key.to_string()).await?;
+        store.put(format!("key-{key}"), key.to_string()).await?;
     }
     let sizes =
         |nodes: &[(Shard, ClusterServer)]| nodes.iter().map(|(shard, _)| shard.entries().len()).collect::<Vec<_>>();
@@ -149,8 +154,9 @@ pub(crate) async fn run() -> Outcome {
     shard.hand_over().await?;
     server.shutdown(std::time::Duration::from_secs(5)).await;
     wait_for_members(&nodes).await?;
+    let store = StoreClient::connect(nodes[2].1.local_addr(), ClientConfig::development().build()?).await?;
     for key in 0..1000 {
-        if nodes[2].0.get(format!("key-{key}")).await?.as_deref() != Some(&*key.to_string()) {
+        if store.get(format!("key-{key}")).await?.as_deref() != Some(&*key.to_string()) {
             return Err(format!("key-{key} was lost").into());
         }
     }

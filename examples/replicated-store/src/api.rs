@@ -1,7 +1,7 @@
 //! The service for the clients of the store.
 
 use bytes::Bytes;
-use rpcnet::prelude::*;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// The maximum size of a key and its value together.
@@ -34,6 +34,17 @@ pub enum StoreError {
     TooLarge,
     /// The node has failed for this reason. A write may still take effect.
     Unavailable(String),
+}
+
+impl ClassifiedError for StoreError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            // A follower that redirects a call is healthy.
+            Self::NotLeader { .. } => ErrorClass::Conflict,
+            Self::TooLarge => ErrorClass::Invalid,
+            Self::Unavailable(_) => ErrorClass::Unavailable,
+        }
+    }
 }
 
 #[rpcnet::service]

@@ -86,7 +86,7 @@ pub(crate) fn put_record(
     Ok(())
 }
 
-/// Runs `work` outside of the runtime's threads, which must stay free for heartbeats.
+/// Runs `work` outside of tokio's worker threads, which must stay free for heartbeats.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> anyhow::Result<T> + Send + 'static,
 ) -> io::Result<T> {

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, path::Path, sync::Mutex};
 
-use rpcnet::{Server, interceptors::TraceCalls, metrics::CallMetrics};
+use rpcnet::{ClassifiedError, ErrorClass, Server, interceptors::TraceCalls, metrics::CallMetrics};
 use serde::{Deserialize, Serialize};
 
 use crate::config;
@@ -23,6 +23,15 @@ pub trait Catalogue {
 pub enum CatalogueError {
     UnknownItem,
     OutOfStock,
+}
+
+impl ClassifiedError for CatalogueError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::UnknownItem => ErrorClass::NotFound,
+            Self::OutOfStock => ErrorClass::Conflict,
+        }
+    }
 }
 
 struct MyCatalogue {

@@ -11,7 +11,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    /// Creates an authority.
+    /// Creates a CA.
     pub fn new(name: &str) -> anyhow::Result<Self> {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -30,7 +30,7 @@ impl Authority {
     }
 }
 
-/// Writes the certificates of `authorities` to `folder`, so that all programs trust these authorities.
+/// Writes the certificates of `authorities` to `folder`, so that all programs trust these CAs.
 pub fn trust(folder: &Path, authorities: &[&Authority]) -> anyhow::Result<()> {
     replace(folder.join("ca.pem"), authorities.iter().map(|authority| authority.0.pem()).collect())
 }

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration};
 use rpcnet::{ClientConfig, ConfigError, ServerConfig};
 
 /// Returns the configuration of the server `name`, which only accepts clients with a certificate issued by the shop's
-/// authority.
+/// CA.
 pub fn server(certificates: &Path, name: &str) -> Result<ServerConfig, ConfigError> {
     let own = certificates.join(name).with_extension("pem");
     ServerConfig::builder()

@@ -7,7 +7,7 @@ use std::{
 };
 
 use rpcnet::{
-    CallError, Channel, Client, Context, RpcError, Server,
+    CallError, Channel, ClassifiedError, Client, Context, ErrorClass, RpcError, Server,
     interceptors::{Call, RateLimit, RequireBearerToken, TraceCalls},
     metrics::CallMetrics,
 };
@@ -45,6 +45,15 @@ pub enum OrderError {
     Refused(CatalogueError),
     /// The catalogue could not be reached.
     Unavailable,
+}
+
+impl ClassifiedError for OrderError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::Refused(error) => error.class(),
+            Self::Unavailable => ErrorClass::Unavailable,
+        }
+    }
 }
 
 struct MyOrders<C> {

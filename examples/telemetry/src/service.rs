@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rpcnet::prelude::*;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// A value that a sensor has measured.
@@ -48,6 +48,17 @@ pub enum TelemetryError {
     BrokenSensor(String),
     /// The stream of requests was interrupted.
     Interrupted(String),
+}
+
+impl ClassifiedError for TelemetryError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::UnknownSensor(_) => ErrorClass::NotFound,
+            // A client has uploaded the reading, so the server is not at fault.
+            Self::BrokenSensor(_) => ErrorClass::Conflict,
+            Self::Interrupted(_) => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// Stores sensor readings.

@@ -14,7 +14,7 @@ use opentelemetry_http::{HttpClient, HttpError, hyper::HyperClient};
 use tokio::runtime::Handle;
 
 /// An HTTP client that sends its requests on the program's tokio runtime, because the exporter calls it from a thread
-/// without a runtime.
+/// without a tokio runtime.
 #[derive(Debug)]
 pub(crate) struct OnRuntime {
     client: HyperClient,
@@ -22,7 +22,7 @@ pub(crate) struct OnRuntime {
 }
 
 impl OnRuntime {
-    /// Creates a client for the current runtime.
+    /// Creates a client for the current tokio runtime.
     pub(crate) fn new() -> Self {
         let client = HyperClient::with_default_connector(Duration::from_secs(10), None);
         Self { client, runtime: Handle::current() }

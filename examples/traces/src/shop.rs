@@ -2,7 +2,9 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use rpcnet::{Channel, Client, ClientConfig, InterceptedChannel, Server, ServerConfig, interceptors::TraceCalls};
+use rpcnet::{
+    Channel, Client, ClientConfig, HandlerError, InterceptedChannel, Server, ServerConfig, interceptors::TraceCalls,
+};
 use tokio::time::sleep;
 use tracing::{Instrument, info_span};
 
@@ -11,22 +13,22 @@ use crate::telemetry::trace_calls;
 /// The gateway's service.
 #[rpcnet::service]
 pub(crate) trait Shop {
-    async fn buy(&self, item: String) -> Result<u64, String>;
+    async fn buy(&self, item: String) -> Result<u64, HandlerError>;
 }
 
 #[rpcnet::service]
 pub(crate) trait Orders {
     /// Places an order, and returns its number.
-    async fn place(&self, item: String) -> Result<u64, String>;
+    async fn place(&self, item: String) -> Result<u64, HandlerError>;
 }
 
 #[rpcnet::service]
 pub(crate) trait Stock {
     /// Returns how many pieces are left.
     #[rpc(idempotent)]
-    async fn count(&self, item: String) -> Result<u32, String>;
+    async fn count(&self, item: String) -> u32;
 
-    async fn reserve(&self, item: String) -> Result<(), String>;
+    async fn reserve(&self, item: String);
 }
 
 /// A connection whose calls are traced.
@@ -38,10 +40,10 @@ struct Gateway {
 }
 
 impl Shop for Gateway {
-    async fn buy(&self, item: String) -> Result<u64, String> {
-        match self.stock.count(item.clone()).await.map_err(|error| error.to_string())? {
-            0 => Err("sold out".to_owned()),
-            _ => self.orders.place(item).await.map_err(|error| error.to_string()),
+    async fn buy(&self, item: String) -> Result<u64, HandlerError> {
+        match self.stock.count(item.clone()).await? {
+            0 => Err(HandlerError::conflict("sold out")),
+            _ => Ok(self.orders.place(item).await?),
         }
     }
 }
@@ -51,8 +53,8 @@ struct MyOrders {
 }
 
 impl Orders for MyOrders {
-    async fn place(&self, item: String) -> Result<u64, String> {
-        self.stock.reserve(item).await.map_err(|error| error.to_string())?;
+    async fn place(&self, item: String) -> Result<u64, HandlerError> {
+        self.stock.reserve(item).await?;
         // Spans that the handler creates belong to the trace of the call.
         sleep(Duration::from_millis(5)).instrument(info_span!("write to the database")).await;
         Ok(1)
@@ -62,13 +64,12 @@ impl Orders for MyOrders {
 struct MyStock;
 
 impl Stock for MyStock {
-    async fn count(&self, _item: String) -> Result<u32, String> {
-        Ok(3)
+    async fn count(&self, _item: String) -> u32 {
+        3
     }
 
-    async fn reserve(&self, _item: String) -> Result<(), String> {
+    async fn reserve(&self, _item: String) {
         sleep(Duration::from_millis(2)).await;
-        Ok(())
     }
 }
 

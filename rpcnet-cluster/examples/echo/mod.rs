@@ -10,14 +10,14 @@ use rpcnet::{Server, ServerConfig};
 pub(crate) trait Echo {
     /// Returns `bytes`.
     #[rpc(idempotent)]
-    async fn echo(&self, bytes: Bytes) -> Result<Bytes, ()>;
+    async fn echo(&self, bytes: Bytes) -> Bytes;
 }
 
 struct MyEcho;
 
 impl Echo for MyEcho {
-    async fn echo(&self, bytes: Bytes) -> Result<Bytes, ()> {
-        Ok(bytes)
+    async fn echo(&self, bytes: Bytes) -> Bytes {
+        bytes
     }
 }
 

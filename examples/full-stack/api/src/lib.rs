@@ -1,6 +1,6 @@
-//! The contract of a message board. The server and the page both depend on this crate.
+//! The contract of a message board. The server and the browser client both depend on this crate.
 
-use rpcnet::prelude::*;
+use rpcnet::{ClassifiedError, ErrorClass, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// The maximum length of a note in characters.
@@ -21,6 +21,17 @@ pub enum PostError {
     TooLong { excess: usize },
     #[error("the note was not saved")]
     NotSaved,
+    #[error("the stream of notes was interrupted")]
+    Interrupted,
+}
+
+impl ClassifiedError for PostError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::Empty | Self::TooLong { .. } | Self::Interrupted => ErrorClass::Invalid,
+            Self::NotSaved => ErrorClass::Internal,
+        }
+    }
 }
 
 #[rpcnet::service]

@@ -1,4 +1,4 @@
-//! The page, which calls the server through the trait of `board-api`.
+//! The browser client, which calls the server through the trait of `board-api`.
 
 use std::error::Error;
 

@@ -30,7 +30,7 @@ impl Board for MyBoard {
     async fn post_all(&self, mut texts: Streaming<String>) -> Result<u32, PostError> {
         let mut count = 0;
         while let Some(text) = texts.next().await {
-            self.post(text.map_err(|_| PostError::NotSaved)?).await?;
+            self.post(text.map_err(|_| PostError::Interrupted)?).await?;
             count += 1;
         }
         Ok(count)

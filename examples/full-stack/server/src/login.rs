@@ -1,4 +1,4 @@
-//! A login with a cookie. It asks for no password, which a real application would check here.
+//! Authentication with a cookie. It asks for no password, which a real application would check here.
 
 use std::sync::Arc;
 

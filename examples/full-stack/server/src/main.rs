@@ -1,4 +1,4 @@
-//! Serves the page and its calls on one port. `examples/full-stack/run` builds the page, and starts this program.
+//! Serves the browser client and its calls on one port. `examples/full-stack/run` builds both, and starts this program.
 
 mod board;
 mod login;

@@ -1,4 +1,4 @@
-//! Keeps the notes and the sessions in a file, in place of a database.
+//! Keeps the notes and the login sessions in a file, in place of a database.
 
 use std::{collections::HashMap, fs, io, path::PathBuf};
 
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 pub struct Data {
     /// The id of each note is its position.
     pub notes: Vec<Note>,
-    /// The name of the user of each session.
+    /// The name of the user of each login session.
     pub sessions: HashMap<String, String>,
 }
 

@@ -19,6 +19,7 @@ pub use types::*;
 pub use client::*;
 pub use server::*;
 use rpcnet::prelude::{Stream, Streaming};
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 use ::rpcnet::__private as rpc;
 

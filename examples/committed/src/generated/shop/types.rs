@@ -4,6 +4,7 @@
 #![cfg_attr(rustfmt, rustfmt_skip)]
 
 use rpcnet::prelude::{Stream, Streaming};
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 
 /// An amount of an article.
@@ -29,6 +30,15 @@ pub enum ShopError {
     SoldOut,
     /// The stream of requests ended prematurely.
     Interrupted,
+}
+
+impl ClassifiedError for ShopError {
+    fn class(&self) -> ErrorClass {
+        match self {
+            Self::SoldOut => ErrorClass::Conflict,
+            Self::Interrupted => ErrorClass::Invalid,
+        }
+    }
 }
 
 /// The result of the shop's methods.

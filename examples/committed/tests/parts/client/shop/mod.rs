@@ -17,6 +17,7 @@ pub mod client;
 pub use client::*;
 use super::*;
 use rpcnet::prelude::{Stream, Streaming};
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 use ::rpcnet::__private as rpc;
 

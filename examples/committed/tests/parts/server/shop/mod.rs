@@ -16,6 +16,7 @@ pub mod server;
 pub use server::*;
 use super::*;
 use rpcnet::prelude::{Stream, Streaming};
+use rpcnet::{ClassifiedError, ErrorClass};
 use serde::{Deserialize, Serialize};
 use ::rpcnet::__private as rpc;
 
