@@ -1,8 +1,8 @@
-# Builds an image with one program of this workspace, and the command `rpcnet` for health checks.
+# Builds an image with one program of this workspace, and the CLI `rpcnet` for health checks.
 #
 #   docker build --file deploy/Dockerfile --tag rpcnet-deploy .
 #
-# For your own program, pass --build-arg PACKAGE=NAME.
+# For another program of this workspace, pass --build-arg PACKAGE=NAME.
 
 FROM rust:1.95-slim-bookworm AS build
 ARG PACKAGE=rpcnet-deploy
