@@ -3,7 +3,7 @@
 //! Each chapter is the documentation of a module that only exists in doctests. Hidden lines of the snippets use the
 //! items of this crate.
 
-/// The service that the chapter "Getting started" and `rpcnet new` define. Snippets of other chapters use this copy.
+/// The service that `rpcnet new` defines. The snippets use this copy.
 #[allow(missing_docs)]
 pub mod greeting;
 
@@ -25,10 +25,6 @@ impl Greeting for MyGreeting {
         Ok(GreetResponse { message: format!("Hello, {}!", request.name) })
     }
 }
-
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-mod readme {}
 
 /// Declares a module for each chapter.
 macro_rules! chapters {
@@ -90,4 +86,24 @@ chapters! {
     migration: "migration.md",
     reference: "reference.md",
     examples: "examples.md",
+    troubleshooting: "troubleshooting.md",
+    reference_clusters: "reference/clusters.md",
+    reference_from_rpcnet_0_1: "reference/from-rpcnet-0-1.md",
+    reference_gateways: "reference/gateways.md",
+    reference_models: "reference/models.md",
+    reference_operation: "reference/operation.md",
+    reference_python: "reference/python.md",
+    reference_rust: "reference/rust.md",
+    reference_schema_changes: "reference/schema-changes.md",
+    reference_security: "reference/security.md",
+    reference_typescript: "reference/typescript.md",
+}
+
+chapters! {
+    readme: "../../README.md",
+    readme_of_rpcnet: "../../rpcnet/README.md",
+    readme_of_rpcnet_admin: "../../rpcnet-admin/README.md",
+    readme_of_rpcnet_cluster: "../../rpcnet-cluster/README.md",
+    readme_of_rpcnet_grpc: "../../rpcnet-grpc/README.md",
+    readme_of_rpcnet_http: "../../rpcnet-http/README.md",
 }
