@@ -72,7 +72,7 @@ pub(crate) struct ConnectionOptions {
     #[arg(value_parser = |text: &str| Value::from_variable(text).parse::<bool>())]
     websocket_tls12: bool,
 
-    /// Timeout for the command, such as `500ms` or `1m 30s`
+    /// Timeout for the whole run, such as `500ms` or `1m 30s`
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     timeout: Duration,
 

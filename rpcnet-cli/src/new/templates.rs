@@ -92,7 +92,7 @@ pub(super) fn fill(template: &str, name: &str) -> String {
 /// Adds the HTTP port and the login to a template of [`RUST`].
 pub(super) fn with_web(path: &str, template: &str) -> String {
     let edits = WEB_EDITS.iter().filter(|(file, ..)| *file == path);
-    edits.fold(template.to_owned(), |text, (_, old, new)| text.replacen(old, new, 1))
+    edits.fold(template.replace("\r\n", "\n"), |text, (_, old, new)| text.replacen(old, new, 1))
 }
 
 const SERVER: &str = "src/bin/server.rs";
@@ -113,16 +113,34 @@ rand = "0.10"
         r#"tower-http = { version = "0.6", features = ["fs"] }
 tracing-subscriber"#,
     ),
+    (
+        "README.md",
+        r#"```sh
+rpcnet cert --server localhost --client ada
+docker build --tag hello-rpc .
+docker run --rm --user "$(id -u)" --volume "$PWD/certs:/certs:ro" --env RPCNET_CONFIG=/certs/server.toml \
+  --publish 7443:7443/udp --publish 7443:7443/tcp hello-rpc
+```"#,
+        "This starts a container behind nginx, whose requests arrive from the address of Docker's bridge:
+
+```sh
+npm run build --prefix web
+docker build --tag hello-rpc .
+docker run --rm --publish 127.0.0.1:7480:7480 --env RPCNET_SERVER_WITHOUT_TLS=true \\
+  --env RPCNET_SERVER_ALLOWED_ORIGINS=https://localhost:8443 --env RPCNET_SERVER_TRUSTED_PROXIES=172.17.0.1 hello-rpc
+```",
+    ),
     (".gitignore", "/certs", "/.nginx\n/.nginx.pid\n/certs"),
     (".dockerignore", "**/.git", ".nginx\n**/.git"),
     (
         "Dockerfile",
-        "USER ",
-        "# Run `npm run build --prefix web` first.
+        "# Development mode refuses this address, so the container needs settings: set RPCNET_CONFIG to a mounted file.
+ENV RPCNET_SERVER_BIND_ADDR=0.0.0.0:7443
+EXPOSE 7443/udp 7443/tcp",
+        "# Run `npm run build --prefix web` first. README.md lists the variables for a proxy in front of this port.
 COPY web/dist web/dist
 ENV WEB_ADDR=0.0.0.0:7480
-EXPOSE 7480/tcp
-USER ",
+EXPOSE 7480/tcp",
     ),
     ("src/lib.rs", "use rpcnet", "pub mod login;\npub mod web;\n\nuse rpcnet"),
     (SERVER, "use rpcnet", "use hello_rpc::{login, web};\nuse rpcnet"),
@@ -147,7 +165,8 @@ mod tests {
     #[test]
     fn every_edit_for_the_web_finds_its_text() {
         for (file, old, _) in WEB_EDITS {
-            assert!(RUST.iter().any(|(path, template)| path == file && template.contains(old)), "{file}: {old}");
+            let has_text = |template: &str| fill(template, "hello-rpc").contains(old);
+            assert!(RUST.iter().any(|(path, template)| path == file && has_text(template)), "{file}: {old}");
         }
     }
 }

@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 /// Whether calls need a login. While it is `false`, anyone can call all services, and has no user.
 const IS_REQUIRED: bool = false;
 
-/// The services and methods that never need a login, such as `Greeting` or `Greeting.greet`.
+/// The services and methods that never need a login, such as `Greeting.greet` or `rpcnet.Reflection`.
 const PUBLIC: &[&str] = &[];
 
 /// Checks a password against your accounts.
