@@ -119,7 +119,7 @@ impl<C: Channel> GrpcGatewayBuilder<C> {
         self
     }
 
-    /// Permits listening without TLS on an address other than loopback, for a proxy or a service mesh that ends it.
+    /// Permits listening without TLS on an address other than loopback, behind a proxy or mesh that terminates it.
     pub fn without_tls(mut self) -> Self {
         self.security.encryption = Encryption::Plaintext;
         self

@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use rpcnet::{ErrorClass, HandlerError, ServerMonitor, prelude::*, stream};
+use rpcnet::{HandlerError, ServerMonitor, prelude::*, stream};
 
 use crate::{
     contract::{Message, Person, Room, TabClient},
@@ -48,8 +48,7 @@ impl Room for MyRoom {
             return Err(HandlerError::invalid(format!("A message has 1 to {MESSAGE_LENGTH_MAX} characters.")));
         }
         let message = Message { author: caller_name()?, text };
-        let saved = self.messages.update(|all| all.push(message)).await;
-        saved.map_err(|error| HandlerError::new(ErrorClass::Internal, format!("Saving has failed: {error}")))
+        Ok(self.messages.update(|all| all.push(message)).await?)
     }
 
     async fn messages(&self, start: u32) -> impl Stream<Item = Message> {

@@ -25,7 +25,7 @@ pub(crate) struct WebSettings {
 
 impl ServerConfigBuilder {
     setters! {
-        /// Listens for WebSocket clients without TLS, for a proxy that ends it. Requires the feature `websocket`.
+        /// Listens for WebSocket clients without TLS, for a proxy that terminates it. Requires the feature `websocket`.
         ///
         /// Only the proxy should be able to reach the address. Its clients have no identity, so methods with `allow`
         /// refuse them, and the server must not require client certificates. Also set
