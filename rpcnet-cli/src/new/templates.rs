@@ -148,7 +148,13 @@ EXPOSE 7480/tcp",
         SERVER,
         "let server = Server::builder(config.build()?)",
         "let config = config.with_development_origins(web::DEVELOPMENT_ORIGINS);
-    let server = login::protect(Server::builder(config.build()?))",
+    let mut builder = Server::builder(config.build()?);
+    if login::IS_REQUIRED {
+        builder = builder
+            .authenticate(login::authenticate)
+            .public(login::PUBLIC.iter().copied());
+    }
+    let server = builder",
     ),
     (SERVER, "match server.", "let site = web::start(&server).await?;\n    match server."),
     (

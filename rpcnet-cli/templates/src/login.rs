@@ -14,15 +14,15 @@ use axum::{
     response::{IntoResponse, Redirect, Response},
     routing::post,
 };
-use rpcnet::{Credentials, RpcError, ServerBuilder, ServerMonitor, User};
+use rpcnet::{Credentials, RpcError, ServerMonitor, User};
 use serde::Deserialize;
 use tokio::sync::Mutex;
 
 /// Whether calls need a login. While it is `false`, anyone can call all services, and has no user.
-const IS_REQUIRED: bool = false;
+pub const IS_REQUIRED: bool = false;
 
 /// The services and methods that never need a login, such as `Greeting.greet` or `rpcnet.Reflection`.
-const PUBLIC: &[&str] = &[];
+pub const PUBLIC: &[&str] = &[];
 
 /// Checks a password against your accounts.
 async fn is_password_of(_name: &str, _password: String) -> io::Result<bool> {
@@ -42,18 +42,8 @@ struct Session {
 /// Identifies the connections of a session at its logout.
 struct Token(String);
 
-/// Makes the server refuse callers without a user, if a login is required.
-pub fn protect(server: ServerBuilder) -> ServerBuilder {
-    if !IS_REQUIRED {
-        return server;
-    }
-    server
-        .authenticate(authenticate)
-        .public(PUBLIC.iter().copied())
-}
-
 /// Determines the user of every caller. Handlers get the name from `Context::user_id`.
-async fn authenticate(caller: Credentials) -> Result<User, RpcError> {
+pub async fn authenticate(caller: Credentials) -> Result<User, RpcError> {
     let token = caller.bearer_token().or(caller.cookie("session"));
     let sessions = SESSIONS.lock().await;
     let Some((token, session)) = token.and_then(|token| sessions.get_key_value(token)) else {
