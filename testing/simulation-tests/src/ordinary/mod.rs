@@ -1,7 +1,7 @@
 //! Checks that the adaptive mechanisms never hurt an ordinary application.
 //!
 //! A seed determines a [`Plan`]: an application and one passing disturbance. The plan runs twice, with the default
-//! settings and with a [reference](Setup::Reference) that has no such mechanisms.
+//! settings and with a reference that has no such mechanisms.
 
 mod callers;
 mod plan;
