@@ -1,4 +1,4 @@
-# Builds an image with the server: docker build --tag hello-rpc .
+# Builds an image with the server: docker build --tag {image} .
 #
 # Docker reads only this folder. If Cargo.toml has a `path` to rpcnet outside of it, first follow README.md.
 

@@ -75,7 +75,8 @@ impl New {
         let clients = self.clients();
         let mut files = Vec::new();
         for &(path, template) in templates::RUST.iter().chain(clients.iter().flat_map(|client| client.files)) {
-            let template = if self.web { templates::with_web(path, template) } else { template.to_owned() };
+            let template = templates::with_line_feeds(template);
+            let template = if self.web { templates::with_web(path, &template) } else { template };
             let mut text = templates::fill(&template, &name);
             match path {
                 "Cargo.toml" => {
@@ -88,7 +89,7 @@ impl New {
                         text.push_str(SEPARATE_WORKSPACE);
                     }
                 }
-                "README.md" => text.extend(clients.iter().map(|client| client.readme)),
+                "README.md" => text.extend(clients.iter().map(|client| templates::with_line_feeds(client.readme))),
                 _ => {}
             }
             let file = folder.join(path);

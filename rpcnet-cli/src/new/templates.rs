@@ -83,16 +83,28 @@ impl Client {
     }
 }
 
+/// Returns a template without the carriage returns that Git may have added on Windows.
+pub(super) fn with_line_feeds(template: &str) -> String {
+    template.replace("\r\n", "\n")
+}
+
 /// Inserts the project's name into a template.
 pub(super) fn fill(template: &str, name: &str) -> String {
     // Replaces `hello_rpc` first, because the new package name may contain this text.
-    template.replace("\r\n", "\n").replace("hello_rpc", &name.replace('-', "_")).replace("hello-rpc", name)
+    let text = template.replace("hello_rpc", &name.replace('-', "_")).replace("hello-rpc", name);
+    text.replace("{image}", &image_name(name))
+}
+
+/// Returns the name of the project's image. Docker accepts no capitals, and separators only between words.
+fn image_name(name: &str) -> String {
+    let words: Vec<&str> = name.split(['-', '_']).filter(|word| !word.is_empty()).collect();
+    words.join("-").to_ascii_lowercase()
 }
 
 /// Adds the HTTP port and the login to a template of [`RUST`].
 pub(super) fn with_web(path: &str, template: &str) -> String {
     let edits = WEB_EDITS.iter().filter(|(file, ..)| *file == path);
-    edits.fold(template.replace("\r\n", "\n"), |text, (_, old, new)| text.replacen(old, new, 1))
+    edits.fold(template.to_owned(), |text, (_, old, new)| text.replacen(old, new, 1))
 }
 
 const SERVER: &str = "src/bin/server.rs";
@@ -117,17 +129,17 @@ tracing-subscriber"#,
         "README.md",
         r#"```sh
 rpcnet cert --server localhost --client ada
-docker build --tag hello-rpc .
+docker build --tag {image} .
 docker run --rm --user "$(id -u)" --volume "$PWD/certs:/certs:ro" --env RPCNET_CONFIG=/certs/server.toml \
-  --publish 7443:7443/udp --publish 7443:7443/tcp hello-rpc
+  --publish 7443:7443/udp --publish 7443:7443/tcp {image}
 ```"#,
         "This starts a container behind nginx, whose requests arrive from the address of Docker's bridge:
 
 ```sh
 npm run build --prefix web
-docker build --tag hello-rpc .
+docker build --tag {image} .
 docker run --rm --publish 127.0.0.1:7480:7480 --env RPCNET_SERVER_WITHOUT_TLS=true \\
-  --env RPCNET_SERVER_ALLOWED_ORIGINS=https://localhost:8443 --env RPCNET_SERVER_TRUSTED_PROXIES=172.17.0.1 hello-rpc
+  --env RPCNET_SERVER_ALLOWED_ORIGINS=https://localhost:8443 --env RPCNET_SERVER_TRUSTED_PROXIES=172.17.0.1 {image}
 ```",
     ),
     (".gitignore", "/certs", "/.nginx\n/.nginx.pid\n/certs"),
@@ -171,7 +183,7 @@ mod tests {
     #[test]
     fn every_edit_for_the_web_finds_its_text() {
         for (file, old, _) in WEB_EDITS {
-            let has_text = |template: &str| fill(template, "hello-rpc").contains(old);
+            let has_text = |template: &str| with_line_feeds(template).contains(old);
             assert!(RUST.iter().any(|(path, template)| path == file && has_text(template)), "{file}: {old}");
         }
     }

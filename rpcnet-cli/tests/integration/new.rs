@@ -45,6 +45,21 @@ fn creates_a_project_that_depends_on_the_source_of_the_command() -> TestResult {
 }
 
 #[test]
+fn commands_for_docker_have_an_image_name_that_it_accepts() -> TestResult {
+    for (name, options) in [("My-App", &[][..]), ("_my_app", &[]), ("my-_app-", &["--web"])] {
+        let (_parent, folder) = project(name)?;
+        check(&[&["new", &folder], options].concat(), 0, "Dockerfile")?;
+
+        let dockerfile = fs::read_to_string(format!("{folder}/Dockerfile"))?;
+        assert!(dockerfile.contains("docker build --tag my-app ."), "{dockerfile}");
+        let readme = fs::read_to_string(format!("{folder}/README.md"))?;
+        assert!(readme.contains("docker build --tag my-app ."), "{readme}");
+        assert!(readme.contains(" my-app\n```"), "{readme}");
+    }
+    Ok(())
+}
+
+#[test]
 fn rejects_invalid_arguments_without_creating_files() -> TestResult {
     let (parent, folder) = project("async")?;
     check(&["new", &folder], 1, "`async` cannot be the name of a project: it is a Rust keyword")?;
