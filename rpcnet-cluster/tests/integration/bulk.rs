@@ -1,39 +1,22 @@
 //! Tests of the bulk exchange: joining through an RPC address, fetching state, and rejecting unauthenticated requests.
 
 use rpcnet::{Client, ClientConfig, ErrorKind};
-use rpcnet_cluster::{ClusterMembership, Profile, ServerBuilderExt as _};
+use rpcnet_cluster::{ClusterMembership, ServerBuilderExt as _};
 
 use crate::common::{all_alive, config, id, key, keyless, serve, start, until, within};
 
+// A node that joins through an RPC address also contacts the next port, which may belong to a node of another test. So
+// each test that joins in this way has a key of its own.
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_joins_through_an_rpc_address() {
+    let config = |id: &str| keyless(id).with_key(key(3));
     let (seed, server, _bulk) = serve(config("seed")).await;
     assert_ne!(seed.gossip_addr().port(), server.local_addr().port() + 1, "the guess would be wrong");
     let node = start(config("node")).await;
     within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
     all_alive(&node, 2).await;
     all_alive(&seed, 2).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_without_a_server_fetches_state_that_exceeds_a_datagram() {
-    // All nodes share two threads. With short timeouts, they would declare each other failed on a busy machine.
-    let config = |id: &str| config(id).with_profile(Profile::Wan);
-    let (seed, server, _bulk) = serve(config("seed")).await;
-    let mut nodes = Vec::new();
-    for index in 0..12 {
-        let config = config(&format!("node-{index:02}")).with_tag("filling", "x".repeat(300));
-        let node = start(config).await;
-        within("the node to join", node.join([seed.to_seed()])).await.expect("the seed runs");
-        nodes.push(node);
-    }
-    all_alive(&seed, 13).await;
-    let late = start(config("late")).await;
-    within("the node to join", late.join([server.local_addr()])).await.expect("the seed runs");
-    // The response that admitted the late node to the cluster contained the whole state.
-    assert_eq!(late.node_count(), 14);
-    assert!(late.nodes().iter().filter(|node| node.tags.get("filling").is_some()).count() == 12);
-    within("another look", late.resync()).await.ok();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -75,6 +58,7 @@ async fn service_without_a_node_rejects_requests() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resync_fetches_the_state_from_a_member_with_an_rpc_server() {
+    let config = |id: &str| keyless(id).with_key(key(4));
     let (seed, server, _bulk) = serve(config("seed")).await;
     let node: ClusterMembership = start(config("node")).await;
     within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");

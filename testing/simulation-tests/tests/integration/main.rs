@@ -5,6 +5,7 @@ mod bystanders;
 mod dial_in;
 mod directors;
 mod forward;
+mod joining;
 mod long_path;
 mod nodes;
 mod outages;
