@@ -10,7 +10,7 @@ fn node_without_a_server_fetches_state_that_exceeds_a_datagram() -> turmoil::Res
     let mut sim = turmoil::Builder::new().simulation_duration(Duration::from_secs(60)).build();
     sim.client("nodes", async {
         let config = ServerConfig::development().with_simulated_network().with_bind_addr((Ipv4Addr::LOCALHOST, PORT));
-        // The others must ask the server for this port, which is not the default.
+        // The late node must ask the server for this port, which is not the default.
         let seed = node("seed").with_gossip_port(PORT + 2).build()?;
         let seed = Server::builder(config.build()?).enable_cluster(seed).start().await?;
         let mut members = Vec::new();
