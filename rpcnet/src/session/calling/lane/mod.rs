@@ -210,8 +210,9 @@ impl Lane {
         wake(self.update(|state| state.pending.complete_stream(id, stream, response)));
     }
 
-    /// Fails all calls of this lane with `error`, and prevents further calls on the connection. Closing a lane again
-    /// has no effect.
+    /// Fails all calls of this lane, and prevents further calls on the connection. Closing a lane again has no effect.
+    ///
+    /// The calls get the first reason: once this end has closed the carrier, the driver only learns that it is closed.
     pub(crate) fn close(&self, error: &RpcError) {
         // This comes before the calls fail, because their callers check the permits next, and may do so before they are
         // woken.
@@ -222,7 +223,8 @@ impl Lane {
         // happens when the connection has expired while the process was paused.
         let UnsentBatches { start, packets_sent } = state.unsent;
         let sent = if self.path.sent() == packets_sent { start } else { state.out.taken() };
-        state.pending.fail_all(error, sent, &mut wakers);
+        let State { pending, close_reason, .. } = &mut *state;
+        pending.fail_all(close_reason.as_ref().unwrap_or(error), sent, &mut wakers);
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
     }
@@ -559,6 +561,24 @@ mod tests {
         let seen = looks.seen.lock().clone();
         assert!(!seen.is_empty() && seen.iter().all(|(ended, is_closed)| !ended || *is_closed), "{seen:?}");
         assert!(lane.state.lock().pending.response(id).is_some());
+    }
+
+    #[test]
+    fn calls_fail_with_the_first_reason_if_the_driver_notices_the_closed_carrier() {
+        for kind in [ErrorKind::Tls, ErrorKind::Protocol, ErrorKind::Connection] {
+            let lane = Lane::new(Arc::new(CallPermits::new(1)), Arc::default());
+            let mut call = call(&lane, b"request");
+            next_batch(&lane, &mut Exchange::default());
+            lane.path.send();
+
+            lane.refuse(&RpcError::new(kind, Executed::Maybe, "the cause"));
+            lane.close(&RpcError::new(ErrorKind::Connection, Executed::Maybe, "this side closed the connection"));
+
+            let response = Pin::new(&mut call).poll(&mut task::Context::from_waker(Waker::noop()));
+            let Poll::Ready(Err(error)) = response else { panic!("{response:?}") };
+            assert_eq!((error.kind(), error.executed()), (kind, Executed::Maybe));
+            assert_eq!(error.to_string(), "the cause");
+        }
     }
 
     #[test]
