@@ -40,7 +40,7 @@ async fn requests_without_the_cluster_key_are_rejected_and_counted() {
         assert_eq!((error.kind(), &error.body()[..]), (ErrorKind::Application, &b"refused"[..]));
     }
     assert_eq!(bulk.rejected_count(), 4);
-    let foreign = start(keyless("foreign").with_key(key(2)).with_seeds([server.local_addr().to_string()])).await;
+    let foreign = start(keyless("foreign").with_key(key(5)).with_seeds([server.local_addr().to_string()])).await;
     until("its hello is refused", || bulk.rejected_count() > 4).await;
     assert!(seed.view().known_node(&id("foreign")).is_none());
     assert_eq!(foreign.node_count(), 1);
