@@ -81,8 +81,9 @@ fn socket_path(name: impl std::fmt::Display) -> std::path::PathBuf {
     std::env::temp_dir().join(format!("conformance-{name}"))
 }
 
-/// Returns an address of loopback on which no other program uses the TCP port. macOS has only 127.0.0.1.
+/// Returns an address of loopback on which no other program uses the TCP port. Other systems than Linux and
+/// Windows have only 127.0.0.1, where the port may be in use.
 #[cfg(feature = "carriers")]
 fn own_addr(port: u16) -> SocketAddr {
-    ([127, 0, 0, if cfg!(target_os = "macos") { 1 } else { 77 }], port).into()
+    ([127, 0, 0, if cfg!(any(target_os = "linux", windows)) { 77 } else { 1 }], port).into()
 }
