@@ -8,9 +8,7 @@ use tokio::{sync::Barrier, time::Instant};
 
 #[test]
 fn shutdown_takes_less_than_a_second_with_unreachable_peers() -> turmoil::Result {
-    // Calls use the simulated network. Gossip uses sockets on loopback, with the same virtual clock.
     let mut sim = turmoil::Builder::new()
-        .enable_tokio_io()
         .simulation_duration(Duration::from_secs(600))
         .min_message_latency(LATENCY)
         .max_message_latency(LATENCY)
