@@ -113,6 +113,11 @@ impl Path {
 
     /// Sets the idle timeout, after which either side closes the connection.
     pub(crate) fn set_idle_timeout(&self, idle_timeout: Duration) {
+        // The uptime is unrelated to virtual time. A simulated host is never suspended, so QUIC's own timer suffices.
+        #[cfg(feature = "simulation")]
+        if turmoil::in_simulation() {
+            return;
+        }
         // A server learns the timeout before it has recorded its first packet.
         self.active_at_ms.store(uptime_ms(), Ordering::Release);
         // A timeout of more than 24 days is treated as no timeout.

@@ -11,6 +11,7 @@ mod nodes;
 mod outages;
 mod own_slot;
 mod poison;
+mod real_time;
 mod restarts;
 mod resume;
 mod seeds;
