@@ -7,6 +7,8 @@
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
 tree=$PWD
+# shellcheck source=.ci/cache.sh
+source .ci/cache.sh
 
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 tree_build=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
@@ -28,6 +30,21 @@ find_commit() {
 use_shared_build() {
   export CARGO_TARGET_DIR=$tree_build/compatibility
   export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 AWS_LC_SYS_NO_JITTER_ENTROPY=1
+  # Users build without the flags of .cargo/config.toml.
+  export RUSTFLAGS=
+}
+
+# Sets RELEASED_BINARIES to a copy of the programs that the cache has under the name $1. If they are missing, or were
+# built for another key than $2, the function $3 first writes them into the folder that it is given.
+use_cached_programs() {
+  local folder=$cache/releases/$1
+  mkdir -p "$cache/releases"
+  RELEASED_BINARIES=$scratch/released
+  {
+    flock 9
+    fill_once "$folder" "$2" "$3" "$folder" 9>&-
+    cp -R "$folder" "$RELEASED_BINARIES"
+  } 9>"$folder.lock"
 }
 
 # Copies the tree to `$copy`, and replaces the paths $2... with those of the commit $1. Only the files that differ from
