@@ -1,12 +1,22 @@
 # Settings and functions of the scripts in this folder.
 # shellcheck shell=bash
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
+# shellcheck source=.ci/cache.sh
+source .ci/cache.sh
 
-tools=${TOOLS:-${XDG_CACHE_HOME:-~/.cache}/rpcnet/tools}
+# Tests and scripts start cargo in other folders.
+[ -z "${CARGO_TARGET_DIR:-}" ] || CARGO_TARGET_DIR=$(realpath -m "$CARGO_TARGET_DIR")
+tools=${TOOLS:-$cache/tools}
 export PATH=$PATH:$tools/usr/bin:$tools/usr/sbin:$tools/conda/bin
 
 scratch=$(mktemp -d)
-trap 'rm -rf "$scratch"' EXIT
+declare -A started=()
+clean_up() {
+  local group
+  for group in "${started[@]}"; do kill -- "-$group" 2>/dev/null || true; done
+  rm -rf "$scratch"
+}
+trap clean_up EXIT
 
 step() { printf '\n== %s (%ss)\n' "$*" "$SECONDS"; }
 
@@ -23,18 +33,25 @@ missing() {
   done
 }
 
-# Runs `.ci/install` for `run` or `release` in the background, so that the build goes on.
-start_installation() {
-  .ci/install "$1" >"$scratch/installation" 2>&1 &
-  installation=$!
+# Starts the command $2... as the background job $1. It has its own process group, which ends with this script.
+start() {
+  set -m
+  "${@:2}" </dev/null >"$scratch/$1.log" 2>&1 &
+  started[$1]=$!
+  set +m
 }
 
-# Waits for an installation, and fails if one of the given programs is missing.
+# Waits for the job $1, prints its output, and fails if the job has failed.
+finish() {
+  local status=0
+  wait "${started[$1]}" || status=$?
+  unset "started[$1]"
+  cat "$scratch/$1.log"
+  ((status == 0)) || fail "the job '$1' has failed: its log is above"
+}
+
+# Fails if one of the given programs is missing.
 require() {
-  if [ -n "${installation:-}" ]; then
-    wait "$installation" || { cat "$scratch/installation" && fail "the installation has failed: its log is above"; }
-    installation=
-  fi
   local program
   program=$(missing "$@")
   [ -z "$program" ] || fail "$program is not installed: run .ci/install, or '.ci/install release' for .ci/release"

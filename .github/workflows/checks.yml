@@ -28,8 +28,19 @@ jobs:
         with:
           node-version: 20
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/rpcnet
+            /usr/local/cargo/registry
+          key: >-
+            run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-${{ hashFiles('Cargo.*', '.ci/**',
+            'clients/common.sh', 'clients/*/test', 'testing/conformance/**', 'testing/compatibility/releases.txt') }}
+          restore-keys: run-${{ hashFiles('rust-toolchain.toml', '.cargo/config.toml') }}-
       - run: .ci/install
       - run: .ci/run
+      # The next checkout can use only the dependencies.
+      - run: CARGO_TARGET_DIR=~/.cache/rpcnet/target cargo clean --workspace
 
   other-systems:
     strategy:
@@ -66,4 +77,16 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install release
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/rpcnet/releases
+            ~/.cache/rpcnet/cargo-semver-checks-*
+          key: release-${{ hashFiles('Cargo.*', 'testing/conformance/**', 'testing/compatibility/releases.txt') }}
+          restore-keys: release-
       - run: .ci/release
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: logs
+          path: ~/.cache/rpcnet/results/*.log
