@@ -110,11 +110,16 @@ fn drift_is_found_and_edits_are_never_lost() -> TestResult {
 
 #[test]
 fn released_source_is_current_and_is_replaced_only_while_unedited() -> TestResult {
+    checks_and_replaces_the_source_of("a0e7e6cb")?;
+    checks_and_replaces_the_source_of("0e9b6484")
+}
+
+fn checks_and_replaces_the_source_of(commit: &str) -> TestResult {
     let folder = tempfile::tempdir()?;
     let (proto, source) = (folder.path().join("orders.proto"), folder.path().join("api.rs"));
     let import = |more: &str| run(folder.path(), &format!("import orders.proto -o api.rs{more}"));
-    let declarations = fs::read_to_string(released("a0e7e6cb/import/orders.proto"))?;
-    let written = fs::read_to_string(released("a0e7e6cb/import/api.rs"))?;
+    let declarations = fs::read_to_string(released(&format!("{commit}/import/orders.proto")))?;
+    let written = fs::read_to_string(released(&format!("{commit}/import/api.rs")))?;
     fs::write(&proto, &declarations)?;
     fs::write(&source, &written)?;
     assert_eq!(import(" --check")?.1, "api.rs is up to date\n");

@@ -2,10 +2,8 @@
 
 use rpcnet::{prelude::*, stream};
 
-use crate::{
-    TestResult,
-    lamp::{Lamp, LampBlockingClient, LampServer, Level, Outcome},
-};
+use super::lamp::{Lamp, LampBlockingClient, LampServer, Level, Outcome};
+use crate::TestResult;
 
 struct Handler;
 

@@ -10,17 +10,15 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::{
-    TestResult,
-    imported::{
-        proto,
-        shop::v1::{
-            Order,
-            order::{Line, State},
-            orders_server::{Orders, OrdersClient, OrdersServer},
-        },
+use super::imported::{
+    proto,
+    shop::v1::{
+        Order,
+        order::{Line, State},
+        orders_server::{Orders, OrdersClient, OrdersServer},
     },
 };
+use crate::TestResult;
 
 struct Shop;
 

@@ -5,10 +5,11 @@
 //!
 //! | file | origin |
 //! |---|---|
+//! | `0e9b6484/owners.json` | `key_owners` of each key, among the same five nodes |
 //! | `a0e7e6cb/schema.lock` | `rpcnet new`, with `"documented": true`, for the service in `greeting.rs` |
 //! | `a0e7e6cb/greeting.proto` | `rpcnet gen proto` for that lock file |
-//! | `a0e7e6cb/gen/lamp` | `rpcnet-gen` for `lamp.rpc.rs` in the same folder; its test has written `schema.lock` |
-//! | `a0e7e6cb/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
+//! | `*/gen/lamp` | `rpcnet-gen` for `lamp.rpc.rs` in the same folder; its test has written `schema.lock` |
+//! | `*/import/api.rs` | `rpcnet import` for `orders.proto` in the same folder |
 //! | `2a1e2e93/*.lock`, `*.proto` | `rpcnet schema lock` and `rpcnet gen proto` for `testing/languages` |
 //! | `2a1e2e93/certs` | `rpcnet cert`, valid from 2020 to 2100 |
 //! | `*/sync` | a part of `rpcnet new --python --web`, with `.txt` after each name |
@@ -26,21 +27,18 @@
 //! All keys are public, and are only for these tests.
 
 #![cfg(test)]
+#![allow(clippy::duplicate_mod, reason = "the same tests run on the source that each release has written")]
 
-mod generated;
 mod greeting;
-mod import;
-#[rustfmt::skip]
-#[path = "../a0e7e6cb/import/api.rs"]
-mod imported;
 mod keys;
-#[path = "../a0e7e6cb/gen/lamp/mod.rs"]
-mod lamp;
 mod lock;
 mod metrics;
+mod owners;
 mod settings;
 mod shop;
 mod snapshots;
+mod source_0e9b6484;
+mod source_a0e7e6cb;
 
 use std::path::{Path, PathBuf};
 

@@ -157,6 +157,19 @@ fn every_key_that_a0e7e6cb_has_added_is_loaded() -> TestResult {
 }
 
 #[test]
+fn every_key_that_0e9b6484_has_added_is_loaded() -> TestResult {
+    let file = path("0e9b6484/rpcnet.toml");
+    let server = ServerConfig::development()
+        .with_max_depth(100)
+        .with_shared_reset_secret(true)
+        .with_stuck_after(Duration::from_secs(45));
+    assert_same(&ServerConfig::from_file(&file)?, &server);
+    let client = ClientConfig::development().with_fail_fast(true).with_max_depth(90);
+    assert_same(&ClientConfig::from_file(&file)?, &client);
+    Ok(())
+}
+
+#[test]
 fn every_key_of_a_node_is_loaded() -> TestResult {
     let mut keyring = Keyring::new(read("642d6944/cluster.key")?.parse()?);
     keyring.install(read("5fea051/cluster.key")?.parse()?)?;
