@@ -7,7 +7,7 @@ use rpcnet::{Client, ErrorKind, Executed};
 use super::table::{Ended, Shape, Table, over_proxy};
 use crate::common::carriers::BlackHole;
 
-for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_ends }
+for_each_shape! { handler_is_dropped, no_cancel_handler_ends }
 
 /// The idle timeout of both sides.
 const IDLE: Duration = Duration::from_secs(2);
@@ -21,14 +21,10 @@ async fn cut(shape: Shape, no_cancel: bool) -> (Table<Client>, BlackHole, Ended)
     (table, proxy, ended)
 }
 
-async fn caller_gets_the_error(shape: Shape) {
-    let (_table, _proxy, ended) = cut(shape, false).await;
+async fn handler_is_dropped(shape: Shape) {
+    let (mut table, _proxy, ended) = cut(shape, false).await;
     let executed = if shape.has_answers() { Executed::Yes } else { Executed::Maybe };
     ended.of(shape, ErrorKind::Connection, executed);
-}
-
-async fn handler_is_dropped(shape: Shape) {
-    let (mut table, _proxy, _) = cut(shape, false).await;
     table.expect_dropped_for(ErrorKind::Connection).await;
 }
 

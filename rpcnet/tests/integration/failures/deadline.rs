@@ -6,7 +6,7 @@ use rpcnet::{CallError, Channel, ErrorKind, Executed};
 
 use super::table::{Ended, Shape, Table, call};
 
-everywhere_for_each_shape! { caller_times_out, handler_is_dropped, no_cancel_handler_ends }
+everywhere_for_each_shape! { handler_is_dropped, no_cancel_handler_ends }
 
 /// The timeout of the calls. It is long enough for a call to start on a busy machine.
 const SOON: Duration = Duration::from_secs(2);
@@ -15,8 +15,7 @@ async fn overdue<C: Channel>(table: &Table<C>, shape: Shape, no_cancel: bool) ->
     call(table.client.with_timeout(SOON), shape, no_cancel).await
 }
 
-async fn caller_times_out<C: Channel>(table: Table<C>, shape: Shape) {
-    let ended = overdue(&table, shape, false).await;
+fn expect_timeout(ended: Ended, shape: Shape) {
     if shape.has_answers() {
         ended.after_the_items(ErrorKind::DeadlineExceeded, Executed::Yes);
         return;
@@ -29,7 +28,7 @@ async fn caller_times_out<C: Channel>(table: Table<C>, shape: Shape) {
 }
 
 async fn handler_is_dropped<C: Channel>(mut table: Table<C>, shape: Shape) {
-    overdue(&table, shape, false).await;
+    expect_timeout(overdue(&table, shape, false).await, shape);
     table.expect_running(shape).await;
     table.expect_dropped_for(ErrorKind::Cancelled).await;
 }

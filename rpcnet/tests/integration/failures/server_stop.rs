@@ -6,7 +6,7 @@ use rpcnet::{Client, ErrorKind, Executed};
 
 use super::table::{Ended, Shape, Table, connected};
 
-for_each_shape! { caller_gets_the_error, handler_is_dropped, no_cancel_handler_ends }
+for_each_shape! { handler_is_dropped, no_cancel_handler_ends }
 
 async fn stop_under(shape: Shape, no_cancel: bool) -> (Table<Client>, Ended) {
     let mut table = connected().await;
@@ -16,14 +16,10 @@ async fn stop_under(shape: Shape, no_cancel: bool) -> (Table<Client>, Ended) {
     (table, ended)
 }
 
-async fn caller_gets_the_error(shape: Shape) {
-    let (_table, ended) = stop_under(shape, false).await;
+async fn handler_is_dropped(shape: Shape) {
+    let (mut table, ended) = stop_under(shape, false).await;
     let executed = if shape.has_answers() { Executed::Yes } else { Executed::Maybe };
     ended.of(shape, ErrorKind::Connection, executed);
-}
-
-async fn handler_is_dropped(shape: Shape) {
-    let (mut table, _) = stop_under(shape, false).await;
     table.expect_dropped_for(ErrorKind::Connection).await;
 }
 
