@@ -37,6 +37,9 @@ impl Account for MyAccount {
     }
 }
 
+/// Long enough for a stream to start on a busy machine.
+const BRIEF_SESSION: Duration = Duration::from_secs(6);
+
 #[derive(Default)]
 struct Sessions {
     lookups: AtomicUsize,
@@ -57,7 +60,7 @@ impl Sessions {
             "panic" => panic!("intentional"),
             "stuck" => pending().await,
             "expired" => Ok(user.expires_in(Duration::ZERO)),
-            "brief" => Ok(user.expires_in(Duration::from_millis(500))),
+            "brief" => Ok(user.expires_in(BRIEF_SESSION)),
             "slow" => {
                 self.slow_lookup.notified().await;
                 Ok(user)
@@ -248,14 +251,8 @@ async fn logout_applies_to_a_hook_that_has_read_the_session() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expiry_closes_the_connection() {
     let site = start(ServerConfig::without_tls()).await;
-    // On a busy machine, a login may expire before the stream has started.
-    let (client, mut names) = loop {
-        if let Ok(client) = AccountClient::connect(site.urls[1].as_str(), cookie("brief")).await
-            && let Ok(names) = client.watch().await
-        {
-            break (client, names);
-        }
-    };
+    let client = AccountClient::connect(site.urls[1].as_str(), cookie("brief")).await.expect("a session");
+    let mut names = client.watch().await.expect("a stream");
     site.sessions.have_ended.store(true, SeqCst);
     while names.next().await.expect("an item or an error").is_ok() {}
     until("no user is left", || site.server.users::<Name>().is_empty()).await;
