@@ -5,6 +5,7 @@ pub mod application;
 pub mod carriers;
 pub mod executor;
 pub mod frozen;
+pub mod network;
 pub mod proxy;
 #[cfg(feature = "tcp")]
 pub mod qmux_peer;
@@ -22,7 +23,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use rpcnet::{Client, ClientConfig, Context, Server, ServerConfig, ServerConfigBuilder, prelude::*, stream};
+use rpcnet::{Client, Context, Server, ServerConfigBuilder, prelude::*, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -115,18 +116,9 @@ pub async fn connect(server: &Server) -> ProbeClient {
 }
 
 pub async fn raw_client(server: &Server) -> Client {
-    let config = relaxed_client().build().expect("a valid configuration");
+    let config = network::client().build().expect("a valid configuration");
     Client::connect(server.local_addr(), config).await.expect("the server is there")
 }
-
-/// Returns a client configuration with the [`RELAXED_PROBE_INTERVAL`].
-pub fn relaxed_client() -> rpcnet::ClientConfigBuilder {
-    ClientConfig::development().with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL))
-}
-
-/// A probe interval for busy machines, on which a server may answer pings late. With the default, a server counts as
-/// silent after half a second.
-pub const RELAXED_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The timeout of a call that must expire at a certain step. Even a busy machine reaches that step in this time.
 pub const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -141,6 +133,9 @@ pub const BULK_TIMEOUT: Duration = Duration::from_secs(300);
 /// and its host is derived from the process id. macOS and Wine have only 127.0.0.1, so there, used ports are skipped.
 pub fn own_addr() -> SocketAddr {
     static PORT: AtomicU16 = AtomicU16::new(7_910);
+    if network::is_simulated() {
+        return network::simulated_addr();
+    }
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     let host = if cfg!(linux) { [127, high | 0x80, middle, low] } else { [127, 0, 0, 1] };
     let mut addrs = std::iter::repeat_with(|| SocketAddr::from((host, PORT.fetch_add(1, Ordering::Relaxed))));
@@ -160,7 +155,7 @@ pub fn has_addr(ip: IpAddr) -> bool {
 }
 
 pub fn development() -> ServerConfigBuilder {
-    ServerConfig::development()
+    network::server()
 }
 
 impl Observer {

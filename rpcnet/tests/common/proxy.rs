@@ -2,6 +2,7 @@
 
 use std::{
     collections::{HashMap, hash_map::Entry},
+    io,
     net::SocketAddr,
     sync::{
         Arc, Mutex,
@@ -13,6 +14,7 @@ use std::{
 use tokio::{
     net::UdpSocket,
     sync::mpsc,
+    task::JoinSet,
     time::{Instant, sleep_until},
 };
 
@@ -35,7 +37,8 @@ struct Path {
     random: AtomicU64,
 }
 
-/// A running proxy. It has its own thread, so that a busy test does not delay packets, and stops when it is dropped.
+/// A running proxy, which stops when it is dropped. Outside of simulations, it has its own thread, so that a busy test
+/// does not delay packets.
 pub struct Proxy {
     addr: SocketAddr,
     path: Arc<Path>,
@@ -70,12 +73,22 @@ impl Proxy {
             random: AtomicU64::new(0x9e37_79b9_7f4a_7c15),
         });
         let (stop, stopped) = mpsc::channel(1);
+        #[cfg(feature = "simulation")]
+        if turmoil::in_simulation() {
+            let bound = futures::FutureExt::now_or_never(turmoil::net::UdpSocket::bind(addr));
+            let socket = bound.expect("turmoil binds without waiting").expect("a free port");
+            let addr = socket.local_addr().expect("bound");
+            tokio::spawn(run(Socket::Simulated(socket), Arc::clone(&path), stopped));
+            return Self { addr, path, _stop: stop };
+        }
         let socket = std::net::UdpSocket::bind(addr).expect("a free port");
         socket.set_nonblocking(true).expect("a socket");
         let addr = socket.local_addr().expect("bound");
         let for_thread = Arc::clone(&path);
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+            let _context = runtime.enter();
+            let socket = Socket::System(UdpSocket::from_std(socket).expect("a socket"));
             runtime.block_on(run(socket, for_thread, stopped));
         });
         Self { addr, path, _stop: stop }
@@ -128,27 +141,63 @@ impl Path {
     }
 }
 
-async fn run(socket: std::net::UdpSocket, path: Arc<Path>, mut stopped: mpsc::Receiver<()>) {
-    let front = Arc::new(UdpSocket::from_std(socket).expect("a socket"));
+enum Socket {
+    System(UdpSocket),
+    #[cfg(feature = "simulation")]
+    Simulated(turmoil::net::UdpSocket),
+}
+
+impl Socket {
+    /// Binds a free port on the network of this socket.
+    async fn bind_another(&self) -> io::Result<Self> {
+        let addr = SocketAddr::from(([127, 0, 0, 1], 0));
+        match self {
+            Self::System(_) => UdpSocket::bind(addr).await.map(Self::System),
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => turmoil::net::UdpSocket::bind(addr).await.map(Self::Simulated),
+        }
+    }
+
+    async fn recv_from(&self, packet: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        match self {
+            Self::System(socket) => socket.recv_from(packet).await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(socket) => socket.recv_from(packet).await,
+        }
+    }
+
+    async fn send_to(&self, packet: &[u8], to: SocketAddr) -> io::Result<usize> {
+        match self {
+            Self::System(socket) => socket.send_to(packet, to).await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(socket) => socket.send_to(packet, to).await,
+        }
+    }
+}
+
+async fn run(socket: Socket, path: Arc<Path>, mut stopped: mpsc::Receiver<()>) {
+    let front = Arc::new(socket);
+    let mut tasks = JoinSet::new();
     let mut flows: HashMap<_, Flow> = HashMap::new();
     let mut packet = vec![0; 65_536];
     loop {
         let (length, client) = tokio::select! {
+            biased;
+            _ = stopped.recv() => return,
             received = front.recv_from(&mut packet) => match received {
                 Ok(received) => received,
                 // The socket reports an ICMP error if a packet was sent to a closed port.
                 Err(_) => continue,
             },
-            _ = stopped.recv() => return,
         };
         let to_server = match flows.entry(client) {
             Entry::Occupied(mut entry) => {
                 if entry.get().cuts < path.rebound.load(Ordering::SeqCst) {
-                    entry.insert(flow(&front, client, &path).await);
+                    entry.insert(flow(&front, client, &path, &mut tasks).await);
                 }
                 entry.into_mut()
             }
-            Entry::Vacant(place) => place.insert(flow(&front, client, &path).await),
+            Entry::Vacant(place) => place.insert(flow(&front, client, &path, &mut tasks).await),
         };
         if !path.loses(to_server.cuts) {
             // If the receiving task has ended, the packet is lost.
@@ -167,16 +216,16 @@ struct Flow {
 }
 
 /// Starts a flow to the current server.
-async fn flow(front: &Arc<UdpSocket>, client: SocketAddr, path: &Arc<Path>) -> Flow {
-    let back = Arc::new(UdpSocket::bind("127.0.0.1:0").await.expect("a free port"));
+async fn flow(front: &Arc<Socket>, client: SocketAddr, path: &Arc<Path>, tasks: &mut JoinSet<()>) -> Flow {
+    let back = Arc::new(front.bind_another().await.expect("a free port"));
     let upstream = *path.upstream.lock().expect("no panic in here");
     let cuts = path.cuts.load(Ordering::SeqCst);
     let (packets, for_server) = mpsc::unbounded_channel();
     let (to_client, for_client) = mpsc::unbounded_channel();
-    tokio::spawn(deliver(for_server, Arc::clone(&back), upstream));
-    tokio::spawn(deliver(for_client, Arc::clone(front), client));
+    tasks.spawn(deliver(for_server, Arc::clone(&back), upstream));
+    tasks.spawn(deliver(for_client, Arc::clone(front), client));
     let path = Arc::clone(path);
-    tokio::spawn(async move {
+    tasks.spawn(async move {
         let mut packet = vec![0; 65_536];
         loop {
             let Ok((length, _)) = back.recv_from(&mut packet).await else {
@@ -194,7 +243,7 @@ async fn flow(front: &Arc<UdpSocket>, client: SocketAddr, path: &Arc<Path>) -> F
     Flow { packets, cuts }
 }
 
-async fn deliver(mut packets: mpsc::UnboundedReceiver<Delayed>, socket: Arc<UdpSocket>, to: SocketAddr) {
+async fn deliver(mut packets: mpsc::UnboundedReceiver<Delayed>, socket: Arc<Socket>, to: SocketAddr) {
     while let Some((due, packet)) = packets.recv().await {
         if due > Instant::now() {
             sleep_until(due).await;

@@ -56,7 +56,7 @@ impl QmuxClient {
     /// Lets `called` connect to a server without rpcnet, which then calls it.
     pub async fn accept(way: &Way, called: &Server) -> Self {
         let (target, accepted) = listen(way).await;
-        let config = super::relaxed_client().build().expect("a valid configuration");
+        let config = super::network::client().build().expect("a valid configuration");
         let (client, (session, first)) = tokio::join!(called.connect(target, config), async {
             let session = accept_session(way.carrier, accepted.await.expect("a client")).await;
             let (send, receive) = session.accept_bi().await.expect("a stream");

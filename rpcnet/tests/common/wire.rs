@@ -150,7 +150,7 @@ impl RawClient {
     /// Lets `called` connect to a server without rpcnet, which then calls it.
     pub async fn accept(called: &rpcnet::Server) -> Self {
         let mut server = quic_server();
-        let config = super::relaxed_client().build().expect("a valid configuration");
+        let config = super::network::client().build().expect("a valid configuration");
         let (client, (mut connection, first)) =
             tokio::join!(called.connect(server.local_addr().expect("bound"), config), async {
                 let mut connection = server.accept().await.expect("a client");

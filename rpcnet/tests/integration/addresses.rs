@@ -12,9 +12,7 @@ use rpcnet::{Client, ClientConfig, Executed, Identity, Server, ServerConfig};
 use s2n_quic::provider::{limits::Limits, packet_interceptor::PacketInterceptor};
 use s2n_quic_core::{crypto::scatter, event::api::Subject, havoc::Encoder, packet::interceptor::Packet};
 
-use crate::common::{
-    BULK_TIMEOUT, RELAXED_PROBE_INTERVAL, development, proxy::Proxy, raw_client, raw_client_over, until, wire,
-};
+use crate::common::{BULK_TIMEOUT, development, proxy::Proxy, raw_client, raw_client_over, until, wire};
 
 async fn echo_server(config: rpcnet::ServerConfigBuilder) -> Server {
     let config = config.build().expect("valid");
@@ -44,11 +42,7 @@ async fn no_call_fails_while_the_clients_address_changes_with_several_workers() 
 async fn change_the_clients_address(config: rpcnet::ServerConfigBuilder) {
     let server = echo_server(config).await;
     let proxy = Proxy::to(server.local_addr());
-    let client = raw_client_over(
-        &proxy,
-        ClientConfig::development().with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL)),
-    )
-    .await;
+    let client = raw_client_over(&proxy, ClientConfig::development()).await;
     for change in 0..12 {
         for _ in 0..20 {
             assert_eq!(client.call("echo", "x").await.unwrap_or_else(|e| panic!("after {change} changes: {e}")), "x");
@@ -71,6 +65,9 @@ async fn stateless_reset_works_between_any_numbers_of_endpoints() {
     }
 }
 
+/// Strict probing with this interval keeps a client from opening another connection while its server is silent.
+const RARE_PROBES: Duration = Duration::from_secs(5);
+
 async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after: Option<usize>) {
     let identity = Identity::self_signed(["127.0.0.1"]).expect("a name");
     // The two servers stand for one that has moved, and so they have different ports.
@@ -81,7 +78,7 @@ async fn reset_after_restart(io_threads_before: Option<usize>, io_threads_after:
     // Only the server's stateless reset can end the connection in time.
     let config = ClientConfig::trusting(&identity)
         .with_idle_timeout(Duration::from_secs(3600))
-        .with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL))
+        .with_in_flight_probe_interval(RARE_PROBES)
         .with_timeout(Duration::from_secs(600));
     let client = Client::connect(proxy.addr(), config.build().expect("valid")).await.expect("the server is there");
     assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
@@ -104,7 +101,7 @@ async fn packets_that_reach_another_replica_do_not_end_the_connection() {
     let config = || ServerConfig::builder().with_identity(identity.clone());
     let [server, replica] = [echo_server(config()).await, echo_server(config()).await];
     let proxy = Proxy::to(server.local_addr());
-    let config = ClientConfig::trusting(&identity).with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL));
+    let config = ClientConfig::trusting(&identity).with_in_flight_probe_interval(RARE_PROBES);
     let client = raw_client_over(&proxy, config).await;
     assert_eq!(client.call("echo", "x").await.expect("a response"), "x");
 

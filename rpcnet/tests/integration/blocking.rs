@@ -5,7 +5,7 @@ use std::{iter, time::Duration};
 use rpcnet::{InProcess, fallible_requests, prelude::*, stream};
 use tokio::runtime::Runtime;
 
-use crate::common::{development, relaxed_client, silence_panics, until};
+use crate::common::{development, network, silence_panics, until};
 
 #[rpcnet::service(blocking)]
 trait Numbers {
@@ -49,7 +49,7 @@ fn start() -> (NumbersBlockingClient, Server, Runtime) {
     let runtime = Runtime::new().expect("threads");
     let server = Server::builder(development().build().expect("valid")).service(NumbersServer::new(MyNumbers));
     let server = runtime.block_on(server.start()).expect("a free port");
-    let client = NumbersBlockingClient::connect(server.local_addr(), relaxed_client().build().expect("valid"));
+    let client = NumbersBlockingClient::connect(server.local_addr(), network::client().build().expect("valid"));
     (client.expect("a server"), server, runtime)
 }
 

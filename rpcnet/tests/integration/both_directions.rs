@@ -12,7 +12,7 @@ use rpcnet::{
 use crate::common::{
     Event, Observer, ProbeClient, TEST_TIMEOUT,
     carriers::{Way, on_each},
-    development, probe, relaxed_client, rpc, until,
+    development, network, probe, rpc, until,
     wire::{RawClient, duplex_hello},
 };
 
@@ -82,7 +82,7 @@ fn hub_config() -> ServerConfigBuilder {
 }
 
 async fn dial(device: &End, hub: &End) -> (Client, Peer) {
-    let client = device.server.connect(hub.server.local_addr(), relaxed_client().build().expect("valid")).await;
+    let client = device.server.connect(hub.server.local_addr(), network::client().build().expect("valid")).await;
     (client.expect("a server"), hub.server.wait_for_peer(|_| true).await.expect("it runs"))
 }
 
@@ -91,7 +91,7 @@ async fn pair(configure: fn(ServerConfigBuilder) -> ServerConfigBuilder) -> (End
     let way = Way::new();
     let hub = start(configure(way.configure(hub_config()))).await;
     let device = start(configure(ServerConfig::without_port())).await;
-    let client = device.server.connect(way.target(&hub.server), relaxed_client().build().expect("valid")).await;
+    let client = device.server.connect(way.target(&hub.server), network::client().build().expect("valid")).await;
     let peer = hub.server.wait_for_peer(|_| true).await.expect("it runs");
     (hub, device, client.expect("a server"), peer, way)
 }
@@ -173,7 +173,7 @@ fn peer_lasts_as_long_as_its_connection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_go_in_one_direction_unless_both_ends_agree() {
     let (hub, plain, device) = (start(hub_config()).await, start(development()).await, start(development()).await);
-    let config = relaxed_client().build().expect("valid");
+    let config = network::client().build().expect("valid");
     let only_calls = Client::connect(hub.server.local_addr(), config.clone()).await.expect("a server");
     let not_called = device.server.connect(plain.server.local_addr(), config).await.expect("a server");
     for client in [only_calls, not_called] {
@@ -205,7 +205,7 @@ async fn allow_checks_the_verified_names_of_the_calling_server() {
         let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
         let hub = start(config.with_calls_to_clients(true)).await;
         let config =
-            if is_verified { ClientConfig::trusting(&identity).with_server_name(name) } else { relaxed_client() };
+            if is_verified { ClientConfig::trusting(&identity).with_server_name(name) } else { network::client() };
         let _client = device.server.connect(hub.server.local_addr(), config.build().expect("valid")).await.expect("up");
         let peer = hub.server.wait_for_peer(|_| true).await.expect("it runs");
         assert_eq!(ChainClient::new(peer.client).restricted().await.map_err(text), expected, "{name}");
@@ -236,7 +236,7 @@ async fn client_that_offers_to_serve_but_sends_no_hello_is_disconnected() {
 async fn stopped_server_does_not_connect_and_has_no_peers_to_wait_for() {
     let (hub, device) = (start(hub_config()).await, start(hub_config()).await);
     device.server.shutdown_now().await;
-    let connected = device.server.connect(hub.server.local_addr(), relaxed_client().build().expect("valid")).await;
+    let connected = device.server.connect(hub.server.local_addr(), network::client().build().expect("valid")).await;
     assert!(connected.expect_err("it has stopped").to_string().contains("has stopped"));
     assert!(device.server.wait_for_peer(|_| true).await.is_none());
 }
@@ -276,7 +276,7 @@ fn call_of_a_handler_to_another_peer_waits_for_a_permit() {
         });
         let hub = start_with(hub).await;
         let device = start(ServerConfig::without_port().with_max_unary_calls_per_connection(4)).await;
-        let connect = || device.server.connect(way.target(&hub.server), relaxed_client().build().expect("valid"));
+        let connect = || device.server.connect(way.target(&hub.server), network::client().build().expect("valid"));
         let _first = connect().await.expect("a server");
         other.set(hub.server.wait_for_peer(|_| true).await.expect("it runs").client).expect("the first one");
         connect().await.expect("a server").call("fan out", "").await.expect("no call is refused");

@@ -15,9 +15,9 @@ use tokio::{
 use crate::common::{
     Event, ProbeClient, TEST_TIMEOUT,
     carriers::{Way, on_each},
-    development, own_addr, probe,
+    development, network, own_addr, probe,
     proxy::Proxy,
-    relaxed_client, rpc, until,
+    rpc, until,
 };
 
 #[rpcnet::service]
@@ -240,11 +240,11 @@ fn shutdown_delivers_large_responses_and_then_refuses_clients() {
         let (way, (service, mut observer)) = (Way::new(), probe());
         let config = way.configure(development().with_io_threads(2)).build().expect("valid");
         let server = Arc::new(Server::builder(config).service(service).start().await.expect("free sockets"));
-        let client = ProbeClient::new(connect(way.target(&server), relaxed_client()).await.expect("a server"));
+        let client = ProbeClient::new(connect(way.target(&server), network::client()).await.expect("a server"));
         let release = async {
             observer.expect(Event::Started).await;
             server.start_draining();
-            let config = relaxed_client().with_connect_timeout(Duration::from_secs(30));
+            let config = network::client().with_connect_timeout(Duration::from_secs(30));
             assert_eq!(connect(way.target(&server), config).await.expect_err("draining").executed(), Executed::No);
             observer.release(1);
             server.shutdown(TEST_TIMEOUT).await
@@ -279,7 +279,7 @@ async fn listeners_are_handed_over() {
         targets.extend(has_tls.then(|| format!("tcp://{}", old.local_addr()).into()));
         let mut clients = Vec::new();
         for target in targets {
-            clients.push(connect(target, relaxed_client()).await.expect("a server"));
+            clients.push(connect(target, network::client()).await.expect("a server"));
         }
         let _new = start("new").await;
         old.port_handed_over().await;

@@ -13,7 +13,7 @@ use futures::{TryStreamExt, stream::BoxStream};
 use parking_lot::{Condvar, Mutex};
 use rpcnet::{AnyChannel, InProcess, prelude::*, stream};
 
-use crate::common::{application::Application, development, relaxed_client, rpc};
+use crate::common::{application::Application, development, network, rpc};
 
 #[rpcnet::service]
 trait Model {
@@ -96,7 +96,7 @@ async fn start(application: &Application, arrivals: &Arrivals) -> (Server, Vec<M
     let mut channels = vec![AnyChannel::new(InProcess::new(ModelServer::new(arrivals.clone())))];
     for scheme in if cfg!(feature = "tcp") { &["", "tcp://"][..] } else { &[""] } {
         let client =
-            Client::connect(format!("{scheme}{}", server.local_addr()), relaxed_client().build().expect("valid"));
+            Client::connect(format!("{scheme}{}", server.local_addr()), network::client().build().expect("valid"));
         channels.push(AnyChannel::new(client.await.expect("a connection")));
     }
     (server, channels.into_iter().map(ModelClient::new).collect())

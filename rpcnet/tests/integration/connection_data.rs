@@ -8,7 +8,7 @@ use std::sync::{
 use rpcnet::prelude::*;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::common::{development, relaxed_client};
+use crate::common::{development, network};
 
 #[rpcnet::service]
 trait Daemon {
@@ -52,8 +52,8 @@ async fn each_connection_has_a_value_that_ends_with_it() -> Result<(), Box<dyn s
     let server = server.start().await?;
     let addr = server.local_addr();
     for target in [addr.to_string(), format!("tcp://{addr}"), format!("unix:{}", socket.display())] {
-        let first = Client::connect(&target, relaxed_client().build()?).await?;
-        let second = Client::connect(&target, relaxed_client().build()?).await?;
+        let first = Client::connect(&target, network::client().build()?).await?;
+        let second = Client::connect(&target, network::client().build()?).await?;
         let count = |client: &Client| DaemonClient::new(client.clone()).count();
         assert_eq!([count(&first).await?, count(&second).await?, count(&first).await?], [Some(1), Some(1), Some(2)]);
         first.close().await;

@@ -15,7 +15,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use crate::common::{development, relaxed_client, rpc};
+use crate::common::{development, network, rpc};
 
 /// A request that travels on a lane, and one that has a stream of its own.
 const REQUEST_BYTES: [usize; 2] = [64, 200_000];
@@ -66,7 +66,7 @@ async fn start() -> (Server, ReportsClient, Arc<AtomicU32>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let target = format!("tcp://{}", listener.local_addr().expect("an address"));
     tokio::spawn(relay(listener, server.local_addr()));
-    let client = Client::connect(target, relaxed_client().build().expect("valid")).await.expect("connected");
+    let client = Client::connect(target, network::client().build().expect("valid")).await.expect("connected");
     (server, ReportsClient::new(client), runs)
 }
 

@@ -5,29 +5,35 @@ use std::time::Duration;
 use rpcnet::{Channel, InProcess, prelude::*, stream};
 use tokio::sync::mpsc;
 
-use crate::common::{self, Event, Probe, ProbeClient, ProbeError, ProbeServer, development, probe, rpc, serve};
+use crate::common::{
+    self, Event, Probe, ProbeClient, ProbeError, ProbeServer, development, network, probe, rpc, serve,
+};
 
 /// A timeout that is long enough for a call to reach its handler on a busy machine.
 const SOON: Duration = Duration::from_secs(2);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn server_limits_the_duration_of_unary_calls() {
-    let (_server, mut observer, client) = serve(development().with_max_unary_timeout(SOON)).await;
-    let error = client.with_timeout(Duration::from_secs(3600)).wait().await.expect_err("it never ends");
-    assert_eq!(error.rpc_error().map(RpcError::kind), Some(ErrorKind::DeadlineExceeded));
-    observer.expect(Event::Started).await;
-    observer.expect(Event::Dropped).await;
+#[test]
+fn server_limits_the_duration_of_unary_calls() {
+    network::run(async {
+        let (_server, mut observer, client) = serve(development().with_max_unary_timeout(SOON)).await;
+        let error = client.with_timeout(Duration::from_secs(3600)).wait().await.expect_err("it never ends");
+        assert_eq!(error.rpc_error().map(RpcError::kind), Some(ErrorKind::DeadlineExceeded));
+        observer.expect(Event::Started).await;
+        observer.expect(Event::Dropped).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn expired_call_is_not_sent() {
-    let (_server, mut observer, client) = serve(development()).await;
-    let error = client.with_timeout(Duration::ZERO).wait().await.expect_err("too late");
-    let error = error.rpc_error().expect("no application error");
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
-    client.echo("ping".into()).await.expect("a response");
-    // If the call had been sent, it would have arrived before the echo.
-    assert!(!matches!(futures_now(observer.next()), Some(Event::Started)));
+#[test]
+fn expired_call_is_not_sent() {
+    network::run(async {
+        let (_server, mut observer, client) = serve(development()).await;
+        let error = client.with_timeout(Duration::ZERO).wait().await.expect_err("too late");
+        let error = error.rpc_error().expect("no application error");
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
+        client.echo("ping".into()).await.expect("a response");
+        // If the call had been sent, it would have arrived before the echo.
+        assert!(!matches!(futures_now(observer.next()), Some(Event::Started)));
+    });
 }
 
 /// Polls a future once.
@@ -39,18 +45,20 @@ fn futures_now<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn call_timeout_overrides_method_and_client_timeouts() {
-    let (_server, _observer, client) = serve(development()).await;
-    let left = |left: Result<Option<Duration>, _>| left.expect("a response").expect("a deadline").as_secs_f64();
-    // The expected ranges of the remaining time do not overlap. So each range shows which timeout applies, even if
-    // calls take long.
-    let by_client = left(client.time_left().await);
-    assert!((7.1..=30.1).contains(&by_client), "{by_client}");
-    let by_trait = left(client.time_left_by_trait().await);
-    assert!((0.0..=7.1).contains(&by_trait), "{by_trait}");
-    let by_call = left(client.with_timeout(Duration::from_secs(120)).time_left_by_trait().await);
-    assert!((30.1..=120.1).contains(&by_call), "{by_call}");
+#[test]
+fn call_timeout_overrides_method_and_client_timeouts() {
+    network::run(async {
+        let (_server, _observer, client) = serve(development()).await;
+        let left = |left: Result<Option<Duration>, _>| left.expect("a response").expect("a deadline").as_secs_f64();
+        // The expected ranges of the remaining time do not overlap. So each range shows which timeout applies, even if
+        // calls take long.
+        let by_client = left(client.time_left().await);
+        assert!((7.1..=30.1).contains(&by_client), "{by_client}");
+        let by_trait = left(client.time_left_by_trait().await);
+        assert!((0.0..=7.1).contains(&by_trait), "{by_trait}");
+        let by_call = left(client.with_timeout(Duration::from_secs(120)).time_left_by_trait().await);
+        assert!((30.1..=120.1).contains(&by_call), "{by_call}");
+    });
 }
 
 /// A service whose handler calls another service.
@@ -75,19 +83,23 @@ impl<C: Channel> Relay for MyRelay<C> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nested_call_inherits_the_remaining_time() {
-    let (_server, _observer, behind) = serve(development()).await;
-    let config = development().build().expect("a valid configuration");
-    let relay = Server::builder(config).service(RelayServer::new(MyRelay(behind))).start().await.expect("a free port");
-    let client = RelayClient::new(common::raw_client(&relay).await);
-    // At first, the server runs the handler as a separate task. After some calls, it runs the handler inline.
-    for _ in 0..50 {
-        let left = client.with_timeout(Duration::from_secs(20)).time_left_behind().await.expect("a response");
-        assert!(left.is_some_and(|left| left <= Duration::from_secs(20)), "{left:?}");
-        let left = client.with_timeout(Duration::from_secs(20)).time_left_behind_no_cancel().await.expect("a response");
-        assert!(left.is_some_and(|left| left > Duration::from_secs(20)), "{left:?}");
-    }
+#[test]
+fn nested_call_inherits_the_remaining_time() {
+    network::run(async {
+        let (_server, _observer, behind) = serve(development()).await;
+        let config = development().build().expect("a valid configuration");
+        let relay =
+            Server::builder(config).service(RelayServer::new(MyRelay(behind))).start().await.expect("a free port");
+        let client = RelayClient::new(common::raw_client(&relay).await);
+        // At first, the server runs the handler as a separate task. After some calls, it runs the handler inline.
+        for _ in 0..50 {
+            let left = client.with_timeout(Duration::from_secs(20)).time_left_behind().await.expect("a response");
+            assert!(left.is_some_and(|left| left <= Duration::from_secs(20)), "{left:?}");
+            let left =
+                client.with_timeout(Duration::from_secs(20)).time_left_behind_no_cancel().await.expect("a response");
+            assert!(left.is_some_and(|left| left > Duration::from_secs(20)), "{left:?}");
+        }
+    });
 }
 
 #[rpcnet::service]
@@ -151,32 +163,32 @@ impl<C: Channel> Stock for Next<ProbeClient<C>> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_error_names_the_slow_server_behind_two_others() {
-    let (_probe, _observer, probe) = serve(development()).await;
-    let config = || development().build().expect("a valid configuration");
-    let stock = Server::builder(config()).service(StockServer::new(Next(probe))).start().await.expect("a free port");
-    let stock_client = StockClient::new(common::raw_client(&stock).await);
-    let shop = Server::builder(config()).service(ShopServer::new(Next(stock_client))).start().await.expect("a port");
-    let client = ShopClient::new(common::raw_client(&shop).await);
+#[test]
+fn the_error_names_the_slow_server_behind_two_others() {
+    network::run(async {
+        let (_probe, _observer, probe) = serve(development()).await;
+        let config = || development().build().expect("a valid configuration");
+        let stock =
+            Server::builder(config()).service(StockServer::new(Next(probe))).start().await.expect("a free port");
+        let stock_client = StockClient::new(common::raw_client(&stock).await);
+        let shop =
+            Server::builder(config()).service(ShopServer::new(Next(stock_client))).start().await.expect("a port");
+        let client = ShopClient::new(common::raw_client(&shop).await);
 
-    let is_reported = |text: &str| {
-        let waits: Vec<_> = text.split(" s of it waiting for ").filter_map(|part| part.split(' ').next()).collect();
-        waits == ["Shop.order:", "Stock.reserve", "Probe.wait"] && text.ends_with(" s in the handler)))")
-    };
-    expect_report(async || client.with_timeout(2 * SOON).order().await, is_reported).await;
+        let is_reported = |text: &str| {
+            let waits: Vec<_> = text.split(" s of it waiting for ").filter_map(|part| part.split(' ').next()).collect();
+            waits == ["Shop.order:", "Stock.reserve", "Probe.wait"] && text.ends_with(" s in the handler)))")
+        };
+        expect_report(client.with_timeout(2 * SOON).order().await, is_reported);
+    });
 }
 
-/// Makes calls, which must exceed their deadline, until `is_reported` returns `true` for the text of an error. On a
-/// busy machine, an error response may arrive too late to be included in the error of the outer call.
-async fn expect_report(call: impl AsyncFn() -> Result<(), CallError<String>>, is_reported: impl Fn(&str) -> bool) {
-    let mut errors = Vec::new();
-    while errors.last().is_none_or(|text: &String| !is_reported(text)) {
-        assert!(errors.len() < 10, "{errors:#?}");
-        let error = rpc(call().await);
-        assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
-        errors.push(error.to_string());
-    }
+/// Checks that a call has exceeded its deadline, and that `is_reported` accepts the text of its error.
+fn expect_report(result: Result<(), CallError<String>>, is_reported: impl Fn(&str) -> bool) {
+    let error = rpc(result);
+    assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+    // In real time, an error response may arrive too late to be included in the error of the outer call.
+    assert!(is_reported(&error.to_string()) || !network::is_simulated(), "{error}");
 }
 
 /// A service whose handlers make streaming calls.
@@ -196,59 +208,68 @@ impl<C: Channel> Totals for Next<ProbeClient<C>> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
-    let (_probe, _observer, probe) = serve(development()).await;
-    let config = development().build().expect("a valid configuration");
-    let totals = Server::builder(config).service(TotalsServer::new(Next(probe))).start().await.expect("a free port");
-    let client = TotalsClient::new(common::raw_client(&totals).await).with_timeout(2 * SOON);
-    let names = |method: &'static str| {
-        move |text: &str| text.contains(&format!(" waiting for {method} ")) && text.ends_with(" s in the handler))")
-    };
-    tokio::join!(
-        expect_report(async || client.sum().await, names("Probe.sum")),
-        expect_report(async || client.count().await, names("Probe.count_late")),
-    );
+#[test]
+fn deadline_error_tells_which_streaming_call_the_handler_waited_for() {
+    network::run(async {
+        let (_probe, _observer, probe) = serve(development()).await;
+        let config = development().build().expect("a valid configuration");
+        let totals =
+            Server::builder(config).service(TotalsServer::new(Next(probe))).start().await.expect("a free port");
+        let client = TotalsClient::new(common::raw_client(&totals).await).with_timeout(2 * SOON);
+        let names = |method: &'static str| {
+            move |text: &str| text.contains(&format!(" waiting for {method} ")) && text.ends_with(" s in the handler))")
+        };
+        let (sum, count) = tokio::join!(client.sum(), client.count());
+        expect_report(sum, names("Probe.sum"));
+        expect_report(count, names("Probe.count_late"));
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn handler_gets_the_error_if_another_server_stops_its_nested_call_early() {
-    // This server stops its handlers earlier than their callers request.
-    let (_probe, _observer, probe) = serve(development().with_max_unary_timeout(SOON)).await;
-    let config = development().build().expect("a valid configuration");
-    let stock = Server::builder(config).service(StockServer::new(Next(probe))).start().await.expect("a free port");
-    let client = StockClient::new(common::raw_client(&stock).await);
-    let error = client.with_timeout(common::TEST_TIMEOUT).reserve().await.expect_err("the last handler never responds");
-    let seen = error.into_application().expect("the error that the handler has seen");
-    assert!(seen.contains("the deadline passed and the handler was stopped"), "{seen}");
+#[test]
+fn handler_gets_the_error_if_another_server_stops_its_nested_call_early() {
+    network::run(async {
+        // This server stops its handlers earlier than their callers request.
+        let (_probe, _observer, probe) = serve(development().with_max_unary_timeout(SOON)).await;
+        let config = development().build().expect("a valid configuration");
+        let stock = Server::builder(config).service(StockServer::new(Next(probe))).start().await.expect("a free port");
+        let client = StockClient::new(common::raw_client(&stock).await);
+        let error =
+            client.with_timeout(common::TEST_TIMEOUT).reserve().await.expect_err("the last handler never responds");
+        let seen = error.into_application().expect("the error that the handler has seen");
+        assert!(seen.contains("the deadline passed and the handler was stopped"), "{seen}");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deadline_error_contains_the_method_and_the_server_address() {
-    let (server, _observer, client) = serve(development()).await;
-    let client = client.with_timeout(SOON);
-    let mut numbers = client.count(1).await.expect("a stream");
-    let ended = async { numbers.next().await.expect("an error") };
-    let (unary, upload, ended) = tokio::join!(client.wait(), client.sum(stream::pending()), ended);
-    for (method, error) in [("Probe.wait", rpc(unary)), ("Probe.sum", rpc(upload)), ("Probe.count", rpc(ended))] {
-        assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+#[test]
+fn deadline_error_contains_the_method_and_the_server_address() {
+    network::run(async {
+        let (server, _observer, client) = serve(development()).await;
+        let client = client.with_timeout(SOON);
+        let mut numbers = client.count(1).await.expect("a stream");
+        let ended = async { numbers.next().await.expect("an error") };
+        let (unary, upload, ended) = tokio::join!(client.wait(), client.sum(stream::pending()), ended);
+        for (method, error) in [("Probe.wait", rpc(unary)), ("Probe.sum", rpc(upload)), ("Probe.count", rpc(ended))] {
+            assert_eq!(error.kind(), ErrorKind::DeadlineExceeded);
+            let text = error.to_string();
+            assert!(text.starts_with(&format!("{method}: {} after ", server.local_addr())), "{text}");
+        }
+    });
+}
+
+#[test]
+fn deadline_error_tells_that_the_server_was_at_its_limit_of_concurrent_calls() {
+    network::run(async {
+        let (server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
+        let first = tokio::spawn(client.wait_without_cancel());
+        observer.expect(Event::Started).await;
+        let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).wait().await);
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
         let text = error.to_string();
-        assert!(text.starts_with(&format!("{method}: {} after ", server.local_addr())), "{text}");
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deadline_error_tells_that_the_server_was_at_its_limit_of_concurrent_calls() {
-    let (server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
-    let first = tokio::spawn(client.wait_without_cancel());
-    observer.expect(Event::Started).await;
-    let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).wait().await);
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
-    let text = error.to_string();
-    assert!(text.starts_with(&format!("Probe.wait: {} after ", server.local_addr())), "{text}");
-    assert!(text.contains(" s waiting at the limit of concurrent calls"), "{text}");
-    observer.release(1);
-    first.await.expect("no panic").expect("a response");
+        assert!(text.starts_with(&format!("Probe.wait: {} after ", server.local_addr())), "{text}");
+        assert!(text.contains(" s waiting at the limit of concurrent calls"), "{text}");
+        observer.release(1);
+        first.await.expect("no panic").expect("a response");
+    });
 }
 
 #[tokio::test(start_paused = true)]

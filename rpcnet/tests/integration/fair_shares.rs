@@ -6,7 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -19,12 +19,13 @@ use tokio::{
     runtime::Builder,
     sync::{Barrier, Mutex, watch},
     task::JoinSet,
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use crate::common::{
     self, development,
     frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
+    network,
     proxy::Proxy,
     raw_client,
 };
@@ -236,7 +237,7 @@ async fn large_responses_to_one_client_do_not_delay_the_calls_of_another() {
 
 /// Returns a client that buffers very little of a stream that it does not read.
 async fn slow_client(server: &Server) -> Client {
-    let config = common::relaxed_client().with_stream_window_size(16 << 10).with_connection_window_size(1 << 20);
+    let config = network::client().with_stream_window_size(16 << 10).with_connection_window_size(1 << 20);
     Client::connect(server.local_addr(), config.build().expect("valid")).await.expect("the server is there")
 }
 
@@ -262,21 +263,24 @@ async fn unread_streams_leave_memory_for_other_clients() {
     common::until("all memory is released", || server.monitor().load().memory_for_messages == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_with_many_calls_leaves_capacity_for_others() {
-    let config = development().with_max_concurrent_calls(1000).build().expect("valid");
-    let waits = |_| std::future::pending::<Result<Vec<u8>, RpcError>>();
-    let server = Server::builder(config).register("wait", waits).register("echo", |m| async { Ok(m) }).start().await;
-    let server = server.expect("a free port");
-    let greedy = raw_client(&server).await;
-    let mut calls: futures::stream::FuturesUnordered<_> = (0..1000).map(|_| greedy.call("wait", "")).collect();
-    let refused = calls.next().await.expect("a call").expect_err("half of the calls are refused");
-    assert_eq!((refused.kind(), refused.executed()), (ErrorKind::Overloaded, Executed::No));
-    common::until("the others run", || server.calls_in_flight() >= 500).await;
-    let other = raw_client(&server).await;
-    let waiting = (0..200).map(|_| other.call("wait", ""));
-    let outcome = timeout(Duration::from_millis(300), join_all(waiting)).await;
-    assert!(outcome.is_err(), "no call is refused");
+#[test]
+fn client_with_many_calls_leaves_capacity_for_others() {
+    network::run(async {
+        let config = development().with_max_concurrent_calls(1000).build().expect("valid");
+        let waits = |_| std::future::pending::<Result<Vec<u8>, RpcError>>();
+        let server =
+            Server::builder(config).register("wait", waits).register("echo", |m| async { Ok(m) }).start().await;
+        let server = server.expect("a free port");
+        let greedy = raw_client(&server).await;
+        let mut calls: futures::stream::FuturesUnordered<_> = (0..1000).map(|_| greedy.call("wait", "")).collect();
+        let refused = calls.next().await.expect("a call").expect_err("half of the calls are refused");
+        assert_eq!((refused.kind(), refused.executed()), (ErrorKind::Overloaded, Executed::No));
+        common::until("the others run", || server.calls_in_flight() >= 500).await;
+        let other = raw_client(&server).await;
+        let waiting = (0..200).map(|_| other.call("wait", ""));
+        let outcome = timeout(Duration::from_millis(300), join_all(waiting)).await;
+        assert!(outcome.is_err(), "no call is refused");
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -297,33 +301,37 @@ async fn streams_of_many_clients_wait_for_memory_instead_of_failing() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_with_unread_streams_can_start_others() {
-    let server = server().await;
-    let client = slow_client(&server).await;
-    let mut unread = Vec::new();
-    for _ in 0..4 {
-        unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
-    }
-    common::until("they hold memory", || server.monitor().load().memory_for_messages > 1 << 20).await;
-    // The handlers write until they have to wait.
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    for _ in 0..6 {
-        unread.push(client.call_streaming("endless", stream::empty()).await.expect("no call is refused"));
-    }
+#[test]
+fn client_with_unread_streams_can_start_others() {
+    network::run(async {
+        let server = server().await;
+        let client = slow_client(&server).await;
+        let mut unread = Vec::new();
+        for _ in 0..4 {
+            unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
+        }
+        common::until("they hold memory", || server.monitor().load().memory_for_messages > 1 << 20).await;
+        // The handlers write until they have to wait.
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        for _ in 0..6 {
+            unread.push(client.call_streaming("endless", stream::empty()).await.expect("no call is refused"));
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_that_reads_a_stream_slowly_stays_connected() {
-    let server = server_with(development().with_stall_timeout(Duration::from_secs(1))).await;
-    let client = raw_client(&server).await;
-    let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-    // The client reads 200 KB per second, but QUIC reports this only after each 375 KB.
-    let mut pace = tokio::time::interval(Duration::from_millis(50));
-    for _ in 0..80 {
-        pace.tick().await;
-        items.next().await.expect("endless").expect("the client reads all the time");
-    }
+#[test]
+fn client_that_reads_a_stream_slowly_stays_connected() {
+    network::run(async {
+        let server = server_with(development().with_stall_timeout(Duration::from_secs(1))).await;
+        let client = raw_client(&server).await;
+        let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+        // The client reads 200 KB per second, but QUIC reports this only after each 375 KB.
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
+        for _ in 0..80 {
+            pace.tick().await;
+            items.next().await.expect("endless").expect("the client reads all the time");
+        }
+    });
 }
 
 /// Uploads 3 MB from each client at the same time. Meanwhile, each client fills its flow-control window of 1 MiB.
@@ -386,7 +394,7 @@ async fn uploads_to_slow_handlers_fail_without_disconnecting_the_clients() {
 }
 
 async fn client_at(host: &str, server: &Server) -> Client {
-    let config = common::relaxed_client().with_bind_addr(format!("{host}:0")).build().expect("valid");
+    let config = network::client().with_bind_addr(format!("{host}:0")).build().expect("valid");
     Client::connect(server.local_addr(), config).await.expect("the server is there")
 }
 
@@ -439,7 +447,7 @@ async fn stream_is_fast_while_another_address_uses_most_of_the_memory() {
     let server = server.start().await.expect("a free port");
     let _calls = fill_memory(&server, 28).await;
     let proxy = Proxy::to(server.local_addr());
-    let client = common::raw_client_over(&proxy, common::relaxed_client()).await;
+    let client = common::raw_client_over(&proxy, network::client()).await;
     let mut items = client.call_streaming("endless", stream::empty()).await.expect("a stream");
 
     proxy.swallow(true);
@@ -471,39 +479,41 @@ async fn connection_at_its_own_limit_does_not_disconnect_others() {
     assert!(calls.try_join_next().is_none(), "no call of the others has failed");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_items_are_not_produced_while_earlier_ones_are_unread() {
-    const CALLS: usize = 50;
-    let produced = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&produced);
-    let fetch = move |_| {
-        let produced = Arc::clone(&counter);
-        async move {
-            let large = stream::once(async move {
-                produced.fetch_add(1, Ordering::Relaxed);
-                Ok(Bytes::from(vec![1_u8; LARGE]))
-            });
-            Ok(stream::iter([Ok(Bytes::from(vec![1_u8; 20_000]))]).chain(large))
+#[test]
+fn large_items_are_not_produced_while_earlier_ones_are_unread() {
+    network::run(async {
+        const CALLS: usize = 50;
+        let produced = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&produced);
+        let fetch = move |_| {
+            let produced = Arc::clone(&counter);
+            async move {
+                let large = stream::once(async move {
+                    produced.fetch_add(1, Ordering::Relaxed);
+                    Ok(Bytes::from(vec![1_u8; LARGE]))
+                });
+                Ok(stream::iter([Ok(Bytes::from(vec![1_u8; 20_000]))]).chain(large))
+            }
+        };
+        let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(16 << 20);
+        let server = Server::builder(config.build().expect("valid"))
+            .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
+            .register_streaming("fetch", fetch);
+        let server = server.start().await.expect("a free port");
+        let client = slow_client(&server).await;
+        let mut unread = Vec::new();
+        for _ in 0..6 {
+            unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
         }
-    };
-    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(16 << 20);
-    let server = Server::builder(config.build().expect("valid"))
-        .register_streaming("endless", |_| async { Ok(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))) })
-        .register_streaming("fetch", fetch);
-    let server = server.start().await.expect("a free port");
-    let client = slow_client(&server).await;
-    let mut unread = Vec::new();
-    for _ in 0..6 {
-        unread.push(client.call_streaming("endless", stream::empty()).await.expect("a stream"));
-    }
-    // Streams may use a quarter of the connection's memory before they wait for the client.
-    common::until("the streams to wait", || server.monitor().load().memory_for_messages > 4 << 20).await;
-    for _ in 0..CALLS {
-        unread.push(client.call_streaming("fetch", stream::empty()).await.expect("a stream"));
-    }
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    let produced = produced.load(Ordering::Relaxed);
-    assert!(produced < CALLS / 2, "{produced}");
+        // Streams may use a quarter of the connection's memory before they wait for the client.
+        common::until("the streams to wait", || server.monitor().load().memory_for_messages > 4 << 20).await;
+        for _ in 0..CALLS {
+            unread.push(client.call_streaming("fetch", stream::empty()).await.expect("a stream"));
+        }
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        let produced = produced.load(Ordering::Relaxed);
+        assert!(produced < CALLS / 2, "{produced}");
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -530,35 +540,41 @@ async fn only_few_large_items_wait_for_memory() {
     assert!(is_discarded());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
-    const CALLS: usize = 6;
-    let together = Arc::new(Barrier::new(CALLS));
-    let fetch = move |_| {
-        let together = Arc::clone(&together);
-        let item = stream::once(async move { together.wait().await });
-        async { Ok(item.map(|_| Ok(vec![1_u8; LARGE].into()))) }
-    };
-    let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(1 << 20);
-    let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
-    let server = Server::builder(config).register_streaming("fetch", fetch).start().await.expect("a free port");
-    let client = slow_client(&server).await;
-    let streams = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))).await;
-    // A client that only leaves streams unread is disconnected after four times the timeout.
-    tokio::time::sleep(STALL_TIMEOUT * 3 / 2).await;
-    for item in join_all(streams.into_iter().map(async |items| items?.next().await.expect("a result"))).await {
-        assert_eq!(item.expect("no stream fails").len(), LARGE);
-    }
+#[test]
+fn items_wait_beyond_the_stall_timeout_while_responses_are_unread() {
+    network::run(async {
+        const CALLS: usize = 6;
+        let together = Arc::new(Barrier::new(CALLS));
+        let fetch = move |_| {
+            let together = Arc::clone(&together);
+            let item = stream::once(async move { together.wait().await });
+            async { Ok(item.map(|_| Ok(vec![1_u8; LARGE].into()))) }
+        };
+        let config = development().with_max_message_size(256 << 10).with_max_memory_per_connection(1 << 20);
+        let config = config.with_stall_timeout(STALL_TIMEOUT).build().expect("valid");
+        let server = Server::builder(config).register_streaming("fetch", fetch).start().await.expect("a free port");
+        let client = slow_client(&server).await;
+        let streams = join_all((0..CALLS).map(|_| client.call_streaming("fetch", stream::empty()))).await;
+        // A client that only leaves streams unread is disconnected after four times the timeout.
+        tokio::time::sleep(STALL_TIMEOUT * 3 / 2).await;
+        for item in join_all(streams.into_iter().map(async |items| items?.next().await.expect("a result"))).await {
+            assert_eq!(item.expect("no stream fails").len(), LARGE);
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
-    respond_while_unread_requests_fill_the_memory(80_000).await;
+#[test]
+fn full_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    network::run(async {
+        respond_while_unread_requests_fill_the_memory(80_000).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
-    respond_while_unread_requests_fill_the_memory(8_000).await;
+#[test]
+fn last_batches_do_not_wait_forever_for_the_memory_of_other_streams() {
+    network::run(async {
+        respond_while_unread_requests_fill_the_memory(8_000).await;
+    });
 }
 
 /// Lets streams respond with an item of `item_bytes`, which fits only after one of them has ended.
@@ -609,31 +625,35 @@ async fn respond_while_unread_requests_fill_the_memory(item_bytes: usize) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unread_stream_does_not_disconnect_a_busy_client() {
-    let config = development().with_stall_timeout(Duration::from_secs(1)).build().expect("valid");
-    let server = Server::builder(config)
-        .register("who", |_| async { Ok(format!("{:?}", Context::current().and_then(|context| context.peer_addr()))) })
-        .register_streaming("endless", |_| async {
-            // The client has read only the start of the response when the items arrive.
-            let first = stream::once(async {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                Ok(Bytes::new())
-            });
-            Ok(first.chain(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))))
-        })
-        .start()
-        .await
-        .expect("a free port");
-    let client = raw_client(&server).await;
-    let connection = client.call("who", "").await.expect("a response");
-    let _unread = client.call_streaming("endless", stream::empty()).await.expect("a stream");
-    // The calls last for more than seven stall timeouts.
-    let mut pace = tokio::time::interval(Duration::from_millis(50));
-    for _ in 0..150 {
-        pace.tick().await;
-        assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
-    }
+#[test]
+fn unread_stream_does_not_disconnect_a_busy_client() {
+    network::run(async {
+        let config = development().with_stall_timeout(Duration::from_secs(1)).build().expect("valid");
+        let server = Server::builder(config)
+            .register("who", |_| async {
+                Ok(format!("{:?}", Context::current().and_then(|context| context.peer_addr())))
+            })
+            .register_streaming("endless", |_| async {
+                // The client has read only the start of the response when the items arrive.
+                let first = stream::once(async {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                    Ok(Bytes::new())
+                });
+                Ok(first.chain(stream::repeat(()).map(|()| Ok(vec![1_u8; 10_000].into()))))
+            })
+            .start()
+            .await
+            .expect("a free port");
+        let client = raw_client(&server).await;
+        let connection = client.call("who", "").await.expect("a response");
+        let _unread = client.call_streaming("endless", stream::empty()).await.expect("a stream");
+        // The calls last for more than seven stall timeouts.
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
+        for _ in 0..150 {
+            pace.tick().await;
+            assert_eq!(client.call("who", "").await.expect("a response"), connection, "it is the same connection");
+        }
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

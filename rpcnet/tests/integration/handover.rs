@@ -23,7 +23,7 @@ use futures::channel::mpsc;
 use rpcnet::{ShutdownOutcome, prelude::*};
 use tokio::{sync::Semaphore, task::JoinSet, time::timeout};
 
-use crate::common::{self, RELAXED_PROBE_INTERVAL, TEST_TIMEOUT, development, own_addr};
+use crate::common::{self, TEST_TIMEOUT, development, own_addr};
 
 /// All methods return the id of the process that served the call.
 #[rpcnet::service]
@@ -135,8 +135,7 @@ fn socket_path() -> PathBuf {
 }
 
 async fn connect(addr: &str) -> ProcessClient {
-    let config =
-        ClientConfig::development().with_in_flight_probe_interval(Some(RELAXED_PROBE_INTERVAL)).build().expect("valid");
+    let config = ClientConfig::development().build().expect("valid");
     ProcessClient::connect(addr, config).await.expect("a server is there")
 }
 

@@ -4,25 +4,26 @@
 use std::{
     future::pending,
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
     thread,
     time::{Duration, Instant},
 };
 
 use bytes::Bytes;
-use futures::future::join_all;
-use parking_lot::Mutex;
+use futures::{
+    FutureExt as _,
+    future::{join_all, try_join_all},
+};
 use rpcnet::{CallError, ErrorKind, Executed, Identity, ServerConfigBuilder, prelude::*};
 use s2n_quic::{client::Connect, connection::Error as ConnectionError, provider::limits::Limits};
-use tokio::{runtime::Builder, time::timeout};
+use tokio::{
+    runtime::Builder,
+    time::{advance, timeout},
+};
 
 use crate::common::{
     self,
     frozen::{CALLS_UNTIL_INLINE, FrozenRuntime},
-    until,
+    network, until,
     wire::{LANE, LARGE_CALL, RawClient, frame, message, quic_client_with_limits, request},
 };
 
@@ -191,9 +192,8 @@ async fn blocks_address_that_repeatedly_uses_up_its_memory_and_reconnects() {
     let limits =
         |config: ServerConfigBuilder| config.with_max_message_size(LIMIT).with_max_memory_for_messages(2 * LIMIT);
     let (server, _) = server(limits).await;
-    let config = |host: &str| {
-        common::relaxed_client().with_bind_addr(format!("{host}:0")).build().expect("a valid configuration")
-    };
+    let config =
+        |host: &str| network::client().with_bind_addr(format!("{host}:0")).build().expect("a valid configuration");
     let _other = Client::connect(server.local_addr(), config("127.0.0.3")).await.expect("the server is there");
     let mut refused = 0;
     while let Ok(client) = Client::connect(server.local_addr(), config("127.0.0.2")).await {
@@ -257,61 +257,33 @@ async fn unary_calls_on_separate_streams_count_towards_the_limit() {
     until("the other two calls run", || server.calls_in_flight() == 2).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(macos, ignore = "macOS has only one loopback address")]
-async fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
+/// The attack `slow-requests` in `benches/attacks` measures the effect on other clients.
+#[test]
+fn client_cannot_occupy_the_io_thread_by_mixing_slow_and_fast_calls() {
     const SLOW: Duration = Duration::from_millis(30);
-    let identity = Identity::self_signed(["localhost"]).expect("a name");
-    let config = ServerConfig::builder().with_bind_addr("127.0.0.1:0").with_identity(identity.clone());
-    let config = config.with_io_threads(1).build().expect("a valid configuration");
-    let slow_calls = Arc::new(AtomicU32::new(0));
-    let slow_on_io_thread = Arc::clone(&slow_calls);
-    let waited = Arc::new(Mutex::new(Duration::ZERO));
-    let io_thread_waited = Arc::clone(&waited);
-    let server = Server::builder(config)
-        .register("compute", move |message: Bytes| {
-            if !message.is_empty() {
-                let is_on_io_thread = thread::current().name().is_some_and(|name| name.starts_with("rpcnet-io"));
-                slow_on_io_thread.fetch_add(u32::from(is_on_io_thread), Ordering::Relaxed);
-                let start = Instant::now();
-                while start.elapsed() < SLOW {}
-                if is_on_io_thread {
-                    *io_thread_waited.lock() = time_without_core();
-                }
-            }
-            async { Ok("") }
-        })
-        .start()
-        .await
-        .expect("a free port");
-    // The server only protects clients with other addresses.
-    let _other = RawClient::connect_from("127.0.0.2", server.local_addr(), &identity).await;
-    let mut client = RawClient::connect(server.local_addr(), &identity).await;
-    let mut lane = client.open(LANE, &[]).await;
-    // The server would run each slow call on the IO thread again, because more than 512 fast ones precede it.
-    let tiny = (1..=600).flat_map(|call| request("compute", call, &[]));
-    let requests: Vec<u8> = request("compute", 0, b"slow").into_iter().chain(tiny).collect();
-    let started = Instant::now();
-    while started.elapsed() < Duration::from_secs(1) {
-        lane.send(&requests).await;
-        // Each response is ten bytes long.
-        let mut received = 0;
-        while received < 601 * 10 {
-            received += lane.read().await.len();
+    const FAST_CALLS: usize = 600;
+    let application = FrozenRuntime::new();
+    let callers = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+    let application_thread = thread::current().id();
+    let compute = move |message: Bytes| async move {
+        if message == "slow" {
+            // The first poll moves the clock.
+            advance(SLOW).now_or_never();
         }
-    }
-    let elapsed = started.elapsed();
-    let slow_calls = slow_calls.load(Ordering::Relaxed);
-    // The server does not blame a handler for the time in which other threads had the core.
-    let waited = *waited.lock();
-    let blamed = (slow_calls * SLOW).saturating_sub(waited);
-    assert!(blamed < elapsed / 4, "{slow_calls} slow calls on the IO thread in {elapsed:?}, {waited:?} without a core");
-}
-
-/// Returns the total time for which this thread has waited for a core. Only Linux tells it.
-fn time_without_core() -> Duration {
-    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    Duration::from_nanos(statistics.split(' ').nth(1).and_then(|nanos| nanos.parse().ok()).unwrap_or(0))
+        Ok(if thread::current().id() == application_thread { "task" } else { "inline" })
+    };
+    let config = common::development().with_io_threads(1).build().expect("a valid configuration");
+    let server = application.block_on(Server::builder(config).register("compute", compute).start());
+    let server = server.expect("a free port");
+    let test = callers.spawn(async move {
+        let client = common::raw_client(&server).await;
+        let call = |message: &'static str| client.call_with_timeout("compute", message, LONG);
+        for expected in ["inline", "task", "task", "task"] {
+            try_join_all((0..FAST_CALLS).map(|_| call("fast"))).await.expect("responses");
+            assert_eq!(call("slow").await.expect("a response"), expected);
+        }
+    });
+    application.block_on(test).expect("no panic");
 }
 
 /// Makes calls that never end, on several connections, until the server refuses nearly every new one.
@@ -403,7 +375,7 @@ async fn pings_are_answered_slowly_after_a_burst() {
 async fn address_that_causes_many_panics_is_refused_only_that_method() {
     common::silence_panics();
     let (server, _observer, client) = common::serve(common::development()).await;
-    let config = common::relaxed_client().with_bind_addr("127.0.0.2:0").build().expect("valid");
+    let config = network::client().with_bind_addr("127.0.0.2:0").build().expect("valid");
     let hostile = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
     // The first method panics at its first poll, and the second one in a task of its own.
     assert!(panics_until_refused(|| hostile.panic()).await > 1000);

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use rpcnet::{ConnectionState, prelude::*};
 
-use crate::common::{development, own_addr, relaxed_client};
+use crate::common::{development, network, own_addr};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_is_created_before_its_server() -> Outcome {
     let addr = own_addr();
-    let client = Client::connect_lazy(addr, relaxed_client().build()?)?;
+    let client = Client::connect_lazy(addr, network::client().build()?)?;
     let early = tokio::spawn({
         let client = client.clone();
         async move { client.call("echo", "early").await }
@@ -43,7 +43,7 @@ fn client_needs_no_runtime() -> Outcome {
     let runtime = tokio::runtime::Runtime::new()?;
     let server = Server::builder(development().build()?).register("echo", async |bytes| Ok(bytes));
     let server = runtime.block_on(server.start())?;
-    let client = Client::connect_lazy(server.local_addr(), relaxed_client().build()?)?;
+    let client = Client::connect_lazy(server.local_addr(), network::client().build()?)?;
     assert_eq!(runtime.block_on(client.call("echo", "a"))?, "a");
     Ok(())
 }

@@ -9,10 +9,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use rpcnet::{ClientConfig, ErrorKind, Executed, Server, prelude::*};
+use rpcnet::{ErrorKind, Executed, Server, prelude::*};
 use tokio::task::JoinSet;
 
-use crate::common::{self, Event, connect, development, rpc, serve};
+use crate::common::{self, Event, connect, development, network, rpc, serve};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_large_request_is_not_sent() {
@@ -26,7 +26,7 @@ async fn too_large_request_is_not_sent() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_limit_applies_to_responses() {
     let (server, _observer, _client) = serve(development()).await;
-    let config = ClientConfig::development().with_max_message_size(1000).build().expect("a valid configuration");
+    let config = network::client().with_max_message_size(1000).build().expect("a valid configuration");
     let client = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
     let error = rpc(client.produce(2000).await);
     assert_eq!((error.kind(), error.executed()), (ErrorKind::MessageTooLarge, Executed::Yes));
@@ -48,42 +48,47 @@ async fn overloaded_server_refuses_calls_and_recovers() {
     client.echo("again".into()).await.expect("a response");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn call_waits_at_the_connections_call_limit() {
-    let (_server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
-    let first = tokio::spawn(client.wait_without_cancel());
-    observer.expect(Event::Started).await;
-    let second = tokio::spawn(client.echo("waits".into()));
-    // This call expires before it is sent.
-    let error = rpc(client.with_timeout(Duration::from_millis(30)).echo("hasty".into()).await);
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
-    observer.release(1);
-    first.await.expect("no panic").expect("a response");
-    assert_eq!(second.await.expect("no panic").expect("a response"), "waits");
+#[test]
+fn call_waits_at_the_connections_call_limit() {
+    network::run(async {
+        let (_server, mut observer, client) = serve(development().with_max_unary_calls_per_connection(1)).await;
+        let first = tokio::spawn(client.wait_without_cancel());
+        observer.expect(Event::Started).await;
+        let second = tokio::spawn(client.echo("waits".into()));
+        // This call expires before it is sent.
+        let error = rpc(client.with_timeout(Duration::from_millis(30)).echo("hasty".into()).await);
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
+        observer.release(1);
+        first.await.expect("no panic").expect("a response");
+        assert_eq!(second.await.expect("no panic").expect("a response"), "waits");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streaming_calls_wait_at_their_limit_and_leave_streams_for_large_calls() {
-    let (server, observer, _) = serve(development().with_max_streaming_calls_per_connection(2)).await;
-    let config = ClientConfig::development().with_max_streaming_calls_per_connection(3).build().expect("valid");
-    let client = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
-    let open = [client.count(2).await.expect("a stream"), client.count(2).await.expect("a stream")];
-    let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).count(2).await);
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
-    let message = error.to_string();
-    assert!(
-        message.contains("2 concurrent streaming calls") && message.contains("with_max_streaming_calls_per_connection"),
-        "{message}"
-    );
-    let large = Bytes::from(vec![7; 100_000]);
-    assert_eq!(client.echo(large.clone()).await.expect("a response").len(), large.len());
-    assert_eq!(client.produce(100_000).await.expect("a response").len(), large.len());
-    let waits = tokio::spawn(client.count(2));
-    observer.release(2);
-    for stream in open {
-        assert_eq!(stream.count().await, 2);
-    }
-    let _waited = waits.await.expect("no panic").expect("a stream, after another one has ended");
+#[test]
+fn streaming_calls_wait_at_their_limit_and_leave_streams_for_large_calls() {
+    network::run(async {
+        let (server, observer, _) = serve(development().with_max_streaming_calls_per_connection(2)).await;
+        let config = network::client().with_max_streaming_calls_per_connection(3).build().expect("valid");
+        let client = common::ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
+        let open = [client.count(2).await.expect("a stream"), client.count(2).await.expect("a stream")];
+        let error = rpc(client.with_timeout(common::SHORT_TIMEOUT).count(2).await);
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::DeadlineExceeded, Executed::No));
+        let message = error.to_string();
+        assert!(
+            message.contains("2 concurrent streaming calls")
+                && message.contains("with_max_streaming_calls_per_connection"),
+            "{message}"
+        );
+        let large = Bytes::from(vec![7; 100_000]);
+        assert_eq!(client.echo(large.clone()).await.expect("a response").len(), large.len());
+        assert_eq!(client.produce(100_000).await.expect("a response").len(), large.len());
+        let waits = tokio::spawn(client.count(2));
+        observer.release(2);
+        for stream in open {
+            assert_eq!(stream.count().await, 2);
+        }
+        let _waited = waits.await.expect("no panic").expect("a stream, after another one has ended");
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,4 @@
-//! Tests with real sockets on loopback, one module for each behaviour.
+//! Tests on loopback, one module for each behaviour. Tests of timers run on either network: see [`common::network`].
 //!
 //! The tests that read the log of the whole process are programs of their own, beside this folder.
 

@@ -8,7 +8,7 @@ use futures::poll;
 use rpcnet::{prelude::*, stream};
 use tokio::sync::Semaphore;
 
-use crate::common::{development, relaxed_client};
+use crate::common::{development, network};
 
 /// The maximum number of concurrent streaming calls. Client and server allow 49 more streams for other purposes.
 const STREAMS_MAX: u32 = 79;
@@ -58,7 +58,7 @@ async fn server() -> (Server, Peer) {
         .start()
         .await
         .expect("a free port");
-    let config = relaxed_client().with_max_streaming_calls_per_connection(STREAMS_MAX).build().expect("valid");
+    let config = network::client().with_max_streaming_calls_per_connection(STREAMS_MAX).build().expect("valid");
     let client = Client::connect(server.local_addr(), config).await.expect("the server is there");
     (server, Peer { client, ran })
 }
@@ -232,7 +232,7 @@ async fn large_requests_are_possible_while_all_streaming_calls_are_in_use() {
         .register("count", |bytes| async move { Ok(bytes.len().to_string()) })
         .register_streaming("echo", |requests| async move { Ok(requests) });
     let server = server.start().await.expect("a free port");
-    let config = relaxed_client().with_timeout(Duration::from_secs(10)).build().expect("valid");
+    let config = network::client().with_timeout(Duration::from_secs(10)).build().expect("valid");
     let client = Client::connect(server.local_addr(), config).await.expect("the server is there");
     let mut open = Vec::new();
     for _ in 0..1024 {

@@ -15,7 +15,7 @@ use crate::common::{
     carriers::{Way, in_both_directions},
     development,
     executor::{block_on, without_tokio},
-    own_addr, raw_client, relaxed_client, rpc, serve,
+    network, own_addr, raw_client, rpc, serve,
 };
 
 const SHORT: Duration = Duration::from_millis(50);
@@ -104,7 +104,7 @@ fn calls_complete_and_expire_on_every_carrier_in_both_directions() {
         let hub = builder(way.configure(development().with_calls_to_clients(true)));
         let hub = Arc::new(hub.start().await.expect("a free port"));
         let device = builder(development()).start().await.expect("a free port");
-        let config = relaxed_client();
+        let config = network::client();
         #[cfg(feature = "compression")]
         let config = config.with_mutual_compression(true);
         let forward = device.connect(way.target(&hub), config.build().expect("valid")).await.expect("a server");
@@ -175,7 +175,7 @@ async fn calls_wait_for_permits_and_slots() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_and_resumable_streams_continue_after_a_restart() {
     let server = builder(development().with_bind_addr(own_addr())).start().await.expect("a free port");
-    let config = relaxed_client().with_wait_for_ready(true).build().expect("valid");
+    let config = network::client().with_wait_for_ready(true).build().expect("valid");
     let client = NotesClient::connect(server.local_addr(), config).await.expect("a server");
     let mut items = client.follow(0).await.expect("a stream");
     assert_eq!(items.try_next().await.expect("an item"), Some(0));

@@ -51,7 +51,6 @@ impl Files {
         ClientConfig::builder()
             .with_cert_and_key(self.path("own.pem"), self.path("key.pem"))
             .with_ca_cert(self.path("ca.pem"))
-            .with_in_flight_probe_interval(common::RELAXED_PROBE_INTERVAL)
     }
 }
 

@@ -20,7 +20,7 @@ use crate::common::{
     self, Event, ProbeClient, TEST_TIMEOUT,
     application::Application,
     carriers::{Way, on_each},
-    development,
+    development, network,
     proxy::Proxy,
 };
 
@@ -214,7 +214,7 @@ async fn calls_that_wait_for_a_thread_do_not_overrun_the_memory_for_responses() 
     let config = development().with_max_message_size(100_000).with_max_memory_for_messages(300_000);
     let server = application.start(Server::builder(config.build().expect("valid")).register("fetch", fetch)).await;
     let proxy = Proxy::to(server.local_addr());
-    let client = common::raw_client_over(&proxy, common::relaxed_client()).await;
+    let client = common::raw_client_over(&proxy, network::client()).await;
     let mut calls = JoinSet::new();
     call_many(&client, "fetch", 1, &mut calls);
     barrier.wait_for(1).await;
@@ -296,7 +296,7 @@ fn server_ends_with_its_runtime_and_closes_its_connections() {
         let (service, mut observer) = common::probe();
         let config = way.configure(development()).build().expect("valid");
         let server = Arc::new(application.start(Server::builder(config).service(service)).await);
-        let client = Client::connect(way.target(&server), common::relaxed_client().build().expect("valid")).await;
+        let client = Client::connect(way.target(&server), network::client().build().expect("valid")).await;
         let call = tokio::spawn(ProbeClient::new(client.expect("a server")).wait());
         observer.expect(Event::Started).await;
         drop(application);

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, future::join};
-use rpcnet::{CallError, ClientConfig, Context, ErrorKind, Executed, Identity, Server, ServerConfig, ShutdownOutcome};
+use rpcnet::{CallError, Context, ErrorKind, Executed, Identity, Server, ServerConfig, ShutdownOutcome};
 use tokio::{task::JoinSet, time::timeout};
 
 use crate::common::{
-    self, Event, ProbeClient, ProbeError, TEST_TIMEOUT, connect, development,
+    self, Event, ProbeClient, ProbeError, TEST_TIMEOUT, connect, development, network,
     proxy::Proxy,
     raw_client, raw_client_over, rpc, serve,
     wire::{End, LANE, RawClient, request},
@@ -46,32 +46,34 @@ async fn all_calls_and_streams_in_flight_complete() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn endless_calls_are_cut_off_at_the_timeout() {
-    const DEADLINE: Duration = Duration::from_secs(2);
-    let (server, mut observer, client) = serve(development()).await;
-    let mut calls = JoinSet::new();
-    for _ in 0..CALLS {
-        calls.spawn(client.wait());
-    }
-    let mut streams = JoinSet::new();
-    for stream in 0..STREAMS {
-        streams.spawn(stream_numbers(stream, client.clone()));
-    }
-    observer.count(Event::Started, CALLS + STREAMS).await;
-    // The simulation tests check the exact time.
-    let ended = timeout(TEST_TIMEOUT, server.shutdown(DEADLINE)).await.expect("the shutdown ends");
-    assert!(matches!(ended, ShutdownOutcome::CutOff { calls: 1100, connections: 1, .. }), "{ended:?}");
-    while let Some(call) = calls.join_next().await {
-        let error = rpc(call.expect("no panic"));
-        assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
-    }
-    while let Some(stream) = streams.join_next().await {
-        let error = rpc(stream.expect("no panic"));
-        assert_eq!(error.kind(), ErrorKind::Connection);
-        assert_ne!(error.executed(), Executed::No);
-    }
-    observer.count(Event::Dropped, CALLS + STREAMS).await;
+#[test]
+fn endless_calls_are_cut_off_at_the_timeout() {
+    network::run(async {
+        const DEADLINE: Duration = Duration::from_secs(2);
+        let (server, mut observer, client) = serve(development()).await;
+        let mut calls = JoinSet::new();
+        for _ in 0..CALLS {
+            calls.spawn(client.wait());
+        }
+        let mut streams = JoinSet::new();
+        for stream in 0..STREAMS {
+            streams.spawn(stream_numbers(stream, client.clone()));
+        }
+        observer.count(Event::Started, CALLS + STREAMS).await;
+        // The simulation tests check the exact time.
+        let ended = timeout(TEST_TIMEOUT, server.shutdown(DEADLINE)).await.expect("the shutdown ends");
+        assert!(matches!(ended, ShutdownOutcome::CutOff { calls: 1100, connections: 1, .. }), "{ended:?}");
+        while let Some(call) = calls.join_next().await {
+            let error = rpc(call.expect("no panic"));
+            assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::Maybe));
+        }
+        while let Some(stream) = streams.join_next().await {
+            let error = rpc(stream.expect("no panic"));
+            assert_eq!(error.kind(), ErrorKind::Connection);
+            assert_ne!(error.executed(), Executed::No);
+        }
+        observer.count(Event::Dropped, CALLS + STREAMS).await;
+    });
 }
 
 const CALLS: usize = 1000;
@@ -111,7 +113,7 @@ async fn refused_streaming_call_moves_to_the_next_server() {
     let (old, _observer, _) = serve(development()).await;
     let (new, new_observer, _) = serve(development()).await;
     let proxy = Proxy::to(old.local_addr());
-    let client = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
+    let client = ProbeClient::new(raw_client_over(&proxy, network::client()).await);
     proxy.reroute(new.local_addr());
     new_observer.release(1);
     // On one thread, the call is sent before the client reads the go-away frame, and the server refuses it.
@@ -123,7 +125,7 @@ async fn refused_streaming_call_moves_to_the_next_server() {
 async fn large_responses_are_complete_or_their_calls_never_ran() {
     const LENGTH: u32 = 3 << 20;
     let (server, _observer, _) = serve(development()).await;
-    let config = ClientConfig::development().with_connect_timeout(Duration::from_secs(6)).build().expect("valid");
+    let config = network::client().with_connect_timeout(Duration::from_secs(6)).build().expect("valid");
     let client = ProbeClient::connect(server.local_addr(), config).await.expect("the server is there");
     let mut calls = JoinSet::new();
     for _ in 0..16 {
@@ -153,7 +155,7 @@ async fn draining_server_refuses_new_connections() {
     let call = tokio::spawn(client.wait_without_cancel());
     observer.expect(Event::Started).await;
     server.start_draining();
-    let config = ClientConfig::development().build().expect("valid");
+    let config = network::client().build().expect("valid");
     let error = rpcnet::Client::connect(server.local_addr(), config).await.expect_err("it is shutting down");
     assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
     assert!(error.to_string().contains("shutting down"), "{error}");
@@ -167,7 +169,7 @@ async fn new_calls_use_the_next_server_while_the_old_one_drains() {
     let (old, mut old_observer, _) = serve(development()).await;
     let (new, mut new_observer, _) = serve(development()).await;
     let proxy = Proxy::to(old.local_addr());
-    let raw = raw_client_over(&proxy, ClientConfig::development()).await;
+    let raw = raw_client_over(&proxy, network::client()).await;
     let (mut connection, client) = (raw.watch_connection(), ProbeClient::new(raw));
     let first = tokio::spawn(client.wait_without_cancel());
     old_observer.expect(Event::Started).await;
@@ -193,7 +195,7 @@ async fn calls_waiting_for_a_permit_move_to_the_next_server() {
     let (old, mut observer, _) = serve(development().with_max_unary_calls_per_connection(1)).await;
     let (new, _new_observer, _) = serve(development()).await;
     let proxy = Proxy::to(old.local_addr());
-    let client = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
+    let client = ProbeClient::new(raw_client_over(&proxy, network::client()).await);
     let first = tokio::spawn(client.wait_without_cancel());
     observer.expect(Event::Started).await;
     let waiting = client.echo("next".into());
@@ -245,8 +247,8 @@ async fn server_without_clients_shuts_down_at_once() {
 async fn unreachable_clients_do_not_delay_shutdown() {
     let (server, mut observer, client) = serve(development()).await;
     let proxy = Proxy::to(server.local_addr());
-    let idle = raw_client_over(&proxy, ClientConfig::development()).await;
-    let busy = ProbeClient::new(raw_client_over(&proxy, ClientConfig::development()).await);
+    let idle = raw_client_over(&proxy, network::client()).await;
+    let busy = ProbeClient::new(raw_client_over(&proxy, network::client()).await);
     let _call = tokio::spawn(busy.wait());
     observer.expect(Event::Started).await;
     proxy.swallow(true);

@@ -10,10 +10,10 @@ use std::{
     time::Duration,
 };
 
-use rpcnet::{Client, ClientConfig, ConnectionState, ErrorKind, Executed, RpcError, Server};
+use rpcnet::{Client, ConnectionState, ErrorKind, Executed, RpcError, Server};
 use tokio::task::JoinSet;
 
-use crate::common::{self, Event, connect, development, own_addr, serve};
+use crate::common::{self, Event, connect, development, network, own_addr, serve};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stop_cancels_calls_and_frees_the_port() {
@@ -30,20 +30,22 @@ async fn stop_cancels_calls_and_frees_the_port() {
     connect(&again).await.echo("again".into()).await.expect("a response");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn call_on_a_closed_connection_fails_without_being_sent() {
-    let (server, _observer, _client) = serve(development().with_bind_addr(own_addr())).await;
-    // This is long enough for the first connection to open, and for the second one to fail.
-    let config = ClientConfig::development().with_connect_timeout(Duration::from_secs(6));
-    let client =
-        Client::connect(server.local_addr(), config.build().expect("valid")).await.expect("the server is there");
-    server.shutdown_now().await;
-    let mut connection = client.watch_connection();
-    while !matches!(connection.state(), ConnectionState::Disconnected(_)) {
-        connection.changed().await.expect("the client lives");
-    }
-    let error = client.call("Probe.echo", "?").await.expect_err("the server is gone");
-    assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
+#[test]
+fn call_on_a_closed_connection_fails_without_being_sent() {
+    network::run(async {
+        let (server, _observer, _client) = serve(development().with_bind_addr(own_addr())).await;
+        // This is long enough for the first connection to open, and for the second one to fail.
+        let config = network::client().with_connect_timeout(Duration::from_secs(6));
+        let client =
+            Client::connect(server.local_addr(), config.build().expect("valid")).await.expect("the server is there");
+        server.shutdown_now().await;
+        let mut connection = client.watch_connection();
+        while !matches!(connection.state(), ConnectionState::Disconnected(_)) {
+            connection.changed().await.expect("the client lives");
+        }
+        let error = client.call("Probe.echo", "?").await.expect_err("the server is gone");
+        assert_eq!((error.kind(), error.executed()), (ErrorKind::Connection, Executed::No));
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -52,7 +54,7 @@ async fn calls_fail_after_the_clients_runtime_has_ended() {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("threads");
     let addr = server.local_addr();
     let client = runtime.spawn(async move {
-        let config = ClientConfig::development().build().expect("a valid configuration");
+        let config = network::client().build().expect("a valid configuration");
         common::ProbeClient::connect(addr, config).await.expect("the server is there")
     });
     let client = client.await.expect("no panic");
@@ -108,7 +110,7 @@ async fn calls_run_exactly_once_across_server_restarts() {
         server.start().await.expect("the port is free")
     };
     let mut server = start(own_addr()).await;
-    let config = ClientConfig::development().build().expect("a valid configuration");
+    let config = network::client().build().expect("a valid configuration");
     let client = Client::connect(server.local_addr(), config).await.expect("the server is there");
     let done = Arc::new(AtomicBool::new(false));
     let mut callers = JoinSet::new();

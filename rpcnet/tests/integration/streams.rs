@@ -16,7 +16,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::common::{self, until};
+use crate::common::{self, network, until};
 
 type Items<T> = Result<T, String>;
 
@@ -210,7 +210,7 @@ async fn serve(
     let (service, observer) = flow();
     let config = server(common::development()).build().expect("valid");
     let server = Server::builder(config).service(service).start().await.expect("a free port");
-    let config = client(common::relaxed_client()).build().expect("valid");
+    let config = client(network::client()).build().expect("valid");
     let client = FlowClient::connect(server.local_addr(), config).await.expect("the server is there");
     (server, observer, client)
 }
@@ -219,13 +219,18 @@ async fn serve_by_default() -> (Server, Observer, FlowClient) {
     serve(|config| config, |config| config).await
 }
 
-/// Waits until `count` has not grown for 400 round trips, and returns it.
+/// Waits until `count` has not grown for the time of 400 round trips, and returns it.
 async fn stalled(client: &FlowClient, count: impl Fn() -> usize) -> usize {
+    const ROUND_TRIPS: u32 = 400;
+    const SIMULATED_ROUND_TRIP: Duration = Duration::from_millis(2);
     loop {
         let before = count();
-        for number in 0..400 {
+        // Virtual time passes only while all tasks wait. In real time, only calls show that they have had their turns.
+        let calls = if network::is_simulated() { 1 } else { ROUND_TRIPS };
+        for number in 0..calls {
             assert_eq!(client.ping(number).await.expect("unary calls go on"), number);
         }
+        tokio::time::sleep(SIMULATED_ROUND_TRIP * (ROUND_TRIPS - calls)).await;
         if before > 0 && count() == before {
             return before;
         }
@@ -265,28 +270,32 @@ async fn response_stream_can_borrow_from_the_handler() {
     assert_eq!(items, ["one", "two", "three"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backpressure_from_a_caller_that_does_not_read() {
-    let window = |config: ClientConfigBuilder| config.with_stream_window_size(64 * 1024);
-    let (_server, observer, client) = serve(|config| config, window).await;
-    let mut answer = client.produce(1000).await.expect("a stream");
-    let produced = stalled(&client, || observer.produced()).await;
-    assert!(produced < HELD_UP, "{produced} items of 1,000 bytes");
-    for _ in 0..5000 {
-        assert_eq!(answer.next().await.expect("an item").expect("a valid item").len(), 1000);
-    }
-    assert!(observer.produced() >= 5000);
+#[test]
+fn backpressure_from_a_caller_that_does_not_read() {
+    network::run(async {
+        let window = |config: ClientConfigBuilder| config.with_stream_window_size(64 * 1024);
+        let (_server, observer, client) = serve(|config| config, window).await;
+        let mut answer = client.produce(1000).await.expect("a stream");
+        let produced = stalled(&client, || observer.produced()).await;
+        assert!(produced < HELD_UP, "{produced} items of 1,000 bytes");
+        for _ in 0..5000 {
+            assert_eq!(answer.next().await.expect("an item").expect("a valid item").len(), 1000);
+        }
+        assert!(observer.produced() >= 5000);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backpressure_from_a_handler_that_does_not_read() {
-    let window = |config: ServerConfigBuilder| config.with_stream_window_size(64 * 1024);
-    let (_server, _observer, client) = serve(window, |config| config).await;
-    let (requests, asked) = counted(1000);
-    let call = tokio::spawn(client.ignore(requests));
-    let asked = stalled(&client, || asked.load(Ordering::SeqCst)).await;
-    assert!(asked < HELD_UP, "{asked} requests of 1,000 bytes");
-    call.abort();
+#[test]
+fn backpressure_from_a_handler_that_does_not_read() {
+    network::run(async {
+        let window = |config: ServerConfigBuilder| config.with_stream_window_size(64 * 1024);
+        let (_server, _observer, client) = serve(window, |config| config).await;
+        let (requests, asked) = counted(1000);
+        let call = tokio::spawn(client.ignore(requests));
+        let asked = stalled(&client, || asked.load(Ordering::SeqCst)).await;
+        assert!(asked < HELD_UP, "{asked} requests of 1,000 bytes");
+        call.abort();
+    });
 }
 
 // Only on one thread does each `yield_now` give the producers a turn.
@@ -363,97 +372,107 @@ async fn cpu_bound_stream_sees_cancellation() {
 
 /// This test depends on how s2n-quic handles reads into an empty buffer: see `poll_failure` in
 /// `carrier/quic/workarounds/stream.rs`.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancellation_reaches_a_handler_that_does_not_read() {
-    let window = |config: ServerConfigBuilder| config.with_stream_window_size(256 * 1024);
-    let (server, mut observer, client) = serve(window, |config| config).await;
-    let (requests, asked) = counted(1000);
-    let call = tokio::spawn(client.ignore(requests));
-    until("the handler has started", || observer.calls_alive() == 1).await;
-    until("the handler's queue is full", || asked.load(Ordering::SeqCst) > 100).await;
-    stalled(&client, || asked.load(Ordering::SeqCst)).await;
-    assert!(!call.is_finished() && observer.calls_alive() == 1);
-    call.abort();
-    observer.expect_dropped().await;
-    until("the call is over", || server.calls_in_flight() == 0).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dropped_unread_stream_does_not_affect_others() {
-    let (_server, mut observer, client) = serve_by_default().await;
-    let mut other = client.one_by_one().await.expect("a stream");
-    assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
-    for _ in 0..5 {
-        let before = observer.produced();
-        let unread = client.produce(1000).await.expect("a stream");
-        stalled(&client, || observer.produced() - before).await;
-        drop(unread);
-        observer.expect_dropped().await;
-    }
-    assert_eq!(client.ping(1).await.expect("a response"), 1);
-    observer.handler.release.add_permits(1);
-    assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancelled_upload_does_not_affect_other_streams() {
-    let (_server, mut observer, client) = serve_by_default().await;
-    let mut other = client.one_by_one().await.expect("a stream");
-    assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
-    for _ in 0..5 {
+#[test]
+fn cancellation_reaches_a_handler_that_does_not_read() {
+    network::run(async {
+        let window = |config: ServerConfigBuilder| config.with_stream_window_size(256 * 1024);
+        let (server, mut observer, client) = serve(window, |config| config).await;
         let (requests, asked) = counted(1000);
         let call = tokio::spawn(client.ignore(requests));
-        until("both handlers run", || observer.calls_alive() == 2).await;
+        until("the handler has started", || observer.calls_alive() == 1).await;
+        until("the handler's queue is full", || asked.load(Ordering::SeqCst) > 100).await;
         stalled(&client, || asked.load(Ordering::SeqCst)).await;
+        assert!(!call.is_finished() && observer.calls_alive() == 1);
         call.abort();
         observer.expect_dropped().await;
-    }
-    assert_eq!(client.ping(1).await.expect("a response"), 1);
-    observer.handler.release.add_permits(1);
-    assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
+        until("the call is over", || server.calls_in_flight() == 0).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancelled_upload_to_a_slow_handler_does_not_affect_other_streams() {
-    let (_server, mut observer, client) = serve_by_default().await;
-    let mut other = client.one_by_one().await.expect("a stream");
-    assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
-    // The length of the requests determines how much the server has read since it last announced a limit.
-    for length in (10_000..20_000).step_by(1000) {
-        let (requests, asked) = counted(length);
-        let unread = client.echo(requests).await.expect("a stream");
-        stalled(&client, || asked.load(Ordering::SeqCst)).await;
-        drop(unread);
-        observer.expect_dropped().await;
-        assert_eq!(client.ping(1).await.expect("a response"), 1);
-    }
-    observer.handler.release.add_permits(1);
-    assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failed_requests_do_not_affect_other_streams_while_responses_are_unread() {
-    // The size of the window determines how much of the last packet fits into it.
-    for window in (64_000..80_000).step_by(3000) {
-        let window = |config: ClientConfigBuilder| config.with_stream_window_size(window);
-        let (_server, mut observer, client) = serve(|config| config, window).await;
+#[test]
+fn dropped_unread_stream_does_not_affect_others() {
+    network::run(async {
+        let (_server, mut observer, client) = serve_by_default().await;
         let mut other = client.one_by_one().await.expect("a stream");
         assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
-        let (requests, sent) = channel();
-        let mut answer = client.talk(sent).await.expect("a stream");
-        stalled(&client, || observer.produced()).await;
-        requests.send(Bytes::from(vec![7; 5 << 20])).expect("sent");
-        observer.expect_dropped().await;
+        for _ in 0..5 {
+            let before = observer.produced();
+            let unread = client.produce(1000).await.expect("a stream");
+            stalled(&client, || observer.produced() - before).await;
+            drop(unread);
+            observer.expect_dropped().await;
+        }
         assert_eq!(client.ping(1).await.expect("a response"), 1);
-        let error = loop {
-            if let Err(error) = answer.next().await.expect("an error at the end") {
-                break error;
-            }
-        };
-        assert_eq!(error.rpc_error().map(|error| error.kind()), Some(ErrorKind::MessageTooLarge), "{error}");
         observer.handler.release.add_permits(1);
         assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
-    }
+    });
+}
+
+#[test]
+fn cancelled_upload_does_not_affect_other_streams() {
+    network::run(async {
+        let (_server, mut observer, client) = serve_by_default().await;
+        let mut other = client.one_by_one().await.expect("a stream");
+        assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
+        for _ in 0..5 {
+            let (requests, asked) = counted(1000);
+            let call = tokio::spawn(client.ignore(requests));
+            until("both handlers run", || observer.calls_alive() == 2).await;
+            stalled(&client, || asked.load(Ordering::SeqCst)).await;
+            call.abort();
+            observer.expect_dropped().await;
+        }
+        assert_eq!(client.ping(1).await.expect("a response"), 1);
+        observer.handler.release.add_permits(1);
+        assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
+    });
+}
+
+#[test]
+fn cancelled_upload_to_a_slow_handler_does_not_affect_other_streams() {
+    network::run(async {
+        let (_server, mut observer, client) = serve_by_default().await;
+        let mut other = client.one_by_one().await.expect("a stream");
+        assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
+        // The length of the requests determines how much the server has read since it last announced a limit.
+        for length in (10_000..20_000).step_by(1000) {
+            let (requests, asked) = counted(length);
+            let unread = client.echo(requests).await.expect("a stream");
+            stalled(&client, || asked.load(Ordering::SeqCst)).await;
+            drop(unread);
+            observer.expect_dropped().await;
+            assert_eq!(client.ping(1).await.expect("a response"), 1);
+        }
+        observer.handler.release.add_permits(1);
+        assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
+    });
+}
+
+#[test]
+fn failed_requests_do_not_affect_other_streams_while_responses_are_unread() {
+    network::run(async {
+        // The size of the window determines how much of the last packet fits into it.
+        for window in (64_000..80_000).step_by(3000) {
+            let window = |config: ClientConfigBuilder| config.with_stream_window_size(window);
+            let (_server, mut observer, client) = serve(|config| config, window).await;
+            let mut other = client.one_by_one().await.expect("a stream");
+            assert_eq!(other.next().await.expect("an item").expect("a valid item"), 1);
+            let (requests, sent) = channel();
+            let mut answer = client.talk(sent).await.expect("a stream");
+            stalled(&client, || observer.produced()).await;
+            requests.send(Bytes::from(vec![7; 5 << 20])).expect("sent");
+            observer.expect_dropped().await;
+            assert_eq!(client.ping(1).await.expect("a response"), 1);
+            let error = loop {
+                if let Err(error) = answer.next().await.expect("an error at the end") {
+                    break error;
+                }
+            };
+            assert_eq!(error.rpc_error().map(|error| error.kind()), Some(ErrorKind::MessageTooLarge), "{error}");
+            observer.handler.release.add_permits(1);
+            assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
+        }
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -470,32 +489,36 @@ async fn unread_requests_do_not_affect_other_streams() {
     assert_eq!(other.next().await.expect("an item").expect("on the same connection"), 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lost_connection_cancels_a_handler_that_does_not_read() {
-    let idle = Duration::from_secs(2);
-    let (server, mut observer, _) = serve(|config| config.with_idle_timeout(idle), |config| config).await;
-    let proxy = common::proxy::Proxy::to(server.local_addr());
-    let client = FlowClient::new(common::raw_client_over(&proxy, ClientConfig::development()).await);
-    let (requests, asked) = counted(1000);
-    let call = tokio::spawn(client.ignore(requests));
-    stalled(&client, || asked.load(Ordering::SeqCst)).await;
-    proxy.swallow(true);
-    observer.expect_dropped().await;
-    until("the call is over", || server.calls_in_flight() == 0).await;
-    call.abort();
+#[test]
+fn lost_connection_cancels_a_handler_that_does_not_read() {
+    network::run(async {
+        let idle = Duration::from_secs(2);
+        let (server, mut observer, _) = serve(|config| config.with_idle_timeout(idle), |config| config).await;
+        let proxy = common::proxy::Proxy::to(server.local_addr());
+        let client = FlowClient::new(common::raw_client_over(&proxy, network::client()).await);
+        let (requests, asked) = counted(1000);
+        let call = tokio::spawn(client.ignore(requests));
+        stalled(&client, || asked.load(Ordering::SeqCst)).await;
+        proxy.swallow(true);
+        observer.expect_dropped().await;
+        until("the call is over", || server.calls_in_flight() == 0).await;
+        call.abort();
+    });
 }
 
 async fn left<C: Channel>(client: &FlowClient<C>) -> Option<Duration> {
     client.time_left().await.expect("a stream").next().await.expect("an item").expect("a valid item")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_have_no_default_deadline() {
-    let (_server, _observer, client) =
-        serve(|config| config, |config| config.with_timeout(Duration::from_secs(5))).await;
-    assert_eq!(left(&client).await, None);
-    let given = left(&client.with_timeout(Duration::from_secs(60))).await.expect("a deadline");
-    assert!(given > Duration::from_secs(50) && given <= Duration::from_secs(60), "{given:?}");
+#[test]
+fn streams_have_no_default_deadline() {
+    network::run(async {
+        let (_server, _observer, client) =
+            serve(|config| config, |config| config.with_timeout(Duration::from_secs(5))).await;
+        assert_eq!(left(&client).await, None);
+        let given = left(&client.with_timeout(Duration::from_secs(60))).await.expect("a deadline");
+        assert!(given > Duration::from_secs(50) && given <= Duration::from_secs(60), "{given:?}");
+    });
 }
 
 #[tokio::test(start_paused = true)]
@@ -610,21 +633,23 @@ async fn large_arguments_and_items_arrive_complete() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unary_calls_complete_while_streams_are_unread() {
-    let (_server, observer, client) = serve_by_default().await;
-    let mut unread = Vec::new();
-    for _ in 0..24 {
-        unread.push(client.produce(10_000).await.expect("a stream"));
-    }
-    let (requests, _asked) = counted(10_000);
-    let ignored = tokio::spawn(client.ignore(requests));
-    stalled(&client, || observer.produced()).await;
-    assert_eq!(client.with_timeout(common::TEST_TIMEOUT).ping(7).await.expect("a response"), 7);
-    for answer in &mut unread {
-        answer.next().await.expect("an item").expect("a valid item");
-    }
-    ignored.abort();
+#[test]
+fn unary_calls_complete_while_streams_are_unread() {
+    network::run(async {
+        let (_server, observer, client) = serve_by_default().await;
+        let mut unread = Vec::new();
+        for _ in 0..24 {
+            unread.push(client.produce(10_000).await.expect("a stream"));
+        }
+        let (requests, _asked) = counted(10_000);
+        let ignored = tokio::spawn(client.ignore(requests));
+        stalled(&client, || observer.produced()).await;
+        assert_eq!(client.with_timeout(common::TEST_TIMEOUT).ping(7).await.expect("a response"), 7);
+        for answer in &mut unread {
+            answer.next().await.expect("an item").expect("a valid item");
+        }
+        ignored.abort();
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

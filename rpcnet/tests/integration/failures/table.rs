@@ -15,7 +15,7 @@ use tokio::{
 use super::service::{EndsClient, Event, How, ITEMS, Item, Observed, Refusal, ends, item};
 use crate::common::{
     carriers::{BlackHole, Way},
-    until,
+    network, until,
 };
 
 /// A service and its client.
@@ -61,7 +61,7 @@ pub async fn served(
 pub async fn without_service() -> Table<Client> {
     let started = start(Way::new(), |config| config, false).await;
     let target = started.way.target(&started.listener);
-    started.connect(target, crate::common::relaxed_client()).await
+    started.connect(target, network::client()).await
 }
 
 /// Connects through a proxy. Both sides use the idle timeout `idle`.

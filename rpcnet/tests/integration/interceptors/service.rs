@@ -89,7 +89,7 @@ pub async fn serve<I: Interceptor>(
     let builder = add(Server::builder(ServerConfig::development().build().expect("valid")));
     let builder = builder.service(KindsServer::new(handler.clone())).register("raw", async |message| Ok(message));
     let server = builder.start().await.expect("a free port");
-    let config = ClientConfig::development().with_in_flight_probe_interval(Some(crate::common::RELAXED_PROBE_INTERVAL));
+    let config = ClientConfig::development();
     let client = Client::connect(server.local_addr(), config.build().expect("valid")).await;
     (server, client.expect("the server runs"))
 }
