@@ -1,68 +1,73 @@
 //! Tests of the bulk exchange: joining through an RPC address, fetching state, and rejecting unauthenticated requests.
 
-use rpcnet::{Client, ClientConfig, ErrorKind};
+use rpcnet::{Client, ErrorKind};
 use rpcnet_cluster::{ClusterMembership, ServerBuilderExt as _};
 
-use crate::common::{all_alive, config, id, key, keyless, serve, start, until, within};
+use crate::common::{all_alive, config, id, key, keyless, network, serve, start, until, within};
 
-// A node that joins through an RPC address also contacts the next port, which may belong to a node of another test. So
-// each test that joins in this way has a key of its own.
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_joins_through_an_rpc_address() {
-    let config = |id: &str| keyless(id).with_key(key(3));
-    let (seed, server, _bulk) = serve(config("seed")).await;
-    assert_ne!(seed.gossip_addr().port(), server.local_addr().port() + 1, "the guess would be wrong");
-    let node = start(config("node")).await;
-    within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
-    all_alive(&node, 2).await;
-    all_alive(&seed, 2).await;
+#[test]
+fn node_joins_through_an_rpc_address() {
+    network::run(async {
+        let (seed, server, _bulk) = serve(config("seed")).await;
+        assert_ne!(seed.gossip_addr().port(), server.local_addr().port() + 1, "the guess would be wrong");
+        let node = start(config("node")).await;
+        within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
+        all_alive(&node, 2).await;
+        all_alive(&seed, 2).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn large_tags_are_exchanged_over_quic() {
-    let (seed, _server, _bulk) = serve(config("seed")).await;
-    let (node, _node_server, _node_bulk) = serve(config("node").with_seeds([seed.to_seed().to_string()])).await;
-    all_alive(&seed, 2).await;
-    node.set_tag("large", &"x".repeat(5000)).expect("it is below the limit");
-    let seen =
-        seed.wait_until(|view| view.known_node(&id("node")).is_some_and(|node| node.tags.get("large").is_some()));
-    within("the tag", seen).await.expect("the node runs");
+#[test]
+fn large_tags_are_exchanged_over_quic() {
+    network::run(async {
+        let (seed, _server, _bulk) = serve(config("seed")).await;
+        let (node, _node_server, _node_bulk) = serve(config("node").with_seeds([seed.to_seed().to_string()])).await;
+        all_alive(&seed, 2).await;
+        node.set_tag("large", &"x".repeat(5000)).expect("it is below the limit");
+        let seen =
+            seed.wait_until(|view| view.known_node(&id("node")).is_some_and(|node| node.tags.get("large").is_some()));
+        within("the tag", seen).await.expect("the node runs");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_without_the_cluster_key_are_rejected_and_counted() {
-    let (seed, server, bulk) = serve(config("seed")).await;
-    let client = Client::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
-    let client = client.expect("TLS lets everybody in");
-    for message in [&b""[..], b"hello", &[0x19; 100], &[0x11; 100]] {
-        let error = client.call("rpcnet.cluster.bulk", message).await.expect_err("a stranger");
-        assert_eq!((error.kind(), &error.body()[..]), (ErrorKind::Application, &b"refused"[..]));
-    }
-    assert_eq!(bulk.rejected_count(), 4);
-    let foreign = start(keyless("foreign").with_key(key(5)).with_seeds([server.local_addr().to_string()])).await;
-    until("its hello is refused", || bulk.rejected_count() > 4).await;
-    assert!(seed.view().known_node(&id("foreign")).is_none());
-    assert_eq!(foreign.node_count(), 1);
+#[test]
+fn requests_without_the_cluster_key_are_rejected_and_counted() {
+    network::run(async {
+        let (seed, server, bulk) = serve(config("seed")).await;
+        let client = Client::connect(server.local_addr(), network::client().build().expect("valid")).await;
+        let client = client.expect("TLS lets everybody in");
+        for message in [&b""[..], b"hello", &[0x19; 100], &[0x11; 100]] {
+            let error = client.call("rpcnet.cluster.bulk", message).await.expect_err("a stranger");
+            assert_eq!((error.kind(), &error.body()[..]), (ErrorKind::Application, &b"refused"[..]));
+        }
+        assert_eq!(bulk.rejected_count(), 4);
+        let foreign = start(keyless("foreign").with_key(key(5)).with_seeds([server.local_addr().to_string()])).await;
+        until("its hello is refused", || bulk.rejected_count() > 4).await;
+        assert!(seed.view().known_node(&id("foreign")).is_none());
+        assert_eq!(foreign.node_count(), 1);
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn service_without_a_node_rejects_requests() {
-    let bulk = rpcnet_cluster::MembershipSyncService::new().expect("random bytes");
-    let config = rpcnet::ServerConfig::development().build().expect("valid");
-    let server = rpcnet::Server::builder(config).with_membership_sync(&bulk).start().await.expect("a free port");
-    let client = Client::connect(server.local_addr(), ClientConfig::development().build().expect("valid")).await;
-    let error = client.expect("the server runs").call("rpcnet.cluster.bulk", "x").await.expect_err("no node");
-    assert_eq!(error.body(), "the server's cluster node has not started yet");
+#[test]
+fn service_without_a_node_rejects_requests() {
+    network::run(async {
+        let bulk = rpcnet_cluster::MembershipSyncService::new().expect("random bytes");
+        let config = network::server().build().expect("valid");
+        let server = rpcnet::Server::builder(config).with_membership_sync(&bulk).start().await.expect("a free port");
+        let client = Client::connect(server.local_addr(), network::client().build().expect("valid")).await;
+        let error = client.expect("the server runs").call("rpcnet.cluster.bulk", "x").await.expect_err("no node");
+        assert_eq!(error.body(), "the server's cluster node has not started yet");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn resync_fetches_the_state_from_a_member_with_an_rpc_server() {
-    let config = |id: &str| keyless(id).with_key(key(4));
-    let (seed, server, _bulk) = serve(config("seed")).await;
-    let node: ClusterMembership = start(config("node")).await;
-    within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
-    all_alive(&seed, 2).await;
-    within("a resync", node.resync()).await.expect("the seed serves");
-    assert!(seed.resync().await.is_err(), "the other one serves no calls");
+#[test]
+fn resync_fetches_the_state_from_a_member_with_an_rpc_server() {
+    network::run(async {
+        let (seed, server, _bulk) = serve(config("seed")).await;
+        let node: ClusterMembership = start(config("node")).await;
+        within("the node to join", node.join([server.local_addr()])).await.expect("the seed runs");
+        all_alive(&seed, 2).await;
+        within("a resync", node.resync()).await.expect("the seed serves");
+        assert!(seed.resync().await.is_err(), "the other one serves no calls");
+    });
 }

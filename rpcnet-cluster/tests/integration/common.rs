@@ -1,20 +1,23 @@
-//! Helpers for tests with nodes on real sockets.
+//! Helpers for tests with nodes on either network.
 #![allow(unreachable_pub, reason = "the helpers of one test program")]
+
+#[path = "../../../rpcnet/tests/common/network.rs"]
+pub mod network;
 
 use std::{
     future::Future,
     net::SocketAddr,
-    sync::atomic::{AtomicU16, Ordering},
+    sync::atomic::{AtomicU16, AtomicU32, Ordering},
     time::Duration,
 };
 
-use rpcnet::{Server, ServerConfig};
+use rpcnet::Server;
 use rpcnet_cluster::{
     ClusterConfig, ClusterConfigBuilder, ClusterEvent, ClusterKey, ClusterMembership, Events, MemberState,
     MembershipSyncService, NodeId, Profile, ServerBuilderExt,
 };
 
-/// Returns the configuration of a node with a key, short intervals, and a port chosen by the system.
+/// Returns the configuration of a node with its test's key, short intervals, and a port chosen by the system.
 pub fn config(id: &str) -> ClusterConfigBuilder {
     keyless(id).with_key(key(1))
 }
@@ -24,11 +27,20 @@ pub fn keyless(id: &str) -> ClusterConfigBuilder {
     ClusterConfig::builder()
         .with_node_id(id)
         .with_profile(Profile::Local)
-        .with_membership_sync_client(rpcnet::ClientConfig::development().build().expect("a valid configuration"))
+        .with_membership_sync_client(network::client().build().expect("a valid configuration"))
 }
 
-pub fn key(seed: u8) -> ClusterKey {
-    ClusterKey::from_bytes([seed; 32])
+/// Returns the test's key with this number. On real sockets, the keys of concurrent tests differ, because a node may
+/// get a port to which the nodes of another test still send.
+pub fn key(number: u8) -> ClusterKey {
+    static THREADS: AtomicU32 = AtomicU32::new(0);
+    thread_local!(static THREAD: u32 = THREADS.fetch_add(1, Ordering::Relaxed));
+    let mut bytes = [number; 32];
+    if !network::is_simulated() {
+        bytes[..4].copy_from_slice(&std::process::id().to_be_bytes());
+        bytes[4..8].copy_from_slice(&THREAD.with(|thread| thread.to_be_bytes()));
+    }
+    ClusterKey::from_bytes(bytes)
 }
 
 pub fn id(id: &str) -> NodeId {
@@ -42,9 +54,11 @@ pub async fn start(builder: ClusterConfigBuilder) -> ClusterMembership {
 /// Starts a node with an RPC server.
 pub async fn serve(builder: ClusterConfigBuilder) -> (ClusterMembership, Server, MembershipSyncService) {
     let bulk = MembershipSyncService::new().expect("random bytes");
-    let server = Server::builder(ServerConfig::development().build().expect("a valid configuration"));
+    let server = Server::builder(network::server().build().expect("a valid configuration"));
     let server = server.with_membership_sync(&bulk).start().await.expect("a free port");
-    let config = builder.with_server_addr(server.local_addr()).with_gossip_port(0).build().expect("valid");
+    // The simulated host assigns its ports in order, so the gossip port could be guessed.
+    let gossip_port = if network::is_simulated() { network::simulated_addr().port() } else { 0 };
+    let config = builder.with_server_addr(server.local_addr()).with_gossip_port(gossip_port).build().expect("valid");
     let cluster = ClusterMembership::with_membership_sync(config, &bulk).await.expect("a free port");
     (cluster, server, bulk)
 }
@@ -88,11 +102,13 @@ pub async fn event<T>(what: &str, events: &mut Events, mut wanted: impl FnMut(Cl
     within(what, next).await
 }
 
+pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
 /// Waits for a condition by polling. Sleeps in between so as not to slow down the other tasks.
 pub async fn until(what: &str, condition: impl Fn() -> bool) {
     within(what, async {
         while !condition() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
     .await;
@@ -110,6 +126,9 @@ pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
 /// does not assign its port.
 pub fn reserved_addr() -> SocketAddr {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
+    if network::is_simulated() {
+        return network::simulated_addr();
+    }
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     // On Linux, all of 127.0.0.0/8 is the loopback interface. Elsewhere, only the port is reserved.
     let ip = if cfg!(target_os = "linux") { [127, high | 0x80, middle, low] } else { [127, 0, 0, 1] };

@@ -1,4 +1,4 @@
-//! Tests of membership and of cluster clients, with real sockets on loopback.
+//! Tests of membership and of cluster clients. Most run on either network: see [`common::network`].
 
 mod bulk;
 mod calls;

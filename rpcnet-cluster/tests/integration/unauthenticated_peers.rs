@@ -12,7 +12,7 @@ use std::{
 use rpcnet_cluster::{ClusterMembership, DatagramCounters, Seed};
 use tokio::{net::UdpSocket, time::sleep};
 
-use crate::common::{self, all_alive, config, id, key, keyless, start, until, within};
+use crate::common::{self, all_alive, config, id, key, keyless, network, start, until, within};
 
 /// Waits until a node's counters satisfy a condition.
 async fn counted(node: &ClusterMembership, condition: impl Fn(DatagramCounters) -> bool) {
@@ -43,24 +43,28 @@ async fn garbage_gets_no_response_and_is_counted() {
     assert_eq!(node.node_count(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_with_another_key_cannot_join() {
-    let node = start(config("node")).await;
-    let other = start(keyless("other").with_key(key(2)).with_seeds([node.to_seed().to_string()])).await;
-    counted(&node, |counters| counters.unknown_key >= 2).await;
-    let counters = node.datagram_counters();
-    assert_eq!((counters.sent, counters.challenges_sent, counters.accepted), (0, 0, 0));
-    assert_eq!((node.node_count(), other.node_count()), (1, 1));
+#[test]
+fn node_with_another_key_cannot_join() {
+    network::run(async {
+        let node = start(config("node")).await;
+        let other = start(keyless("other").with_key(key(2)).with_seeds([node.to_seed().to_string()])).await;
+        counted(&node, |counters| counters.unknown_key >= 2).await;
+        let counters = node.datagram_counters();
+        assert_eq!((counters.sent, counters.challenges_sent, counters.accepted), (0, 0, 0));
+        assert_eq!((node.node_count(), other.node_count()), (1, 1));
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_with_and_without_keys_cannot_join_each_other() {
-    let sealed = start(config("sealed")).await;
-    let plain = start(keyless("plain").with_seeds([sealed.to_seed().to_string()])).await;
-    counted(&sealed, |counters| counters.refused >= 1).await;
-    let other = start(config("other").with_seeds([plain.to_seed().to_string()])).await;
-    counted(&plain, |counters| counters.refused >= 1).await;
-    assert_eq!((sealed.node_count(), plain.node_count(), other.node_count()), (1, 1, 1));
+#[test]
+fn nodes_with_and_without_keys_cannot_join_each_other() {
+    network::run(async {
+        let sealed = start(config("sealed")).await;
+        let plain = start(keyless("plain").with_seeds([sealed.to_seed().to_string()])).await;
+        counted(&sealed, |counters| counters.refused >= 1).await;
+        let other = start(config("other").with_seeds([plain.to_seed().to_string()])).await;
+        counted(&plain, |counters| counters.refused >= 1).await;
+        assert_eq!((sealed.node_count(), plain.node_count(), other.node_count()), (1, 1, 1));
+    });
 }
 
 // The node can only stop this task if they share a thread.
@@ -220,27 +224,29 @@ async fn replayed_packets_have_no_effect() {
     assert!(answers(&attacker).iter().all(|answer| *answer <= smallest), "no amplification");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn key_rotation_loses_no_node() {
-    let nodes = common::cluster(3).await;
-    let mut events = nodes[0].subscribe();
-    let (old, new) = (key(1).id(), key(2).id());
-    for node in &nodes {
-        node.install_key(key(2)).expect("there is room");
-    }
-    for node in &nodes {
-        node.use_key(new).expect("it is installed");
-    }
-    for node in &nodes {
-        node.remove_key(old).expect("the key is not in use");
-    }
-    nodes[2].set_tag("after", "rotation").expect("a valid tag");
-    let seen =
-        nodes[0].wait_until(|view| view.known_node(&id("node-2")).is_some_and(|node| node.tags.get("after").is_some()));
-    within("the tag", seen).await.expect("the node runs");
-    let event = within("an event", events.recv()).await.expect("the node runs");
-    assert!(matches!(event, rpcnet_cluster::ClusterEvent::NodeUpdated(_)), "nothing else happened: {event:?}");
-    assert_eq!(nodes[0].keys(), [new]);
-    let late = start(keyless("late").with_key(key(2)).with_seeds([nodes[0].to_seed().to_string()])).await;
-    all_alive(&late, 4).await;
+#[test]
+fn key_rotation_loses_no_node() {
+    network::run(async {
+        let nodes = common::cluster(3).await;
+        let mut events = nodes[0].subscribe();
+        let (old, new) = (key(1).id(), key(2).id());
+        for node in &nodes {
+            node.install_key(key(2)).expect("there is room");
+        }
+        for node in &nodes {
+            node.use_key(new).expect("it is installed");
+        }
+        for node in &nodes {
+            node.remove_key(old).expect("the key is not in use");
+        }
+        nodes[2].set_tag("after", "rotation").expect("a valid tag");
+        let seen = nodes[0]
+            .wait_until(|view| view.known_node(&id("node-2")).is_some_and(|node| node.tags.get("after").is_some()));
+        within("the tag", seen).await.expect("the node runs");
+        let event = within("an event", events.recv()).await.expect("the node runs");
+        assert!(matches!(event, rpcnet_cluster::ClusterEvent::NodeUpdated(_)), "nothing else happened: {event:?}");
+        assert_eq!(nodes[0].keys(), [new]);
+        let late = start(keyless("late").with_key(key(2)).with_seeds([nodes[0].to_seed().to_string()])).await;
+        all_alive(&late, 4).await;
+    });
 }

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use rpcnet::{ClientConfig, Server, ServerConfig, ServerConfigBuilder};
+use rpcnet::{ClientConfig, Server, ServerConfigBuilder};
 use rpcnet_cluster::{
     Balancer, ClusterClient, ClusterClientBuilder, StaticWorkers, Tags, WorkerInfo,
     balance::{Candidates, PickRequest, Worker as Candidate},
@@ -11,7 +11,7 @@ use rpcnet_cluster::{
 use tokio::task::JoinHandle;
 
 use super::workers::{EventCounter, WorkClient, WorkServer, Worker, client_config};
-use crate::common::{until, within};
+use crate::common::{network, until, within};
 
 /// Picks the eligible worker whose name comes first.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Limit {
 
 /// Starts a worker with a limit.
 pub(crate) async fn serve_limited(worker: &Worker, limit: Limit) -> Server {
-    let config = limit.apply(ServerConfig::development()).build().expect("a valid configuration");
+    let config = limit.apply(network::server()).build().expect("a valid configuration");
     Server::builder(config).service(WorkServer::new(worker.clone())).start().await.expect("a free port")
 }
 

@@ -1,4 +1,4 @@
-//! Tests of calls over a cluster, on real sockets of this machine.
+//! Tests of calls over a cluster.
 
 mod close;
 mod concurrency_limits;

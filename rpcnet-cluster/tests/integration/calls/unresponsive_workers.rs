@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::proxy::Proxy;
 use super::workers::{EventCounter, WorkClient, Worker, client_config, connected, listed, rpc, serve_plain};
-use crate::common::{until, within};
+use crate::common::{network, until, within};
 use rpcnet::{ErrorKind, Server};
 use rpcnet_cluster::{ClusterChannel, ClusterClient, StaticWorkers, WorkerInfo};
 use tokio::task::JoinSet;
@@ -49,19 +49,21 @@ async fn all_end_elsewhere(workers: &[(Worker, Server)], mut calls: JoinSet<Stri
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_are_retried_if_packets_to_their_worker_are_dropped() {
-    const CALLS: usize = 24;
-    let (workers, proxy, client, seen) = start_workers(false).await;
-    let calls = waiting(&workers, &client, CALLS).await;
-    proxy.swallow(true);
-    all_end_elsewhere(&workers, calls, CALLS).await;
-    seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("w0")).await;
-    let attempts = seen.now().attempts;
-    for _ in 0..20 {
-        assert_ne!(client.name_once().await.expect("there are others"), "w0");
-    }
-    assert_eq!(seen.now().attempts, attempts + 20);
+#[test]
+fn calls_are_retried_if_packets_to_their_worker_are_dropped() {
+    network::run(async {
+        const CALLS: usize = 24;
+        let (workers, proxy, client, seen) = start_workers(false).await;
+        let calls = waiting(&workers, &client, CALLS).await;
+        proxy.swallow(true);
+        all_end_elsewhere(&workers, calls, CALLS).await;
+        seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("w0")).await;
+        let attempts = seen.now().attempts;
+        for _ in 0..20 {
+            assert_ne!(client.name_once().await.expect("there are others"), "w0");
+        }
+        assert_eq!(seen.now().attempts, attempts + 20);
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -73,69 +75,77 @@ async fn calls_are_retried_if_the_port_of_their_worker_is_closed() {
     all_end_elsewhere(&workers, calls, CALLS).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unreachable_worker_gets_calls_again_after_reconnecting() {
-    let (workers, proxy, client, seen) = start_workers(false).await;
-    let calls = waiting(&workers, &client, 8).await;
-    proxy.swallow(true);
-    all_end_elsewhere(&workers, calls, 8).await;
-    seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("w0")).await;
-    proxy.swallow(false);
-    seen.until("the worker to reconnect", |seen| seen.connected.get("w0") == Some(&2)).await;
-    let is_called = async { while client.name().await.expect("a response") != "w0" {} };
-    within("the worker to get calls again", is_called).await;
+#[test]
+fn unreachable_worker_gets_calls_again_after_reconnecting() {
+    network::run(async {
+        let (workers, proxy, client, seen) = start_workers(false).await;
+        let calls = waiting(&workers, &client, 8).await;
+        proxy.swallow(true);
+        all_end_elsewhere(&workers, calls, 8).await;
+        seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("w0")).await;
+        proxy.swallow(false);
+        seen.until("the worker to reconnect", |seen| seen.connected.get("w0") == Some(&2)).await;
+        let is_called = async { while client.name().await.expect("a response") != "w0" {} };
+        within("the worker to get calls again", is_called).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hedged_calls_do_not_wait_for_an_unreachable_worker() {
-    let (_workers, proxy, client, seen) = start_workers(true).await;
-    // Collects enough latency samples for hedging.
-    for _ in 0..400 {
-        client.name().await.expect("a response");
-    }
-    let client = client.with_timeout(Duration::from_secs(15));
-    proxy.swallow(true);
-    let mut calls = JoinSet::new();
-    for _ in 0..64 {
-        calls.spawn(client.name());
-    }
-    while let Some(call) = within("a response", calls.join_next()).await {
-        call.expect("no panic").expect("every call succeeds");
-    }
-    assert!(seen.now().hedges > 0, "{:?}", seen.now());
+#[test]
+fn hedged_calls_do_not_wait_for_an_unreachable_worker() {
+    network::run(async {
+        let (_workers, proxy, client, seen) = start_workers(true).await;
+        // Collects enough latency samples for hedging.
+        for _ in 0..400 {
+            client.name().await.expect("a response");
+        }
+        let client = client.with_timeout(Duration::from_secs(15));
+        proxy.swallow(true);
+        let mut calls = JoinSet::new();
+        for _ in 0..64 {
+            calls.spawn(client.name());
+        }
+        while let Some(call) = within("a response", calls.join_next()).await {
+            call.expect("no panic").expect("every call succeeds");
+        }
+        assert!(seen.now().hedges > 0, "{:?}", seen.now());
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn missed_deadline_names_the_worker_and_its_address() {
-    let worker = Worker::new("one");
-    let server = serve_plain(&worker).await;
-    let cluster = ClusterClient::new(listed([(&worker, &server)]), client_config());
-    let client = connected(&cluster, "", 1).await.with_timeout(Duration::from_secs(1));
-    let error = rpc(within("the deadline", client.wait_once()).await);
-    assert_eq!((error.kind(), error.worker()), (ErrorKind::DeadlineExceeded, Some("one")), "{error}");
-    let expected = format!("Work.wait_once: at one: {} after ", server.local_addr());
-    assert!(error.to_string().starts_with(&expected), "{error}");
+#[test]
+fn missed_deadline_names_the_worker_and_its_address() {
+    network::run(async {
+        let worker = Worker::new("one");
+        let server = serve_plain(&worker).await;
+        let cluster = ClusterClient::new(listed([(&worker, &server)]), client_config());
+        let client = connected(&cluster, "", 1).await.with_timeout(Duration::from_secs(1));
+        let error = rpc(within("the deadline", client.wait_once()).await);
+        assert_eq!((error.kind(), error.worker()), (ErrorKind::DeadlineExceeded, Some("one")), "{error}");
+        let expected = format!("Work.wait_once: at one: {} after ", server.local_addr());
+        assert!(error.to_string().starts_with(&expected), "{error}");
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn calls_that_cannot_move_wait_for_a_silent_worker() {
-    let [silent, other] = ["silent", "other"].map(Worker::new);
-    let (server, other_server) = (serve_plain(&silent).await, serve_plain(&other).await);
-    let proxy = Proxy::to(server.local_addr());
-    let mut alone = WorkerInfo::new(silent.id(), proxy.addr());
-    alone.tags = alone.tags.with("role", "alone").expect("a valid tag");
-    let workers = StaticWorkers::new([alone, WorkerInfo::new(other.id(), other_server.local_addr())]);
-    let (seen, config) = (EventCounter::new(), rpcnet::ClientConfig::development().build().expect("valid"));
-    let cluster = ClusterClient::builder(workers, config).with_observer(seen.clone()).start();
-    let (client, _others) = (connected(&cluster, "role=alone", 1).await, connected(&cluster, "", 2).await);
-    let calls = [tokio::spawn(client.wait_once()), tokio::spawn(client.wait())];
-    until("the calls to arrive", || silent.begun() == 2).await;
-    proxy.swallow(true);
-    seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("silent")).await;
-    proxy.swallow(false);
-    silent.release(2);
-    for call in calls {
-        assert_eq!(within("a response", call).await.expect("no panic").expect("a response"), "silent");
-    }
-    assert_eq!(silent.begun(), 2);
+#[test]
+fn calls_that_cannot_move_wait_for_a_silent_worker() {
+    network::run(async {
+        let [silent, other] = ["silent", "other"].map(Worker::new);
+        let (server, other_server) = (serve_plain(&silent).await, serve_plain(&other).await);
+        let proxy = Proxy::to(server.local_addr());
+        let mut alone = WorkerInfo::new(silent.id(), proxy.addr());
+        alone.tags = alone.tags.with("role", "alone").expect("a valid tag");
+        let workers = StaticWorkers::new([alone, WorkerInfo::new(other.id(), other_server.local_addr())]);
+        let (seen, config) = (EventCounter::new(), network::client().build().expect("valid"));
+        let cluster = ClusterClient::builder(workers, config).with_observer(seen.clone()).start();
+        let (client, _others) = (connected(&cluster, "role=alone", 1).await, connected(&cluster, "", 2).await);
+        let calls = [tokio::spawn(client.wait_once()), tokio::spawn(client.wait())];
+        until("the calls to arrive", || silent.begun() == 2).await;
+        proxy.swallow(true);
+        seen.until("the worker to be disconnected", |seen| seen.disconnected.contains_key("silent")).await;
+        proxy.swallow(false);
+        silent.release(2);
+        for call in calls {
+            assert_eq!(within("a response", call).await.expect("no panic").expect("a response"), "silent");
+        }
+        assert_eq!(silent.begun(), 2);
+    });
 }

@@ -7,17 +7,16 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 
-use rpcnet::{ClientConfig, ErrorKind, RpcError, Server, ServerConfig, prelude::*};
+use rpcnet::{ClientConfig, ErrorKind, RpcError, Server, prelude::*};
 use rpcnet_cluster::{
     AttemptEvent, ClientObserver, ClusterClient, ClusterMembership, ClusterServer, ServerBuilderExt, StaticWorkers,
     WorkerEvent, WorkerInfo,
 };
 use tokio::sync::{Semaphore, watch};
 
-use crate::common;
+use crate::common::{self, network};
 
 #[rpcnet::service]
 pub trait Work {
@@ -41,6 +40,8 @@ pub trait Work {
     /// Returns each number doubled.
     async fn double(&self, numbers: Streaming<u64>) -> Result<impl Stream<Item = Result<u64, String>>, String>;
 }
+
+const ITEMS_PER_BURST: u64 = 256;
 
 /// The handler of one worker.
 #[derive(Clone)]
@@ -101,7 +102,14 @@ impl Work for Worker {
     async fn count(&self, from: u64) -> Result<impl Stream<Item = Result<(String, u64), String>>, String> {
         self.begun.fetch_add(1, Ordering::SeqCst);
         let name = self.name.to_string();
-        Ok(rpcnet::stream::iter(from..).map(move |number| Ok((name.clone(), number))))
+        // Without pauses, each call would fill megabytes of buffers with items that no test reads.
+        let numbers = rpcnet::stream::iter(from..).then(async |number| {
+            if (number + 1) % ITEMS_PER_BURST == 0 {
+                tokio::time::sleep(common::POLL_INTERVAL).await;
+            }
+            number
+        });
+        Ok(numbers.map(move |number| Ok((name.clone(), number))))
     }
 
     async fn sum(&self, mut numbers: Streaming<u64>) -> Result<u64, String> {
@@ -119,7 +127,7 @@ impl Work for Worker {
 
 /// Starts a worker at an address, without a cluster.
 pub async fn serve_at(worker: &Worker, addr: std::net::SocketAddr) -> Server {
-    let config = ServerConfig::development().with_bind_addr(addr).build().expect("a valid configuration");
+    let config = network::server().with_bind_addr(addr).build().expect("a valid configuration");
     Server::builder(config).service(WorkServer::new(worker.clone())).start().await.expect("a free port")
 }
 
@@ -135,7 +143,7 @@ pub async fn join(worker: &Worker, director: &ClusterMembership, tags: &[(&str, 
         config = config.with_tag(*name, *value);
     }
     let config = config.build().expect("a valid configuration");
-    let server = Server::builder(ServerConfig::development().build().expect("valid"));
+    let server = Server::builder(network::server().build().expect("valid"));
     let server =
         server.service(WorkServer::new(worker.clone())).enable_cluster(config).start().await.expect("free ports");
     common::within("the node to join", server.cluster().join([director.to_seed()])).await.expect("the director runs");
@@ -143,7 +151,7 @@ pub async fn join(worker: &Worker, director: &ClusterMembership, tags: &[(&str, 
 }
 
 pub fn client_config() -> ClientConfig {
-    ClientConfig::development().with_timeout(Duration::from_secs(60)).build().expect("a valid configuration")
+    network::client().build().expect("a valid configuration")
 }
 
 /// Returns a worker source that lists these servers, each with the name of its worker.
