@@ -9,7 +9,9 @@ use rpcnet::{
     stream,
 };
 use rpcnet_admin::{Admin, Metrics};
-use rpcnet_cluster::{ClusterClient, ClusterConfig, ClusterMembership, ServerBuilderExt, metrics::MetricsObserver};
+use rpcnet_cluster::{
+    ClusterClient, ClusterConfig, ClusterKey, ClusterMembership, ServerBuilderExt, metrics::MetricsObserver,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -90,8 +92,10 @@ async fn get(admin: &Admin, path: &str) -> Result<String, Box<dyn Error>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>> {
     let metrics = Metrics::install()?;
-    let node = ClusterMembership::new(ClusterConfig::builder().build()?).await?;
-    let config = ClusterConfig::builder().with_tag("role", "worker").with_gossip_port(0).build()?;
+    let key = ClusterKey::generate()?;
+    let member = || ClusterConfig::builder().with_key(key.clone());
+    let node = ClusterMembership::new(member().build()?).await?;
+    let config = member().with_tag("role", "worker").with_gossip_port(0).build()?;
     let (own, client) = (Identity::self_signed(["127.0.0.1"])?, Identity::self_signed(["client"])?);
     let server_config =
         ServerConfig::builder().with_identity(own.clone()).with_client_ca_cert(client.certificate_pem());
@@ -167,7 +171,7 @@ async fn endpoint_exports_the_documented_metrics() -> Result<(), Box<dyn Error>>
     assert!(status.contains(r#""name":"Greeting.greet""#) && status.contains(r#""state":"alive""#), "{status}");
     assert!(status.contains(r#""name":"client""#), "{status}");
     assert_eq!(status.matches(r#""used_slots":1"#).count(), 2, "of the server and of the clients: {status}");
-    let tool = ClusterMembership::new(ClusterConfig::builder().with_node_id("tool").build()?).await?;
+    let tool = ClusterMembership::new(member().with_node_id("tool").build()?).await?;
     tool.join([node.to_seed()]).await?;
     node.wait_until(|view| view.member_count() == 3).await?;
     tool.leave().await?;

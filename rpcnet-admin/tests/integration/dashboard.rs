@@ -66,8 +66,10 @@ async fn chromium_option_enables_dark_mode() -> Result<(), Box<dyn Error>> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the program `chromium`"]
 async fn dashboard_shows_the_members_of_a_cluster_without_errors() -> Result<(), Box<dyn Error>> {
-    use rpcnet_cluster::{ClusterConfig, ClusterMembership};
-    let config = |name: &str| ClusterConfig::builder().with_node_id(name).with_tag("role", "worker");
+    use rpcnet_cluster::{ClusterConfig, ClusterKey, ClusterMembership};
+    let key = ClusterKey::generate()?;
+    let config =
+        |name: &str| ClusterConfig::builder().with_key(key.clone()).with_node_id(name).with_tag("role", "worker");
     let first = ClusterMembership::new(config("first").build()?).await?;
     let second = ClusterMembership::new(config("second").with_gossip_port(0).build()?).await?;
     second.join([first.to_seed()]).await?;

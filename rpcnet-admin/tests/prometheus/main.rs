@@ -24,8 +24,7 @@ use load::Load;
 use rpcnet::{Channel, Client, ClientConfig, Identity, Server, ServerConfig, metrics::CallMetrics};
 use rpcnet_admin::{Admin, Metrics};
 use rpcnet_cluster::{
-    ClusterClient, ClusterConfig, ClusterMembership, ClusterServer, Profile, StaticWorkers, WorkerInfo, WorkerSource,
-    metrics::MetricsObserver,
+    ClusterClient, ClusterMembership, ClusterServer, StaticWorkers, WorkerInfo, WorkerSource, metrics::MetricsObserver,
 };
 use server::{Prometheus, Series};
 use shop::{MyShop, SLOW, ShopClient};
@@ -49,7 +48,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Result<Self, Box<dyn Error>> {
-        let config = ClusterConfig::builder().with_profile(Profile::Local).with_node_id("director").build()?;
+        let config = shop::member("director").build()?;
         let (director, handled) = (ClusterMembership::new(config).await?, Counts::default());
         let shop = MyShop { handled: handled.clone() };
         let mut workers = Vec::new();

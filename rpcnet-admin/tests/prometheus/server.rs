@@ -68,7 +68,7 @@ impl Prometheus {
 
     /// Compares the values of an expression with the expected ones, after the next scrape.
     ///
-    /// Servers notice a cancelled call later than its caller, so this repeats the comparison for some seconds.
+    /// Servers notice a cancelled call later than its caller, so this waits until the values match.
     pub(crate) async fn expect(
         &self,
         expression: &str,
@@ -82,7 +82,7 @@ impl Prometheus {
             if found == *expected {
                 return Ok(());
             }
-            if started.elapsed() > Duration::from_secs(5) {
+            if started.elapsed() > TIMEOUT {
                 return Err(format!("{expression}:\n{found:?}\ninstead of\n{expected:?}").into());
             }
         }

@@ -1,12 +1,14 @@
 //! A service, and the workers that provide it.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, sync::LazyLock, time::Duration};
 
 use rpcnet::{
     ErrorKind, Executed, Server, ServerConfig, ServerConfigBuilder, interceptors::InjectFaults, metrics::CallMetrics,
     prelude::*, stream,
 };
-use rpcnet_cluster::{ClusterConfig, ClusterMembership, ClusterServer, Profile, ServerBuilderExt};
+use rpcnet_cluster::{
+    ClusterConfig, ClusterConfigBuilder, ClusterKey, ClusterMembership, ClusterServer, Profile, ServerBuilderExt,
+};
 use tokio::time::sleep;
 
 use crate::counts::Counts;
@@ -94,11 +96,7 @@ pub(crate) async fn join(
     shop: MyShop,
     failures: f64,
 ) -> Result<ClusterServer, Box<dyn Error>> {
-    let config = ClusterConfig::builder()
-        .with_profile(Profile::Local)
-        .with_node_id(name)
-        .with_tag("role", "worker")
-        .with_gossip_port(0);
+    let config = member(name).with_tag("role", "worker").with_gossip_port(0);
     let faults = InjectFaults::new()
         .with_method("Shop.order")
         .with_delay(failures, Duration::from_millis(20))
@@ -120,3 +118,13 @@ pub(crate) const EMPTY: &str = "no text";
 pub(crate) const ITEM: &str = "teapot";
 /// The duration of slow calls.
 pub(crate) const SLOW: Duration = Duration::from_millis(300);
+
+/// Returns the settings of a member of this process's cluster.
+pub(crate) fn member(name: &str) -> ClusterConfigBuilder {
+    static KEY: LazyLock<ClusterKey> = LazyLock::new(|| ClusterKey::generate().expect("random bytes"));
+    ClusterConfig::builder()
+        .with_key(KEY.clone())
+        .with_membership_sync_client(ClientConfig::development().build().expect("a valid configuration"))
+        .with_profile(Profile::Local)
+        .with_node_id(name)
+}
