@@ -12,7 +12,6 @@ use tokio::{
     net::{TcpListener, TcpStream},
     runtime::Runtime,
     sync::watch,
-    task::yield_now,
 };
 
 use crate::common::{EtcdServer, Workers, no_worker_error, reserved_addr, until_ok, within};
@@ -34,7 +33,7 @@ async fn workers_are_registered_until_their_server_shuts_down() {
     assert_eq!(workers.next().await, ["one 10.0.0.1:7443"]);
     let is_ready = async {
         while server.readiness().is_err() {
-            yield_now().await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     within(is_ready).await;
@@ -122,7 +121,7 @@ async fn workers_remain_while_they_register_again_after_a_loss_of_data() {
     for _ in 0..10 {
         // Fails until etcd has started.
         while within(etcd.request("kv/put", r#"{"key":"YQ==","value":"YQ=="}"#)).await.is_err() {
-            yield_now().await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
     let servers = [serve().await, serve().await];
