@@ -1,20 +1,13 @@
 //! Runs the basic cases against a program that can only dial in, such as a web page.
 //!
-//! The program connects to the printed address, and serves [`Dialer`] on that connection. For each connection that a
+//! The program connects to the printed address, and serves `Dialer` on that connection. For each connection that a
 //! case needs, this process starts another server and tells the program to dial it.
 
 use std::{net::SocketAddr, process::ExitCode, sync::OnceLock};
 
 use rpcnet::Client;
 
-use crate::{Outcome, cases, reverse, runner, server};
-
-/// Opens connections on which the program serves `Conformance`.
-#[rpcnet::service(lock = "dialer.lock")]
-pub(crate) trait Dialer {
-    /// Connects to `port` on the same host and carrier. `server` is 0, or a result of `Conformance.start_server`.
-    async fn dial(&self, port: u16, server: u16) -> Result<(), String>;
-}
+use crate::{Outcome, cases, dialer::DialerClient, reverse, runner, server};
 
 static DIALER: OnceLock<DialerClient<Client>> = OnceLock::new();
 

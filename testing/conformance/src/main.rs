@@ -6,6 +6,8 @@ mod case;
 mod cases;
 #[cfg(not(feature = "basic"))]
 mod changes;
+#[cfg(feature = "carriers")]
+mod dialer;
 mod handler;
 #[cfg(feature = "carriers")]
 mod host;

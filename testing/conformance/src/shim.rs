@@ -9,7 +9,12 @@ pub(crate) use current::*;
 pub(crate) use first_release::*;
 
 pub(crate) fn client_builder() -> rpcnet::ClientConfigBuilder {
-    rpcnet::ClientConfig::development()
+    let config = rpcnet::ClientConfig::development();
+    if cfg!(feature = "logins") {
+        return config;
+    }
+    // By default, the first releases disconnect from a server that a busy machine pauses for half a second.
+    config.with_in_flight_probe_interval(std::time::Duration::from_secs(5))
 }
 
 #[cfg(not(feature = "basic"))]

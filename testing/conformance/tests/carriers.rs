@@ -1,6 +1,10 @@
 //! Runs the cases on the carriers besides QUIC, which `testing/compatibility/protocol` covers, and on all carriers in
 //! the reverse direction. Also runs the cases for logins, which choose their carriers.
 
+// The service has a generated test for its lock file.
+#[path = "../src/dialer.rs"]
+mod dialer;
+
 use std::{
     io::{BufRead, BufReader},
     process::{Command, Stdio},

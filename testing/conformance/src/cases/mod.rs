@@ -8,12 +8,10 @@ mod optional;
 #[cfg(not(feature = "basic"))]
 mod versions;
 
-use std::{fmt::Debug, net::SocketAddr, time::Duration};
+use std::{fmt::Debug, net::SocketAddr};
 
 use rpcnet::{ClientConfigBuilder, prelude::*};
 
-#[cfg(feature = "basic")]
-use crate::shim::ConfigNames;
 use crate::{
     Outcome,
     case::{Case, ensure, equal},
@@ -35,10 +33,9 @@ pub(crate) fn all() -> Vec<Case<SocketAddr>> {
     .concat()
 }
 
-/// Returns the settings of all clients. With the default probe interval, a client would disconnect from a server that
-/// a busy machine pauses for half a second.
+/// Returns the settings of all clients.
 pub(crate) fn client_config() -> ClientConfigBuilder {
-    crate::shim::client_builder().with_in_flight_probe_interval(Duration::from_secs(5))
+    crate::shim::client_builder()
 }
 
 async fn connection(server: SocketAddr) -> Outcome<Client> {
