@@ -11,7 +11,9 @@ from test_handlers import UNARY
 
 import rpcnet
 
-OUTAGE = 3.0
+OUTAGE = 3600.0
+# Shorter than the timeouts that would also end a wait.
+PATIENCE = 20.0
 CONFIG = rpcnet.Config(development=True, silence_timeout=0.1)
 
 
@@ -20,26 +22,25 @@ def relay(conformance_relay: Relay) -> Relay:
     return conformance_relay
 
 
-async def test_outage_does_not_count_as_the_duration_of_a_handshake(stubs: Any, relay: Relay) -> None:
-    async with rpcnet.Client(relay.target, CONFIG) as client:
+async def test_outage_does_not_count_as_the_duration_of_a_handshake(
+    stubs: Any, relay: Relay, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = rpcnet.Config(development=True, silence_timeout=0.1, connect_timeout=2 * OUTAGE)
+    async with rpcnet.Client(relay.target, config) as client:
         calls = stubs.ConformanceClient(client)
         relay.pause()
         stalled = asyncio.create_task(calls.add(1, 2))
         await until(lambda: len(relay.links) > 1)
-        await asyncio.sleep(OUTAGE)
+        monkeypatch.setattr("rpcnet._reconnect.monotonic", lambda: time.monotonic() + OUTAGE)
         relay.links[1].flows.set()
-        returned_at = time.monotonic()
-        await calls.add(1, 2)
-        assert time.monotonic() - returned_at < OUTAGE / 2
+        assert await asyncio.wait_for(calls.add(1, 2), PATIENCE) == 3
 
         # The attempts of the next outage are not spaced by the length of this one.
         earlier = len(relay.links)
         relay.links[1].cut()
-        cut_at = time.monotonic()
         await until(lambda: not client.is_connected)
         waiting = asyncio.create_task(calls.add(1, 2))
-        await until(lambda: len(relay.links) >= earlier + 2)
-        assert time.monotonic() - cut_at < OUTAGE
+        await asyncio.wait_for(until(lambda: len(relay.links) >= earlier + 2), PATIENCE)
         relay.resume()
         await asyncio.gather(stalled, waiting)
 

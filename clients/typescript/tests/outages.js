@@ -19,19 +19,50 @@ async function hostFor({ conformance, relays }, options) {
   return host;
 }
 
-/** Closes the connection. Returns the time from the first to the last of `count` attempts without an answer. */
-async function timeOfAttempts(host, count) {
-  const times = [];
+/** Runs `action` while the clock stands still, so that a handshake takes no time, however busy the machine is. */
+async function withoutTime(action) {
+  const now = performance.now();
+  performance.now = () => now;
+  const restore = () => delete performance.now;
+  closeLater({ close: restore });
+  return action().finally(restore);
+}
+
+/**
+ * Returns an object whose `waited` is the delay of the timer that has fired last, plus those of the timers that have
+ * led to it. Unlike the clock, it does not count the lateness of timers.
+ */
+function watchTimers() {
+  const original = globalThis.setTimeout;
+  const timers = { waited: 0, close: () => (globalThis.setTimeout = original) };
+  let inherited = 0;
+  globalThis.setTimeout = (task, delay = 0, ...rest) => {
+    const waited = inherited + delay;
+    return original(() => {
+      timers.waited = waited;
+      inherited = waited;
+      task(...rest);
+      inherited = 0;
+    }, delay);
+  };
+  return closeLater(timers);
+}
+
+/** Closes the connection. Returns the planned and the real interval of `count` attempts without an answer. */
+async function intervalOfAttempts(host, timers, count) {
+  const attempts = [];
   const done = event();
   host.answer = () => {
-    times.push(performance.now());
-    if (times.length === count) done.resolve();
+    attempts.push({ planned: timers.waited, real: performance.now() });
+    if (attempts.length === count) done.resolve();
     return forever;
   };
+  timers.waited = 0;
   await Promise.all([reaches(host.client, "connecting"), host.control("refuse", 503)]);
   host.call().catch(() => {}); // A waiting call keeps the backoff short.
   await done;
-  return times[count - 1] - times[0];
+  const interval = (clock) => (attempts[count - 1][clock] - attempts[0][clock]) / (count - 1);
+  return { planned: interval("planned"), real: interval("real") };
 }
 
 export async function an_outage_does_not_count_as_the_duration_of_a_handshake(settings) {
@@ -46,23 +77,22 @@ export async function an_outage_does_not_count_as_the_duration_of_a_handshake(se
   await host.control("stallOpen");
   host.call().catch(() => {});
   await returned;
-  const returnedAt = performance.now();
-  await reaches(host.client, "connected");
-  const delay = performance.now() - returnedAt;
-  ensure(delay < OUTAGE / 2, `the new connection has waited for ${delay} ms`);
+  const timers = watchTimers();
+  await withoutTime(() => reaches(host.client, "connected"));
+  ensure(timers.waited < OUTAGE / 2, `the new connection has waited for ${timers.waited} ms`);
 
   // In a browser, the delay of new WebSockets spaces the attempts.
   if (!platform.isNode) return;
-  const time = await timeOfAttempts(host, 2);
-  ensure(time < OUTAGE, `the attempts of the next outage are ${time} ms apart`);
+  const { planned } = await intervalOfAttempts(host, timers, 2);
+  ensure(planned < OUTAGE, `the attempts of the next outage are ${planned} ms apart`);
 }
 
 export async function the_longest_backoff_bounds_overlapping_attempts(settings) {
   if (!platform.isNode) return;
   const host = await hostFor(settings, { reconnectBackoff: [1, 10] });
-  await host.call();
-  const interval = (await timeOfAttempts(host, 5)) / 4;
-  ensure(interval > 40 && interval < 490, `the attempts are ${interval} ms apart`);
+  await withoutTime(host.call);
+  const { planned, real } = await intervalOfAttempts(host, watchTimers(), 5);
+  ensure(real > 40 && planned < 250, `the attempts are ${real} ms apart, and ${planned} ms were planned`);
 }
 
 export async function attempts_overlap_before_the_first_connection(settings) {
