@@ -1,51 +1,46 @@
 //! Gives serde access to the sequences, maps and enums that probes and samples create.
+//!
+//! The generic methods are compiled for each traced type. They use `match`, because each combinator would be compiled
+//! for each type, too.
 
 use std::vec;
 
-use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, value::StrDeserializer};
+use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess};
 
-use super::{
-    probe::{Probe, Stop},
-    sample::Sample,
-};
+use super::{probe::Stop, source::Source};
 
-/// The origin of an element, a key or a value.
-#[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
-    Sample(Sample<'a>),
-    /// The name of a field or of a variant.
-    Name(&'static str),
-    /// The part that the next step of the probe's path leads to.
-    Part(Probe<'a>),
-}
-
-impl Source<'_> {
-    pub(super) fn provide<'de, T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Stop> {
-        match self {
-            Self::Sample(sample) => sample.provide(seed),
-            Self::Name(name) => seed.deserialize(StrDeserializer::new(name)),
-            Self::Part(probe) => seed.deserialize(probe.next().at::<T::Value>()),
-        }
-    }
-}
-
-/// The elements of a sequence: `count` sample values, and then the part that a probe's path leads to, if any.
+/// The elements of a sequence: `count` values of one source, and then the part that a probe's path leads to, if any.
 pub(super) struct Elements<'a> {
-    pub(super) sample: Sample<'a>,
-    pub(super) count: usize,
+    repeated: Source<'a>,
+    count: usize,
     /// Provided only once. The request for it returns an error, but the visitor may ignore the error and request more
     /// elements.
-    pub(super) last: Option<Probe<'a>>,
+    last: Option<Source<'a>>,
+}
+
+impl<'a> Elements<'a> {
+    pub(super) fn repeat(repeated: Source<'a>, count: usize) -> Self {
+        Self { repeated, count, last: None }
+    }
+
+    pub(super) fn followed_by(self, last: Source<'a>) -> Self {
+        Self { last: Some(last), ..self }
+    }
+
+    fn next_source(&mut self) -> Option<Source<'a>> {
+        if self.count == 0 {
+            return self.last.take();
+        }
+        self.count -= 1;
+        Some(self.repeated)
+    }
 }
 
 impl<'de> SeqAccess<'de> for Elements<'_> {
     type Error = Stop;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Stop> {
-        let source =
-            if self.count > 0 { Some(Source::Sample(self.sample)) } else { self.last.take().map(Source::Part) };
-        self.count = self.count.saturating_sub(1);
-        source.map(|source| source.provide(seed)).transpose()
+        provide_if_any(self.next_source(), seed)
     }
 }
 
@@ -61,9 +56,15 @@ impl<'a> Entries<'a> {
         Self { entries: entries.into_iter(), value: None }
     }
 
-    /// Creates fields with sample values.
-    pub(super) fn samples(names: &[&'static str], sample: Sample<'a>) -> Self {
-        Self::new(names.iter().map(|name| (Source::Name(name), Source::Sample(sample))).collect())
+    /// Creates fields whose values have the same source.
+    pub(super) fn fields(names: &[&'static str], value: Source<'a>) -> Self {
+        Self::new(names.iter().map(|name| (Source::name(name), value)).collect())
+    }
+
+    fn key_source(&mut self) -> Option<Source<'a>> {
+        let (key, value) = self.entries.next()?;
+        self.value = Some(value);
+        Some(key)
     }
 }
 
@@ -71,27 +72,39 @@ impl<'de> MapAccess<'de> for Entries<'_> {
     type Error = Stop;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Stop> {
-        let Some((key, value)) = self.entries.next() else { return Ok(None) };
-        self.value = Some(value);
-        key.provide(seed).map(Some)
+        provide_if_any(self.key_source(), seed)
     }
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Stop> {
-        self.value.ok_or_else(|| Stop::Failed("a value was requested before its key".into()))?.provide(seed)
+        match self.value {
+            Some(value) => value.provide(seed),
+            None => Err(Stop::Failed("a value was requested before its key".into())),
+        }
+    }
+}
+
+fn provide_if_any<'de, T: DeserializeSeed<'de>>(source: Option<Source<'_>>, seed: T) -> Result<Option<T::Value>, Stop> {
+    let Some(source) = source else { return Ok(None) };
+    match source.provide(seed) {
+        Ok(value) => Ok(Some(value)),
+        Err(stop) => Err(stop),
     }
 }
 
 /// A variant of an enum.
-pub(super) struct Variant<D> {
+pub(super) struct Variant<'a> {
     pub(super) name: &'static str,
-    pub(super) data: D,
+    pub(super) data: Source<'a>,
 }
 
-impl<'de, D: VariantAccess<'de, Error = Stop>> EnumAccess<'de> for Variant<D> {
+impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
     type Error = Stop;
-    type Variant = D;
+    type Variant = Source<'a>;
 
-    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, D), Stop> {
-        Ok((seed.deserialize(StrDeserializer::new(self.name))?, self.data))
+    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Source<'a>), Stop> {
+        match seed.deserialize(Source::name(self.name)) {
+            Ok(variant) => Ok((variant, self.data)),
+            Err(stop) => Err(stop),
+        }
     }
 }

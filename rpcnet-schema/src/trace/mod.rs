@@ -14,6 +14,7 @@ mod observed;
 mod outline;
 mod probe;
 mod sample;
+mod source;
 mod table;
 #[cfg(test)]
 mod tests;

@@ -16,8 +16,9 @@ use serde::{
 };
 
 use super::{
-    access::{Elements, Entries, Source, Variant},
+    access::{Elements, Entries, Variant},
     sample::Samples,
+    source::Source,
 };
 use crate::{Primitive, names::contained_type};
 
@@ -143,58 +144,100 @@ impl<'a> Probe<'a> {
         self.search.path.get(self.position).copied()
     }
 
-    /// Returns a probe that has followed one more step of the path.
-    pub(super) fn next(self) -> Self {
-        Self { position: self.position + 1, ..self }
+    /// Returns the part that the next step of the path leads to.
+    fn part(self) -> Source<'a> {
+        Source::Probe(Self { position: self.position + 1, ..self })
     }
 
-    pub(super) fn at<T>(self) -> Self {
-        Self { place: type_name::<T>(), ..self }
+    pub(super) fn at(self, place: &'static str) -> Self {
+        Self { place, ..self }
     }
 
+    /// Passes the next input to `visitor`. A user's crate compiles this for each visitor, so it decides nothing.
     fn visit<'de, V: Visitor<'de>>(self, shape: Shape, visitor: V) -> Result<V::Value, Stop> {
-        let sample = self.search.samples.sample();
-        let part = Source::Part(self);
+        let result = match self.input() {
+            Input::Some(value) => visitor.visit_some(value),
+            Input::Newtype(value) => visitor.visit_newtype_struct(value),
+            Input::Sequence(elements) => visitor.visit_seq(elements),
+            Input::Map(entries) => visitor.visit_map(entries),
+            Input::Enum(variant) => visitor.visit_enum(variant),
+            Input::Text(text) => visitor.visit_str(text),
+            Input::Integer(number) => return visitor.visit_i64(number),
+            Input::End => return Err(self.record(shape, Visited::by(&visitor))),
+        };
+        match &result {
+            _ if self.step().is_some() => result,
+            Ok(_) => Err(self.end_offer(None)),
+            Err(rejected) => Err(self.end_offer(Some(rejected))),
+        }
+    }
+
+    fn input(self) -> Input<'a> {
+        let sample = Source::Sample(self.search.samples.sample());
+        let part = self.part();
         match self.step() {
-            Some(Step::Some) => visitor.visit_some(self.next()),
-            Some(Step::Newtype) => visitor.visit_newtype_struct(self.next()),
-            Some(Step::Item) => visitor.visit_seq(Elements { sample, count: 0, last: Some(self) }),
-            Some(Step::Element(index)) => visitor.visit_seq(Elements { sample, count: index, last: Some(self) }),
-            Some(Step::Key) => visitor.visit_map(Entries::new(vec![(part, part)])),
-            Some(Step::Value) => visitor.visit_map(Entries::new(vec![(Source::Sample(sample), part)])),
-            Some(Step::Field(name)) => visitor.visit_map(Entries::new(vec![(Source::Name(name), part)])),
+            Some(Step::Some) => Input::Some(part),
+            Some(Step::Newtype) => Input::Newtype(part),
+            Some(Step::Item) => Input::Sequence(Elements::repeat(part, 1)),
+            Some(Step::Element(index)) => Input::Sequence(Elements::repeat(sample, index).followed_by(part)),
+            Some(Step::Key) => Input::Map(Entries::new(vec![(part, part)])),
+            Some(Step::Value) => Input::Map(Entries::new(vec![(sample, part)])),
+            Some(Step::Field(name)) => Input::Map(Entries::fields(&[name], part)),
             Some(Step::Content { tag, content, variant }) => {
-                let fields = vec![(Source::Name(tag), Source::Name(variant)), (Source::Name(content), part)];
-                visitor.visit_map(Entries::new(fields))
+                let fields = vec![(Source::name(tag), Source::name(variant)), (Source::name(content), part)];
+                Input::Map(Entries::new(fields))
             }
-            Some(Step::Variant(name)) => visitor.visit_enum(Variant { name, data: self.next() }),
+            Some(Step::Variant(name)) => Input::Enum(Variant { name, data: part }),
             None => match self.search.offer {
-                Some(offer) => self.offer(offer, visitor),
-                None => self.record(shape, &visitor),
+                Some(Offer::Fields(names)) => Input::Map(Entries::fields(names, sample)),
+                Some(Offer::Tag(tag)) => Input::Map(Entries::fields(&[tag], Source::name(UNKNOWN))),
+                Some(Offer::Text(text)) => Input::Text(text),
+                Some(Offer::Integer(number)) => Input::Integer(number),
+                None => Input::End,
             },
         }
     }
 
-    fn offer<'de, V: Visitor<'de>>(self, offer: Offer<'_>, visitor: V) -> Result<V::Value, Stop> {
-        let result = match offer {
-            Offer::Fields(names) => visitor.visit_map(Entries::samples(names, self.search.samples.sample())),
-            Offer::Tag(tag) => visitor.visit_map(Entries::new(vec![(Source::Name(tag), Source::Name(UNKNOWN))])),
-            Offer::Text(text) => visitor.visit_str(text),
-            Offer::Integer(number) => return visitor.visit_i64(number),
-        };
-        self.search.outcome.borrow_mut().rejected = result.err();
-        // Deserialization stops here, because otherwise the surrounding types would request more values.
-        Err(Stop::Found)
+    /// Records the result of an offer, and stops. Otherwise, the surrounding types would request more values.
+    fn end_offer(self, rejected: Option<&Stop>) -> Stop {
+        self.search.outcome.borrow_mut().rejected = rejected.cloned();
+        Stop::Found
     }
 
     /// Records the type at the end of the path.
-    fn record<'de, V: Visitor<'de>, T>(self, shape: Shape, visitor: &V) -> Result<T, Stop> {
-        let expected = (visitor as &dyn Expected).to_string();
+    fn record(self, shape: Shape, visited: Visited<'_>) -> Stop {
+        let Visited { type_name, visitor, expected } = visited;
         let place = contained_type(self.place);
-        let found = Found { shape, type_name: type_name::<V::Value>(), visitor: type_name::<V>(), place, expected };
+        let found = Found { shape, type_name, visitor, place, expected: expected.to_string() };
         // Only the first shape is recorded, because a type may try another one after the error.
         self.search.outcome.borrow_mut().found.get_or_insert(found);
-        Err(Stop::Found)
+        Stop::Found
+    }
+}
+
+/// The value that a probe passes to a visitor.
+enum Input<'a> {
+    Some(Source<'a>),
+    Newtype(Source<'a>),
+    Sequence(Elements<'a>),
+    Map(Entries<'a>),
+    Enum(Variant<'a>),
+    Text(&'a str),
+    Integer(i64),
+    /// The path ends here, without an offer.
+    End,
+}
+
+/// The parts of [`Found`] that come from a visitor.
+struct Visited<'a> {
+    type_name: &'static str,
+    visitor: &'static str,
+    expected: &'a dyn Expected,
+}
+
+impl<'a> Visited<'a> {
+    fn by<'de, V: Visitor<'de>>(visitor: &'a V) -> Self {
+        Self { type_name: type_name::<V::Value>(), visitor: type_name::<V>(), expected: visitor }
     }
 }
 
@@ -253,8 +296,8 @@ impl<'de> VariantAccess<'de> for Probe<'_> {
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Stop> {
         match self.step() {
-            Some(_) => Source::Part(self).provide(seed),
-            None => self.record(Shape::NewtypeVariant, &de::IgnoredAny),
+            Some(_) => self.part().provide(seed),
+            None => Err(self.record(Shape::NewtypeVariant, Visited::by(&de::IgnoredAny))),
         }
     }
 

@@ -10,15 +10,13 @@ use std::{
     collections::BTreeMap,
 };
 
-use serde::{
-    Deserializer,
-    de::{DeserializeSeed, VariantAccess, Visitor, value::MapDeserializer},
-};
+use serde::{Deserializer, de::Visitor};
 
 use super::{
     access::{Elements, Entries, Variant},
     integers,
     probe::Stop,
+    source::{Literal, Source},
 };
 use crate::{names::short_name, tensors, texts};
 
@@ -76,16 +74,16 @@ impl Samples {
         Sample { samples: self, depth: 0, integer: 1 }
     }
 
-    fn choice<T>(&self) -> usize {
-        self.choices.borrow().get(type_name::<T>()).copied().unwrap_or(0)
+    fn choice(&self, visitor: &str) -> usize {
+        self.choices.borrow().get(visitor).copied().unwrap_or(0)
     }
 
-    /// Makes the next attempt use the next of `count` sample values for `T`. Each attempt changes the value of at most
-    /// one type.
-    fn reject<T>(&self, count: usize) {
-        let next = self.choice::<T>() + 1;
+    /// Makes the next attempt use the next of `count` sample values for `visitor`. Each attempt changes the value of at
+    /// most one type.
+    fn reject(&self, visitor: &'static str, count: usize) {
+        let next = self.choice(visitor) + 1;
         if next < count && !self.has_changed.get() {
-            self.choices.borrow_mut().insert(type_name::<T>(), next);
+            self.choices.borrow_mut().insert(visitor, next);
             self.has_changed.set(true);
         }
     }
@@ -100,22 +98,26 @@ pub(super) struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    /// Creates a value with `seed`. If it lists the integers that it accepts, the next attempt uses one of them.
-    pub(super) fn provide<'de, T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Stop> {
-        let name = type_name::<T::Value>();
-        let known = self.samples.integers.borrow().get(name).copied();
-        let integer = known.unwrap_or(1);
-        seed.deserialize(Self { integer, ..self }).inspect_err(|error| {
-            let listed = integers::expected_instead_of(integer, error).and_then(|values| values.first().copied());
-            if let (None, Some(valid), false) = (known, listed, self.samples.has_changed.get()) {
-                self.samples.integers.borrow_mut().insert(name, valid);
-                self.samples.has_changed.set(true);
-            }
-        })
+    /// Returns the sample for a value whose declared type has the name `place`.
+    pub(super) fn at(self, place: &str) -> Self {
+        Self { integer: self.samples.integers.borrow().get(place).copied().unwrap_or(1), ..self }
+    }
+
+    /// If `error` lists the integers that the type `place` accepts, makes the next attempt use one of them.
+    pub(super) fn learn_integer(self, place: &'static str, error: &Stop) {
+        let listed = integers::expected_instead_of(self.integer, error).and_then(|values| values.first().copied());
+        let mut integers = self.samples.integers.borrow_mut();
+        if let Some(valid) = listed
+            && !integers.contains_key(place)
+            && !self.samples.has_changed.get()
+        {
+            integers.insert(place, valid);
+            self.samples.has_changed.set(true);
+        }
     }
 
     fn elements(self, count: usize) -> Elements<'a> {
-        Elements { sample: self, count, last: None }
+        Elements::repeat(Source::Sample(self), count)
     }
 
     fn nested(self) -> Result<Self, Stop> {
@@ -136,7 +138,12 @@ impl<'a> Sample<'a> {
         count: usize,
         visit: impl FnOnce(usize) -> Result<V::Value, Stop>,
     ) -> Result<V::Value, Stop> {
-        visit(self.samples.choice::<V>()).inspect_err(|_| self.samples.reject::<V>(count))
+        let visitor = type_name::<V>();
+        let result = visit(self.samples.choice(visitor));
+        if result.is_err() {
+            self.samples.reject(visitor, count);
+        }
+        result
     }
 }
 
@@ -179,15 +186,14 @@ impl<'de> Deserializer<'de> for Sample<'_> {
         deserialize_seq() => visitor.visit_seq(self.elements(0));
         deserialize_map() => visitor.visit_map(Entries::new(Vec::new()));
         deserialize_unit_struct(_: &'static str) => visitor.visit_unit();
-        deserialize_newtype_struct(_: &'static str) => visitor.visit_newtype_struct(self.nested()?);
+        deserialize_newtype_struct(_: &'static str) => visitor.visit_newtype_struct(Source::Sample(self.nested()?));
         deserialize_tuple(length: usize) => visitor.visit_seq(self.nested()?.elements(length));
         deserialize_tuple_struct(_: &'static str, length: usize) => self.deserialize_tuple(length, visitor);
     }
 
     /// Passes a text to the known types that are encoded as one, and `()` to all others.
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Stop> {
-        let path = type_name::<V::Value>();
-        let samples: Vec<_> = texts::formats(path, &short_name(path)).map(|known| known.sample).collect();
+        let samples = known_texts(type_name::<V::Value>());
         match &*samples {
             [] => visitor.visit_unit(),
             _ => self.choose::<V>(samples.len(), |index| visitor.visit_str(samples[index])),
@@ -204,13 +210,12 @@ impl<'de> Deserializer<'de> for Sample<'_> {
     ) -> Result<V::Value, Stop> {
         // A tensor refuses values that do not fit its shape.
         if tensors::element(name).is_some() {
-            let entries = [("shape", vec![1_u8]), ("values", vec![1])];
-            return visitor.visit_map(MapDeserializer::new(entries.into_iter()));
+            return visitor.visit_map(Entries::fields(&["shape", "values"], Source::Literal(Literal::ListOfOne)));
         }
         let sample = self.nested()?;
         self.choose::<V>(2, |form| match form {
             0 => visitor.visit_seq(sample.elements(fields.len())),
-            _ => visitor.visit_map(Entries::samples(fields, sample)),
+            _ => visitor.visit_map(Entries::fields(fields, Source::Sample(sample))),
         })
     }
 
@@ -222,28 +227,13 @@ impl<'de> Deserializer<'de> for Sample<'_> {
     ) -> Result<V::Value, Stop> {
         let sample = self.nested()?;
         self.choose::<V>(variants.len(), |index| match variants.get(index) {
-            Some(name) => visitor.visit_enum(Variant { name, data: sample }),
+            Some(name) => visitor.visit_enum(Variant { name, data: Source::Sample(sample) }),
             None => Err(Stop::Failed("the enum has no variants".into())),
         })
     }
 }
 
-impl<'de> VariantAccess<'de> for Sample<'_> {
-    type Error = Stop;
-
-    fn unit_variant(self) -> Result<(), Stop> {
-        Ok(())
-    }
-
-    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Stop> {
-        self.provide(seed)
-    }
-
-    fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Stop> {
-        self.deserialize_tuple(length, visitor)
-    }
-
-    fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Stop> {
-        visitor.visit_seq(self.elements(fields.len()))
-    }
+/// Returns a sample of each text format that the type with this path is known to have.
+fn known_texts(path: &str) -> Vec<&'static str> {
+    texts::formats(path, &short_name(path)).map(|known| known.sample).collect()
 }

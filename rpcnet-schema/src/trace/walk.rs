@@ -8,6 +8,7 @@ use super::{
     integers,
     probe::{Found, Offer, Outcome, Probe, Search, Shape, Step, Stop, UNKNOWN},
     sample::Samples,
+    source::Source,
     table::{Identity, TypeTable},
 };
 use crate::{
@@ -29,9 +30,12 @@ const UNNAMED_STEPS_MAX: usize = 8;
 
 /// Describes `T`, and adds the structs and enums that it contains to `table`.
 pub(super) fn describe<T: DeserializeOwned>(table: &mut TypeTable) -> Type {
-    let deserialize = |search: &Search<'_>| T::deserialize(Probe::new(search, type_name::<T>())).err();
+    describe_with(table, &|search| T::deserialize(Source::Probe(Probe::new(search, type_name::<T>()))).err())
+}
+
+fn describe_with(table: &mut TypeTable, deserialize: &dyn Fn(&Search<'_>) -> Option<Stop>) -> Type {
     let samples = Samples::default();
-    Walk { table, deserialize: &deserialize, samples: &samples, path: Vec::new(), open: Vec::new() }.describe()
+    Walk { table, deserialize, samples: &samples, path: Vec::new(), open: Vec::new() }.describe()
 }
 
 /// Describes the parts of one type, starting with the outermost one.

@@ -10,7 +10,7 @@ use rpcnet_schema::{
 };
 
 use crate::{
-    MethodKind, MethodResult, Streaming,
+    Method, MethodKind, MethodResult, Streaming,
     call::signature::{ErrorOf, OutputOf, Signature, WireOutcome},
     codec::{self, Payload},
 };
@@ -32,6 +32,16 @@ type TypesOf<S, const METHOD: usize> = <<S as Signature<METHOD>>::Types as Descr
     <OutputOf<S, METHOD> as MethodResult>::Ok,
     (ErrorOf<S, METHOD>, ()),
 )>;
+
+/// The functions that describe the types of a method.
+struct Tracers {
+    inputs: fn(&[&str], &mut TypeTable) -> Inputs,
+    response: fn(&mut TypeTable) -> Type,
+    error: Option<fn(&mut TypeTable) -> Type>,
+}
+
+/// The arguments of a method, and its streamed requests.
+type Inputs = (Vec<Field>, Option<Type>);
 
 impl Describer {
     /// Starts the description of a service.
@@ -56,21 +66,32 @@ impl Describer {
         S::Types::add_round_trips(round_trips);
         round_trips.push(round_trip::<<OutputOf<S, METHOD> as MethodResult>::Ok>);
         round_trips.push(round_trip::<ErrorOf<S, METHOD>>);
+        let can_fail = !OutputOf::<S, METHOD>::is_infallible();
+        let tracers = Tracers {
+            inputs: S::Types::describe,
+            response: TypeTable::describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>,
+            error: can_fail.then_some(TypeTable::describe::<ErrorOf<S, METHOD>>),
+        };
+        self.add(S::DESCRIPTOR, documentation, tracers);
+        TypeList(PhantomData)
+    }
+
+    /// Does the part of [`method`](Self::method) that need not be compiled for each method.
+    fn add(&mut self, method: &Method, documentation: &str, tracers: Tracers) {
         #[cfg(feature = "schemars")]
         {
             self.types_before = self.outline.json_schemas.len();
-            self.outline.json_schemas.resize(round_trips.len(), None);
+            self.outline.json_schemas.resize(self.outline.round_trips.len(), None);
         }
-        let method = S::DESCRIPTOR;
         let types = &mut self.types;
         let service = &mut self.outline.traced;
         let name = method.full_name().strip_prefix(&service.name).and_then(|name| name.strip_prefix('.'));
-        let (arguments, requests) = S::Types::describe(method.arguments(), types);
-        let response = types.describe::<<OutputOf<S, METHOD> as MethodResult>::Ok>();
+        let (arguments, requests) = (tracers.inputs)(method.arguments(), types);
+        let response = (tracers.response)(types);
         let name = name.unwrap_or(method.full_name());
-        let mut described = match OutputOf::<S, METHOD>::is_infallible() {
-            true => MethodDescription::without_error(name, arguments, response),
-            false => MethodDescription::new(name, arguments, response, types.describe::<ErrorOf<S, METHOD>>()),
+        let mut described = match tracers.error {
+            None => MethodDescription::without_error(name, arguments, response),
+            Some(error) => MethodDescription::new(name, arguments, response, error(types)),
         };
         described.documentation = documentation.to_owned();
         described.requests = requests;
@@ -82,7 +103,6 @@ impl Describer {
         described.resume = method.resume_argument().map(str::to_owned);
         described.cursor = method.cursor_field().map(str::to_owned);
         service.methods.push(described);
-        TypeList(PhantomData)
     }
 
     /// Sets the JSON Schema of a type of the last method. Does nothing if the method has fewer types.
@@ -102,14 +122,14 @@ impl Describer {
 
 /// The [`RoundTrip`] of `T`, through the encoding of calls.
 fn round_trip<T: Payload>(given: &Given) -> Option<Written> {
-    let message = encoded(given)?;
-    // The values are unusual, so the type may panic.
-    panic::catch_unwind(|| Written::of(&codec::decode::<T>(&*message).ok()?).ok()).ok()?
+    rewrite(given, |message| Written::of(&codec::decode::<T>(message).ok()?).ok())
 }
 
-fn encoded(given: &Given) -> Option<Vec<u8>> {
+fn rewrite(given: &Given, decode_and_write: fn(&[u8]) -> Option<Written>) -> Option<Written> {
     let mut message = Vec::new();
-    codec::encode(given, &mut message).ok().map(|()| message)
+    codec::encode(given, &mut message).ok()?;
+    // The values are unusual, so the type may panic.
+    panic::catch_unwind(|| decode_and_write(&message)).ok()?
 }
 
 /// The [`Types`](crate::call::signature::Types) of a method.
@@ -121,7 +141,11 @@ pub trait DescribeTypes {
     fn add_round_trips(round_trips: &mut Vec<RoundTrip>);
 
     /// Describes the arguments, which have these `names`, and the streamed requests, if there are any.
-    fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>);
+    fn describe(names: &[&str], types: &mut TypeTable) -> Inputs;
+}
+
+fn describe_fields(fields: &[fn(&mut TypeTable, &str) -> Field], names: &[&str], types: &mut TypeTable) -> Vec<Field> {
+    fields.iter().zip(names).map(|(describe, name)| describe(types, name)).collect()
 }
 
 /// Nests types: `A B Rest` becomes `(A, (B, Rest))`.
@@ -140,10 +164,10 @@ macro_rules! describe_types {
                 round_trips.extend_from_slice(&[$(round_trip::<$first>, $(round_trip::<$rest>),*)?]);
             }
 
-            fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>) {
+            fn describe(names: &[&str], types: &mut TypeTable) -> Inputs {
                 let fields: &[fn(&mut TypeTable, &str) -> Field] =
                     &[$(TypeTable::describe_field::<$first>, $(TypeTable::describe_field::<$rest>),*)?];
-                (fields.iter().zip(names).map(|(describe, name)| describe(types, name)).collect(), None)
+                (describe_fields(fields, names, types), None)
             }
         }
         $(describe_types!($($rest)*);)?
@@ -163,7 +187,7 @@ where
         round_trips.push(round_trip::<R>);
     }
 
-    fn describe(names: &[&str], types: &mut TypeTable) -> (Vec<Field>, Option<Type>) {
+    fn describe(names: &[&str], types: &mut TypeTable) -> Inputs {
         (<(A, O)>::describe(names, types).0, Some(types.describe::<R>()))
     }
 }
