@@ -18,7 +18,7 @@ use futures::Stream;
 use crate::{
     ErrorKind, Method, RpcError, Service, Streaming,
     codec::{SentLists, copy_if_small},
-    interceptors::{Interceptor, is_none},
+    interceptors::Interceptor,
     proto::{Encoding, Status},
     service::{EncodedCall, Reply, SendItems, intercept},
 };
@@ -35,11 +35,29 @@ pub(crate) enum FirstPoll {
 
 /// Calls the handlers of one service for one lane.
 pub(crate) trait Dispatch: Send {
-    /// Calls the handler and polls its future once.
-    fn poll_once(&mut self, call: EncodedCall) -> FirstPoll;
+    /// Calls the handler and polls its future once. After a panic, the slot still holds that future.
+    fn poll_handler(&mut self, call: EncodedCall) -> Poll<Reply>;
+
+    /// Takes the slot, with the future of a handler that is pending or has panicked.
+    fn take_slot(&mut self) -> HandlerFuture;
 
     /// Returns a future that calls the handler when it is first polled.
     fn into_future(self: Box<Self>, call: EncodedCall) -> HandlerFuture;
+}
+
+impl dyn Dispatch {
+    /// Calls the handler and polls its future once. Unlike the trait's methods, this is compiled only once.
+    #[inline]
+    pub(crate) fn poll_once(&mut self, call: EncodedCall) -> FirstPoll {
+        match catch_unwind(AssertUnwindSafe(|| self.poll_handler(call))) {
+            Ok(Poll::Ready(reply)) => FirstPoll::Ready(reply),
+            Ok(Poll::Pending) => FirstPoll::Pending(self.take_slot()),
+            Err(panic) => {
+                drop_panicked((self.take_slot(), panic));
+                FirstPoll::Panicked
+            }
+        }
+    }
 }
 
 /// Creates a dispatcher for a typed service.
@@ -132,7 +150,7 @@ where
     C: Fn(EncodedCall) -> F + Send + Sync + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    if is_none::<I>() {
+    if I::__IS_NONE {
         return boxed(serve);
     }
     let serve = Arc::new(serve);
@@ -149,13 +167,13 @@ where
     C: Fn(EncodedCall) -> F + Send + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    Box::new(Dispatcher { start, spare: None })
+    Box::new(Dispatcher { start, slot: None })
 }
 
 struct Dispatcher<C, F> {
     start: C,
-    /// The empty slot of a call that completed at its first poll. The next call reuses it.
-    spare: Option<Pin<Box<Slot<F>>>>,
+    /// A call that completes at its first poll leaves its slot empty, and the next call reuses it.
+    slot: Option<Pin<Box<Slot<F>>>>,
 }
 
 impl<C, F> Dispatch for Dispatcher<C, F>
@@ -163,29 +181,19 @@ where
     C: Fn(EncodedCall) -> F + Send + 'static,
     F: Future<Output = Reply> + Send + 'static,
 {
-    fn poll_once(&mut self, call: EncodedCall) -> FirstPoll {
-        let mut slot = self.spare.take().unwrap_or_else(|| Box::pin(Slot { future: None }));
+    fn poll_handler(&mut self, call: EncodedCall) -> Poll<Reply> {
+        let mut slot = self.slot.get_or_insert_with(Slot::empty).as_mut();
+        slot.set(Slot { future: Some((self.start)(call)) });
         // No waker is needed here, because a pending future is polled again by its own task, which then registers one.
-        let mut cx = task::Context::from_waker(Waker::noop());
-        let polled = catch_unwind(AssertUnwindSafe(|| {
-            slot.as_mut().set(Slot { future: Some((self.start)(call)) });
-            let polled = slot.as_mut().poll(&mut cx);
-            if polled.is_ready() {
-                slot.as_mut().set(Slot { future: None });
-            }
-            polled
-        }));
-        match polled {
-            Ok(Poll::Ready(reply)) => {
-                self.spare = Some(slot);
-                FirstPoll::Ready(reply)
-            }
-            Ok(Poll::Pending) => FirstPoll::Pending(slot),
-            Err(panic) => {
-                drop_panicked((slot, panic));
-                FirstPoll::Panicked
-            }
+        let polled = slot.as_mut().poll(&mut task::Context::from_waker(Waker::noop()));
+        if polled.is_ready() {
+            slot.set(Slot { future: None });
         }
+        polled
+    }
+
+    fn take_slot(&mut self) -> HandlerFuture {
+        self.slot.take().unwrap_or_else(Slot::empty)
     }
 
     fn into_future(self: Box<Self>, call: EncodedCall) -> HandlerFuture {
@@ -198,6 +206,12 @@ pin_project_lite::pin_project! {
     struct Slot<F> {
         #[pin]
         future: Option<F>,
+    }
+}
+
+impl<F> Slot<F> {
+    fn empty() -> Pin<Box<Self>> {
+        Box::pin(Self { future: None })
     }
 }
 

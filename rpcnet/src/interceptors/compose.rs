@@ -1,12 +1,14 @@
 //! Combines interceptors without boxing them.
 
-use std::{any::TypeId, future::Future, sync::Arc};
+use std::{future::Future, sync::Arc};
 
 use super::{Call, Interceptor, Next, Success};
 use crate::RpcError;
 
 /// An interceptor that does nothing.
 impl Interceptor for () {
+    const __IS_NONE: bool = true;
+
     fn intercept(&self, call: &mut Call, next: impl Next) -> impl Future<Output = Result<Success, RpcError>> + Send {
         next.run(call)
     }
@@ -56,9 +58,4 @@ impl<I: Interceptor, N: Next> Next for Inner<'_, I, N> {
     fn run(self, call: &mut Call) -> impl Future<Output = Result<Success, RpcError>> + Send {
         self.interceptor.intercept(call, self.next)
     }
-}
-
-/// Returns whether `I` is `()`, the interceptor that does nothing. The compiler evaluates this at compile time.
-pub(crate) fn is_none<I: Interceptor>() -> bool {
-    TypeId::of::<I>() == TypeId::of::<()>()
 }

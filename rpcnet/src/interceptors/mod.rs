@@ -99,7 +99,6 @@ pub(crate) use attempt::{RunningAttempt, ended_by_interceptor};
 pub use bearer_token::{RequireBearerToken, SendBearerToken};
 pub use call::Call;
 pub(crate) use chain::InterceptorChain;
-pub(crate) use compose::is_none;
 pub use concurrency_limit::ConcurrencyLimit;
 pub use faults::InjectFaults;
 pub(crate) use interception::Interception;
@@ -142,6 +141,10 @@ use crate::RpcError;
     note = "implement `Interceptor`, or use a closure such as `|call: &mut Call| Ok(())` that returns `Result<(), RpcError>`"
 )]
 pub trait Interceptor: Send + Sync + 'static {
+    /// Whether this is `()`, which does nothing. With a constant, handlers are compiled for only one of both cases.
+    #[doc(hidden)]
+    const __IS_NONE: bool = false;
+
     /// Handles a call. `next.run(call)` continues it.
     ///
     /// To refuse the call, return an error without running `next`: [`RpcError::unauthenticated`],

@@ -16,7 +16,7 @@ use crate::{
     Credentials, ErrorKind, Executed, RpcError, ServerConfig, Service, Streaming, User,
     dispatch::{Exemption, Host, Router},
     health::{HealthServer, HealthState},
-    interceptors::{Interceptor, is_none},
+    interceptors::Interceptor,
     login::{LoginPolicy, PERMIT_REFLECTION},
     reflection::internal::Registry,
     service::InterceptedService,
@@ -246,7 +246,7 @@ impl<I: Interceptor> ServerBuilder<I> {
     /// If two services have the same name, [`ServerBuilder::start`] returns an error.
     #[doc(alias = "register_service")]
     pub fn service<S: Service>(mut self, service: S) -> Self {
-        let added = if is_none::<I>() {
+        let added = if I::__IS_NONE {
             self.router.add_service(service)
         } else {
             self.router.add_service(InterceptedService::new(service, Arc::clone(&self.interceptors)))
